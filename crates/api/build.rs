@@ -12,14 +12,14 @@ use prost_types::FileDescriptorSet;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-const INCLUDE: &str = "../../proto";
-const TIMESTAMP: &str = "google/protobuf/timestamp.proto";
+const PROTO_DIR: &str = "../../proto";
+const TIMESTAMP_PROTO: &str = "google/protobuf/timestamp.proto";
 
 /// The module names of the APIs, as in `proto/keystead/MODULE/v1`.
 const APIS: [&str; 3] = ["iam", "kms", "sts"];
 
 fn main() -> Result<()> {
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/options");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/options");
     println!("cargo:rerun-if-changed=codegen");
     println!("cargo:rerun-if-changed=build.rs");
     let out = PathBuf::from(env::var("OUT_DIR")?);
@@ -28,9 +28,9 @@ fn main() -> Result<()> {
 
 /// Generates the module of one API, and its descriptors.
 fn generate(api: &str, out: &Path) -> Result<()> {
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/{api}");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/{api}");
     let package = format!("keystead.{api}.v1");
-    let mut compiler = protox::Compiler::new([INCLUDE])?;
+    let mut compiler = protox::Compiler::new([PROTO_DIR])?;
     compiler
         .include_source_info(true)
         .include_imports(true)
@@ -41,12 +41,12 @@ fn generate(api: &str, out: &Path) -> Result<()> {
     fs::write(out.join(format!("{api}.bin")), &encoded)?;
     let code = codegen::generate(&compiler.descriptor_pool(), &package)?;
     fs::write(out.join(format!("{api}.rs")), code)?;
-    structs(FileDescriptorSet::decode(encoded.as_slice())?, &package, out)
+    generate_structs(FileDescriptorSet::decode(encoded.as_slice())?, &package, out)
 }
 
 /// Generates the structs and enums with prost.
-fn structs(mut set: FileDescriptorSet, package: &str, out: &Path) -> Result<()> {
-    set.file.retain(|file| file.package() == package || file.name() == TIMESTAMP);
+fn generate_structs(mut set: FileDescriptorSet, package: &str, out: &Path) -> Result<()> {
+    set.file.retain(|file| file.package() == package || file.name() == TIMESTAMP_PROTO);
     // Members that AWS has deprecated must still be served, so their use must not cause warnings.
     let messages = set.file.iter_mut().flat_map(|file| &mut file.message_type);
     for options in messages.flat_map(|m| &mut m.field).filter_map(|field| field.options.as_mut()) {

@@ -9,7 +9,7 @@ import re
 
 from node import ROOT
 
-KEY_TABLE = (ROOT / "crates/policy/src/keys.rs").read_text()
+KEY_TABLE = (ROOT / "crates/policy/src/condition_keys.rs").read_text()
 # Name and type. A name that ends in ":" or "/" needs a suffix.
 CONDITION_KEYS = [
     (name, kind or "String")

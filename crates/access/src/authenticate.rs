@@ -3,7 +3,7 @@
 use keystead_api::query::FaultCode;
 use keystead_api::{Error, ErrorCode};
 use keystead_crypto::constant_time_eq;
-use keystead_net::client_certificate::{Certified, CertifiedRole};
+use keystead_net::client_certificate::{CertIdentity, CertifiedRole};
 use keystead_net::workloads;
 use keystead_region::region::RegionServer;
 use keystead_sigv4::{
@@ -28,7 +28,7 @@ use crate::web_identity::WebIdentityContext;
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
 /// The service whose clients sign paths exactly as sent, without normalising them.
-const S3: &str = "s3";
+const S3_SCOPE: &str = "s3";
 
 /// Authenticates a request whose protocol uses the error codes of AWS JSON.
 pub fn authenticate(
@@ -58,16 +58,16 @@ fn identify_caller(
     match &request.credentials {
         Credentials::Signature(signed) => {
             let signer = SignerLookup { region, view, time: request.time };
-            from_signature(&signed.as_request(), &signer, service, other_regions)
+            verify_signature(&signed.as_request(), &signer, service, other_regions)
         }
-        Credentials::AccessKey { id, secret } => from_access_key(region, view, id, secret),
+        Credentials::AccessKey { id, secret } => verify_access_key(region, view, id, secret),
         Credentials::SessionToken { token, proof } => {
-            from_session_token(request, region, view, token, proof.as_deref().map(String::as_str))
+            verify_session_token(request, region, view, token, proof.as_deref().map(String::as_str))
         }
         Credentials::OidcToken { token, role_arn } => {
-            from_oidc_token(request, region, view, token, role_arn.as_deref())
+            verify_oidc_token(request, region, view, token, role_arn.as_deref())
         }
-        Credentials::Certificate(certified) => from_certificate(request, region, view, certified),
+        Credentials::Certificate(certified) => verify_certificate(request, region, view, certified),
         Credentials::Invalid(error) => Err(error.clone()),
     }
 }
@@ -82,7 +82,7 @@ pub fn authenticate_global_service(
     identify_caller(request, region, view, service, &GLOBAL_REGIONS)
 }
 
-fn from_signature(
+fn verify_signature(
     signed: &sigv4::Request<'_>,
     signer: &SignerLookup<'_>,
     service: &str,
@@ -103,7 +103,7 @@ fn from_signature(
 ///
 /// # Errors
 /// The signature is missing or malformed.
-pub fn signature(request: &RequestContext) -> Result<(String, UnixMillis), Rejection> {
+pub fn signature_and_time(request: &RequestContext) -> Result<(String, UnixMillis), Rejection> {
     let Credentials::Signature(signed) = &request.credentials else {
         return Err(Rejection::MissingAuthentication);
     };
@@ -119,30 +119,31 @@ fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
 
 /// Verifies a request that another service forwarded. Returns the signer and the signing time.
 pub fn identify_forwarded(
-    forwarded: &Forwarded<'_>,
+    forwarded: &ForwardedRequest<'_>,
     service: &ServiceName,
     region: &RegionServer,
     view: &View,
     time: UnixMillis,
 ) -> Result<(Caller, UnixMillis), AuthenticationError> {
     let authorization = sigv4::parse(&forwarded.request)?;
-    let (regions, services) = ([region.name().as_str()], [service.scope()]);
-    let path = if service.scope() == S3 { PathRule::Encoded } else { PathRule::Normalized };
+    let (regions, services) = ([region.name().as_str()], [service.signing_name()]);
+    let path =
+        if service.signing_name() == S3_SCOPE { PathRule::Encoded } else { PathRule::Normalized };
     let expect = ExpectedScope { path, ..ExpectedScope::new(&regions, &services) };
     authorization.check(time, &expect)?;
     let caller = SignerLookup { region, view, time }.identify(&authorization, |key| {
-        let Forwarded { request, payload } = forwarded;
-        sigv4::verify_forwarded(request, &authorization, key, *payload, &expect)
+        let ForwardedRequest { request, payload_hash } = forwarded;
+        sigv4::verify_forwarded(request, &authorization, key, *payload_hash, &expect)
     })?;
     Ok((caller, signed_at(&authorization)))
 }
 
 /// The signed parts of a request that a service received.
-pub struct Forwarded<'a> {
+pub struct ForwardedRequest<'a> {
     /// The request without its body.
     pub request: sigv4::Request<'a>,
     /// The hash of the body, as the service reports it.
-    pub payload: Option<&'a str>,
+    pub payload_hash: Option<&'a str>,
 }
 
 /// The state needed to identify the signer of a request.
@@ -161,7 +162,7 @@ impl SignerLookup<'_> {
     ) -> Result<Caller, AuthenticationError> {
         let Authorization { scope_date, region, service, .. } = authorization;
         if let Some(token) = authorization.session_token {
-            let (session, secret) = open_session(self.region, token)?;
+            let (session, secret) = decrypt_session(self.region, token)?;
             if session.access_key_id().as_str() != authorization.access_key_id {
                 return Err(Rejection::InvalidToken.into());
             }
@@ -177,7 +178,7 @@ impl SignerLookup<'_> {
     }
 }
 
-fn from_access_key(
+fn verify_access_key(
     region: &RegionServer,
     view: &View,
     id: &str,
@@ -193,14 +194,14 @@ fn from_access_key(
 }
 
 /// Authenticates a session token and checks the proof that the caller knows its secret access key.
-fn from_session_token(
+fn verify_session_token(
     request: &RequestContext,
     region: &RegionServer,
     view: &View,
     token: &str,
     proof: Option<&str>,
 ) -> Result<Caller, AuthenticationError> {
-    let (session, secret) = open_session(region, token).map_err(|denied| match denied {
+    let (session, secret) = decrypt_session(region, token).map_err(|denied| match denied {
         AuthenticationError::Rejected(_) => AuthenticationError::unrecognised(
             "The token is not a session token of this Region, or it is incomplete.",
         ),
@@ -228,7 +229,7 @@ fn from_session_token(
 }
 
 /// Authenticates an OIDC token together with the role to assume.
-fn from_oidc_token(
+fn verify_oidc_token(
     request: &RequestContext,
     region: &RegionServer,
     view: &View,
@@ -256,16 +257,16 @@ fn from_oidc_token(
 
 /// Authenticates the client certificate. A principal that the certificate names must still exist.
 /// For a role, the trust policy must still allow the session.
-fn from_certificate(
+fn verify_certificate(
     request: &RequestContext,
     region: &RegionServer,
     view: &View,
-    certified: &Certified,
+    certified: &CertIdentity,
 ) -> Result<Caller, AuthenticationError> {
     let role = match certified.clone() {
-        Certified::Principal(named) => return root_or_user_caller(view, &named),
-        Certified::Role(named) => named,
-        Certified::Workload { id, session } => {
+        CertIdentity::Principal(named) => return root_or_user_caller(view, &named),
+        CertIdentity::Role(named) => named,
+        CertIdentity::Workload { id, session } => {
             let role = workloads::role_of(&region.settings.workloads, &id).cloned();
             let role = role.ok_or(Rejection::InvalidToken)?;
             CertifiedRole { role, session, uri: id.to_string() }
@@ -287,11 +288,11 @@ fn root_or_user_caller(view: &View, named: &PrincipalArn) -> Result<Caller, Auth
 }
 
 /// Decrypts a session token of this Region. Returns the session and its secret access key.
-fn open_session(
+fn decrypt_session(
     region: &RegionServer,
     token: &str,
 ) -> Result<(Session, Zeroizing<String>), AuthenticationError> {
-    Ok(sessions::open(region.keyring(), token)?.ok_or(Rejection::InvalidToken)?)
+    Ok(sessions::decrypt(region.keyring(), token)?.ok_or(Rejection::InvalidToken)?)
 }
 
 /// Returns the caller if the session is still valid. Uses the later of the node's clock and the

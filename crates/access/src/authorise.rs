@@ -100,7 +100,7 @@ fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdi
         RequestedName::Arn(_)
             if resource.owner.is_some_and(|owner| owner != principal.account()) =>
         {
-            messages::access_denied_foreign(principal, action)
+            messages::access_denied_cross_account(principal, action)
         }
         RequestedName::Arn(arn) => messages::access_denied(principal, action, arn, missing),
         RequestedName::Role(arn) => messages::access_denied_role(principal, action, arn),

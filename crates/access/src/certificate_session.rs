@@ -17,12 +17,12 @@ use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{CERTIFICATE_SESSION_ID, CERTIFICATE_URI_TAG, Holder, Session, SessionTag};
 
 /// The service principal that a trust policy names to allow certificates, as in AWS.
-pub const SERVICE: &str = "rolesanywhere.amazonaws.com";
+pub const SERVICE_PRINCIPAL: &str = "rolesanywhere.amazonaws.com";
 
 const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
 /// The condition key with the URI in the certificate.
-const URI_KEY: &str = "aws:PrincipalTag/x509SAN/URI";
+const URI_CONDITION_KEY: &str = "aws:PrincipalTag/x509SAN/URI";
 
 /// The nominal lifetime of a session. No token is issued for it.
 const SESSION_SECONDS: u64 = 3600;
@@ -38,7 +38,7 @@ pub fn start_session(
     let role = named.role.role_name().and_then(|name| view.role_named(named.role.account, name));
     let role = role.filter(|role| role.arn() == named.role)?;
     let mut condition_values = ConditionValues::default();
-    condition_values.add(URI_KEY, named.uri.as_str());
+    condition_values.add(URI_CONDITION_KEY, named.uri.as_str());
     let resource = Resource {
         action: ASSUME_ROLE_ACTION,
         condition_values,
@@ -55,13 +55,18 @@ pub fn start_session(
         session: None,
         source: RequestSource::Request(request),
     };
-    let requester = Requester::external(Caller::service(SERVICE), condition_context);
+    let requester = Requester::external(Caller::service(SERVICE_PRINCIPAL), condition_context);
     let allowed = requester
         .evaluate(&resource, |auth_query| matches!(auth_query.decide(), Verdict::Allow { .. }));
-    allowed.unwrap_or(false).then(|| session(request, view, role, named))
+    allowed.unwrap_or(false).then(|| new_session(request, view, role, named))
 }
 
-fn session(request: &RequestContext, view: &View, role: &Role, named: &CertifiedRole) -> Session {
+fn new_session(
+    request: &RequestContext,
+    view: &View,
+    role: &Role,
+    named: &CertifiedRole,
+) -> Session {
     let now = request.now(view);
     let uri = SessionTag { value: named.uri.clone(), transitive: false };
     Session {

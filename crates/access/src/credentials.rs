@@ -2,7 +2,7 @@
 
 use keystead_api::query::Fault;
 use keystead_api::{Error, ErrorCode};
-use keystead_net::client_certificate::Certified;
+use keystead_net::client_certificate::CertIdentity;
 use keystead_sigv4::{ReceivedRequest, Rejection};
 use zeroize::Zeroizing;
 
@@ -21,7 +21,7 @@ pub enum Credentials {
     /// The token of an OIDC provider, and the ARN of the role to assume with it.
     OidcToken { token: Zeroizing<String>, role_arn: Option<String> },
     /// The identity in the client certificate of the connection.
-    Certificate(Certified),
+    Certificate(CertIdentity),
     /// Missing or malformed credentials, with the error that authentication reports.
     Invalid(AuthenticationError),
 }

@@ -95,7 +95,7 @@ impl PendingManagedKey {
         let service = SERVICES.iter().find(|service| Some(service.name) == name);
         let Some(service) = service else { return Ok(None) };
         let command = proto::CreateManagedKey {
-            key: Some(KeyId::from_random(region.entropy()?, false).into()),
+            key: Some(KeyId::from_random(region.random_id()?, false).into()),
             account: alias.account.number(),
             service: service.name.to_owned(),
             description: format!(
@@ -105,7 +105,7 @@ impl PendingManagedKey {
             policy: policy(service, alias),
             material: None,
         };
-        let key = Key::managed(&command).ok_or_else(messages::internal)?;
+        let key = Key::aws_managed(&command).ok_or_else(messages::internal)?;
         Ok(Some(Self { key: Arc::new(key), alias: alias.name.clone(), command }))
     }
 }

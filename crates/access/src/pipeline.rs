@@ -30,7 +30,7 @@ use crate::credentials::Credentials;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A denial is delayed until a multiple of this interval has passed since the request began.
-const DENIAL_INTERVAL: Duration = Duration::from_millis(2);
+const DENIAL_DELAY_STEP: Duration = Duration::from_millis(2);
 
 /// The steps of the pipeline that differ between services.
 pub trait RequestHandler: Sync {
@@ -172,7 +172,7 @@ async fn run_attempts<H: RequestHandler>(
     request: &RequestContext,
     event: &mut Event,
 ) -> Result<H::Response, H::Fault> {
-    if let Some(faults) = &region.settings.development {
+    if let Some(faults) = &region.settings.dev_faults {
         faults.inject(event.event_name).await?;
     }
     if let Credentials::OidcToken { token, .. } = &request.credentials {
@@ -201,7 +201,7 @@ async fn run_attempt<H: RequestHandler>(
     (is_first, deadline): (bool, Instant),
 ) -> Result<H::Response, Failure<H::Fault>> {
     let _in_flight = region.throttle.enter().map_err(H::Fault::from)?;
-    let step = request.trace.step("read barrier");
+    let step = request.trace.child_span("read barrier");
     let view = region.barrier(deadline).await.map_err(H::Fault::from)?;
     drop(step);
     event.set_log_index(view.applied());
@@ -221,7 +221,7 @@ async fn run_attempt<H: RequestHandler>(
 /// Counts a request that a `[security]` setting would have rejected. The warning in the audit
 /// record shows the operator which client or policy must change before the setting is turned on.
 pub fn record_unsafe_use(kind: UnsafeUse, event: &mut Event) {
-    metrics::unsafe_use(kind);
+    metrics::count_unsafe_use(kind);
     event.add_warning(kind.warning());
 }
 
@@ -263,7 +263,7 @@ async fn audit_and_finish<F: ServiceError>(
     }
     // Report after the delay, so that metrics and traces do not reveal the real duration.
     let code = error.map(F::name);
-    metrics::request(event.event_name, code, request.started.elapsed());
+    metrics::record_request(event.event_name, code, request.started.elapsed());
     request.trace.end(event.service(), event.event_name, request.request_id, code);
     written
 }
@@ -271,9 +271,9 @@ async fn audit_and_finish<F: ServiceError>(
 /// Delays a denial so that its timing does not reveal whether the resource exists. Denying an
 /// existing resource takes longer, because its policy and grants are evaluated too.
 async fn delay_denial(begun: Instant) {
-    let passed = begun.elapsed().as_micros() / DENIAL_INTERVAL.as_micros();
+    let passed = begun.elapsed().as_micros() / DENIAL_DELAY_STEP.as_micros();
     let steps = u32::try_from(passed).unwrap_or(u32::MAX).saturating_add(1);
-    tokio::time::sleep_until((begun + DENIAL_INTERVAL.saturating_mul(steps)).into()).await;
+    tokio::time::sleep_until((begun + DENIAL_DELAY_STEP.saturating_mul(steps)).into()).await;
 }
 
 /// Returns the delay before a stale request is retried. Concurrent changes of one key make each

@@ -47,11 +47,15 @@ impl Resolver<'_> {
                 (RequestedName::Wildcard, Some(self.account), ResolvedTarget::Account)
             }
             // A service's first use of its AWS managed key creates that key.
-            TargetName::Key { reference, aliases: true } if self.via_service => {
-                self.key_or_pending(reference)?
+            TargetName::Key { reference, allow_alias: true } if self.via_service => {
+                self.key_or_pending_managed_key(reference)?
             }
-            TargetName::Key { reference, aliases } => self.key(reference, aliases)?,
-            TargetName::KeyOrPendingManagedKey(reference) => self.key_or_pending(reference)?,
+            TargetName::Key { reference, allow_alias } => {
+                self.resolve_key(reference, allow_alias)?
+            }
+            TargetName::KeyOrPendingManagedKey(reference) => {
+                self.key_or_pending_managed_key(reference)?
+            }
             TargetName::Ciphertext(id) => {
                 let key = self.lookup_key(&id);
                 let owner = key.as_ref().map(|key| key.account);
@@ -60,9 +64,9 @@ impl Resolver<'_> {
                     || ResolvedTarget::NotFound(Error::bare(ErrorCode::AccessDeniedException));
                 (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
             }
-            TargetName::Alias(name) => self.alias(alias_name(name)?, true)?,
+            TargetName::Alias(name) => self.alias(parse_alias_name(name)?, true)?,
             TargetName::NewAlias(name) => {
-                let name = alias_name(name).map_err(|error| match error.code() {
+                let name = parse_alias_name(name).map_err(|error| match error.code() {
                     ErrorCode::NotFoundException => messages::invalid_alias_name(name),
                     _ => error,
                 })?;
@@ -72,7 +76,7 @@ impl Resolver<'_> {
             TargetName::GrantToken(token) => self.grant_by_token(token)?,
             TargetName::RetiringPrincipal(name) => self.retiring_principal(name)?,
             TargetName::AliasTarget(name) => {
-                let name = alias_name(name)?;
+                let name = parse_alias_name(name)?;
                 let alias = self.view.alias(self.account, &name);
                 let key = alias.and_then(|alias| self.lookup_key(&alias.target));
                 let arn = self.alias_arn(self.account, name);
@@ -105,16 +109,16 @@ impl Resolver<'_> {
         Some(self.now.0.saturating_sub(last.at.0) / DAY_MS)
     }
 
-    fn key(
+    fn resolve_key(
         &self,
         reference: &str,
-        aliases: bool,
+        allow_alias: bool,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
         let invalid = || messages::invalid_key_id(reference);
         if reference.starts_with("arn:") {
-            return self.key_by_arn(reference, aliases);
+            return self.key_by_arn(reference, allow_alias);
         }
-        if aliases && reference.starts_with(AliasName::PREFIX) {
+        if allow_alias && reference.starts_with(AliasName::PREFIX) {
             let name: AliasName = reference.parse().map_err(|_| invalid())?;
             return Ok(self.key_by_alias(self.account, name));
         }
@@ -122,12 +126,12 @@ impl Resolver<'_> {
         Ok(self.key_by_id(self.account, id))
     }
 
-    /// Like `key`, but also resolves the caller's own AWS managed keys that do not exist yet.
-    fn key_or_pending(
+    /// Like `resolve_key`, but also resolves the caller's own AWS managed keys that do not exist yet.
+    fn key_or_pending_managed_key(
         &self,
         reference: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let (requested, owner, resolved) = self.key(reference, true)?;
+        let (requested, owner, resolved) = self.resolve_key(reference, true)?;
         if let (ResolvedTarget::NotFound(_), RequestedName::Arn(KmsArn::Alias(alias))) =
             (&resolved, &requested)
             && alias.account == self.account
@@ -144,7 +148,7 @@ impl Resolver<'_> {
         key: &str,
         id: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let (requested, owner, resolved) = self.key(key, false)?;
+        let (requested, owner, resolved) = self.resolve_key(key, false)?;
         let ResolvedTarget::Key(key) = resolved else { return Ok((requested, owner, resolved)) };
         let grant = id.parse().ok().and_then(|id| self.view.grant(&id)).cloned();
         let grant = grant.filter(|grant| grant.key == key.id);
@@ -193,7 +197,7 @@ impl Resolver<'_> {
     fn key_by_arn(
         &self,
         text: &str,
-        aliases: bool,
+        allow_alias: bool,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
         let malformed = || messages::invalid_arn(text);
         let arn = Arn::parse(text).ok_or_else(malformed)?;
@@ -203,12 +207,12 @@ impl Resolver<'_> {
         }
         if arn.region != self.region.name().as_str() {
             let region: Region = arn.region.parse().map_err(|_| malformed())?;
-            return Err(messages::other_region(&region));
+            return Err(messages::wrong_region(&region));
         }
         if let Some(id) = arn.resource.strip_prefix("key/") {
             let id = id.parse().map_err(|_| messages::invalid_key_id(text))?;
             Ok(self.key_by_id(account, id))
-        } else if aliases && arn.resource.starts_with(AliasName::PREFIX) {
+        } else if allow_alias && arn.resource.starts_with(AliasName::PREFIX) {
             let name = arn.resource.parse().map_err(|_| malformed())?;
             Ok(self.key_by_alias(account, name))
         } else {
@@ -270,7 +274,7 @@ impl Resolver<'_> {
 }
 
 /// Parses the alias name of an alias operation.
-fn alias_name(name: &str) -> Result<AliasName, Error> {
+fn parse_alias_name(name: &str) -> Result<AliasName, Error> {
     if !name.starts_with(AliasName::PREFIX) {
         return Err(messages::alias_prefix_missing());
     }

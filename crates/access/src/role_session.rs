@@ -22,7 +22,7 @@ const MAX_POLICY_CHARS: usize = 2048;
 const MAX_MANAGED_POLICIES: usize = 10;
 
 /// The additional action that must be allowed if the session gets tags.
-pub const TAG_SESSION: &str = "sts:TagSession";
+pub const TAG_SESSION_ACTION: &str = "sts:TagSession";
 
 /// The additional action that must be allowed if the session gets a source identity.
 pub const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
@@ -44,7 +44,10 @@ pub fn condition_values<'a>(
 }
 
 /// Returns the `Holder` and the principal of the new role session.
-pub fn holder(role: &Role, request: &sts::AssumeRoleRequest) -> Result<(Holder, Principal), Fault> {
+pub fn holder_and_principal(
+    role: &Role,
+    request: &sts::AssumeRoleRequest,
+) -> Result<(Holder, Principal), Fault> {
     let name = request.role_session_name();
     let session: SessionName = name.parse().map_err(|_| messages::internal())?;
     let principal = Principal::Session {
@@ -57,7 +60,7 @@ pub fn holder(role: &Role, request: &sts::AssumeRoleRequest) -> Result<(Holder, 
 }
 
 /// Returns the duration of the session. Rejects one above the role's maximum.
-pub fn seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fault> {
+pub fn session_seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fault> {
     let asked = request.duration_seconds.unwrap_or(DEFAULT_DURATION_SECONDS);
     let seconds = u32::try_from(asked).unwrap_or_default();
     if seconds > role.max_session_seconds {
@@ -67,7 +70,7 @@ pub fn seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fau
 }
 
 /// Validates and returns the inline session policy; empty if there is none.
-pub fn policy(request: &sts::AssumeRoleRequest) -> Result<String, Fault> {
+pub fn inline_policy(request: &sts::AssumeRoleRequest) -> Result<String, Fault> {
     let Some(text) = &request.policy else { return Ok(String::new()) };
     let characters = text.chars().count();
     if characters > MAX_POLICY_CHARS {
@@ -131,11 +134,11 @@ pub fn session_tags(
 }
 
 /// Returns `PackedPolicySize` in percent, rounded up; `None` without policies and tags.
-pub fn packed_percent(session: &Session) -> Result<Option<i32>, Fault> {
+pub fn packed_policy_percent(session: &Session) -> Result<Option<i32>, Fault> {
     if session.policy.is_empty() && session.managed_policies.is_empty() && session.tags.is_empty() {
         return Ok(None);
     }
-    let bytes = session.packed_bytes().unwrap_or(usize::MAX);
+    let bytes = session.packed_len().unwrap_or(usize::MAX);
     let percent = bytes.saturating_mul(100).div_ceil(MAX_PACKED_BYTES);
     if bytes > MAX_PACKED_BYTES {
         return Err(messages::packed_policy_too_large(percent));
@@ -162,7 +165,7 @@ impl<'a> SessionBuilder<'a> {
         seconds: u64,
     ) -> Result<Session, Fault> {
         Ok(Session {
-            id: self.region.entropy().map_err(Fault::from)?,
+            id: self.region.random_id().map_err(Fault::from)?,
             account: self.account,
             holder,
             issuer: self.issuer,

@@ -22,8 +22,8 @@ pub struct Target<'a> {
 pub enum TargetName<'a> {
     /// No particular resource: the action applies to the account.
     Account,
-    /// A key id or key ARN; if `aliases` is true, also an alias name or alias ARN.
-    Key { reference: &'a str, aliases: bool },
+    /// A key id or key ARN; if `allow_alias` is true, also an alias name or alias ARN.
+    Key { reference: &'a str, allow_alias: bool },
     /// A key by any of its names, including an AWS managed key that does not exist yet.
     KeyOrPendingManagedKey(&'a str),
     /// The key whose id is in a ciphertext.
@@ -54,12 +54,12 @@ impl<'a> Target<'a> {
 
     /// Targets a key by id, key ARN, alias name or alias ARN.
     pub fn key_or_alias(reference: &'a str, action: &'static str) -> Self {
-        Self::new(TargetName::Key { reference, aliases: true }, action)
+        Self::new(TargetName::Key { reference, allow_alias: true }, action)
     }
 
     /// Targets a key by id or key ARN, but not by alias.
     pub fn id_or_arn(reference: &'a str, action: &'static str) -> Self {
-        Self::new(TargetName::Key { reference, aliases: false }, action)
+        Self::new(TargetName::Key { reference, allow_alias: false }, action)
     }
 
     /// Targets the key that `reference` names, or else the key that the ciphertext names.
@@ -102,7 +102,7 @@ impl<'a> Target<'a> {
         self
     }
 
-    pub fn context(mut self, context: &'a BTreeMap<String, String>) -> Self {
+    pub fn encryption_context(mut self, context: &'a BTreeMap<String, String>) -> Self {
         self.condition_values.set_encryption_context(context);
         self
     }
@@ -113,7 +113,7 @@ impl<'a> Target<'a> {
         algorithm: EncryptionAlgorithm,
         context: &'a BTreeMap<String, String>,
     ) -> Self {
-        self.context(context).condition("kms:EncryptionAlgorithm", algorithm.as_str())
+        self.encryption_context(context).condition("kms:EncryptionAlgorithm", algorithm.as_str())
     }
 
     /// Sets the tags that the request adds.
@@ -137,7 +137,7 @@ impl<'a> Target<'a> {
         matches!(self.name, Key { .. } | KeyOrPendingManagedKey(_) | Ciphertext(_) | AliasTarget(_))
     }
 
-    /// Describes the target in words if it is the account or an alias.
+    /// Returns `*` for the account, `the alias` for an alias, and `None` otherwise.
     pub fn non_key_description(&self) -> Option<&'static str> {
         match self.name {
             TargetName::Account => Some("*"),
@@ -149,6 +149,9 @@ impl<'a> Target<'a> {
     /// Returns whether the target is a key that the request may name by an alias.
     pub fn accepts_alias(&self) -> bool {
         use TargetName::{AliasTarget, Key, KeyOrPendingManagedKey};
-        matches!(self.name, Key { aliases: true, .. } | KeyOrPendingManagedKey(_) | AliasTarget(_))
+        matches!(
+            self.name,
+            Key { allow_alias: true, .. } | KeyOrPendingManagedKey(_) | AliasTarget(_)
+        )
     }
 }

@@ -15,7 +15,7 @@ pub const HEADER: &str = "x-keystead-token-proof";
 /// Separates token and proof. RFC 6750 allows `~`, and no session token or JWT contains it.
 const SEPARATOR: char = '~';
 /// The HMAC input. It need not name the session, because each session has its own secret.
-const MESSAGE: &[u8] = b"keystead bearer token";
+const HMAC_INPUT: &[u8] = b"keystead bearer token";
 /// The first cluster version in which all members support proofs.
 const MIN_CLUSTER_VERSION: u32 = 10;
 
@@ -25,7 +25,7 @@ pub fn bearer_token(session_token: &str, secret: &str) -> String {
 }
 
 /// Returns whether clients should send proofs: all members support them or this node requires them.
-pub fn clients_should_send(region: &RegionServer) -> bool {
+pub fn is_expected(region: &RegionServer) -> bool {
     region.settings.security.require_token_proof
         || region.view().cluster_version() >= MIN_CLUSTER_VERSION
 }
@@ -41,5 +41,5 @@ pub(crate) fn is_valid(given: &str, secret: &str) -> bool {
 }
 
 fn proof(secret: &str) -> String {
-    hex::encode(digest::hmac_sha256(secret.as_bytes(), MESSAGE))
+    hex::encode(digest::hmac_sha256(secret.as_bytes(), HMAC_INPUT))
 }

@@ -16,8 +16,9 @@ use crate::conditions::{ConditionContext, RequestSource};
 use crate::context::RequestContext;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::role_session::{
-    DEFAULT_DURATION_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION, condition_values,
-    holder, managed_policies, policy, seconds, session_tags,
+    DEFAULT_DURATION_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION_ACTION,
+    condition_values, holder_and_principal, inline_policy, managed_policies, session_seconds,
+    session_tags,
 };
 use crate::sessions::{Provider, Session, SessionTag};
 
@@ -86,7 +87,7 @@ impl<'a> WebIdentity<'a> {
         let verified = token.verify(&keys, now, context.request.now(context.view));
         let claims = verified.map_err(|why| match why {
             // Clients retry after this error.
-            TokenError::UnknownKey if issuers.may_be_stale(&issuer) => {
+            TokenError::UnknownKey if issuers.may_be_outdated(&issuer) => {
                 messages::issuer_keys_missing()
             }
             other => refused(other),
@@ -107,14 +108,14 @@ impl<'a> WebIdentity<'a> {
         arn: &IamArn,
         on_denial: impl FnMut(&Verdict<'_>),
     ) -> Result<(Session, Principal), Fault> {
-        let request = self.request(input)?;
+        let request = self.assume_role_request(input)?;
         let tags = session_tags(&request, None)?;
         let role = authorise(context, self, &request, arn, on_denial)?;
         session(context, self, &request, tags, &role)
     }
 
     /// Converts the input and claims to an AssumeRole request, so that AssumeRole's limits apply.
-    fn request(
+    fn assume_role_request(
         &self,
         input: &sts::AssumeRoleWithWebIdentityRequest,
     ) -> Result<sts::AssumeRoleRequest, Fault> {
@@ -136,7 +137,7 @@ impl<'a> WebIdentity<'a> {
             policy: input.policy.clone(),
             duration_seconds,
             tags: claimed.tags.into_iter().map(tag).collect(),
-            transitive_tag_keys: claimed.transitive,
+            transitive_tag_keys: claimed.transitive_tag_keys,
             source_identity: claimed.source_identity,
             ..Default::default()
         };
@@ -174,7 +175,7 @@ fn authorise(
     let requester = Requester::external(Caller::federated_provider(&provider), condition_context);
     let actions = [
         (ASSUME_ROLE_ACTION, true),
-        (TAG_SESSION, !request.tags.is_empty()),
+        (TAG_SESSION_ACTION, !request.tags.is_empty()),
         (SET_SOURCE_IDENTITY, request.source_identity.is_some()),
     ];
     for (action, _) in actions.into_iter().filter(|(_, wanted)| *wanted) {
@@ -210,7 +211,7 @@ fn session(
     tags: BTreeMap<String, SessionTag>,
     role: &Role,
 ) -> Result<(Session, Principal), Fault> {
-    let (holder, principal) = holder(role, request)?;
+    let (holder, principal) = holder_and_principal(role, request)?;
     let builder = SessionBuilder {
         region: context.region,
         view: context.view,
@@ -219,12 +220,12 @@ fn session(
         issuer: None,
     };
     let provider = identity.provider;
-    let seconds = seconds(request, role)?;
+    let seconds = session_seconds(request, role)?;
     let session = Session {
         source_identity: request.source_identity().to_owned(),
         provider: Some(Provider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),
-        policy: policy(request)?,
+        policy: inline_policy(request)?,
         managed_policies: managed_policies(context.view, request, role.account)?,
         tags,
         ..builder.session(holder, role.sessions_valid_after, seconds.into())?

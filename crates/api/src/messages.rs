@@ -95,17 +95,17 @@ pub fn not_importable(spec: impl Display) -> Error {
 }
 
 /// The key's custom key store is not connected.
-pub fn unavailable(arn: impl Display) -> Error {
+pub fn key_unavailable(arn: impl Display) -> Error {
     invalid_state(arn, "is unavailable.")
 }
 
 /// The replica is still being created.
-pub fn creating(arn: impl Display) -> Error {
+pub fn key_creating(arn: impl Display) -> Error {
     invalid_state(arn, "is creating.")
 }
 
 /// The key is changing between primary and replica.
-pub fn updating(arn: impl Display) -> Error {
+pub fn key_updating(arn: impl Display) -> Error {
     invalid_state(arn, "is updating.")
 }
 
@@ -170,7 +170,7 @@ pub fn invalid_key_id(id: impl Display) -> Error {
 }
 
 /// The ARN belongs to another Region.
-pub fn other_region(region: impl Display) -> Error {
+pub fn wrong_region(region: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Invalid arn {region}"))
 }
 
@@ -380,7 +380,7 @@ pub fn required_member(path: &str) -> Error {
 }
 
 /// The node is sealed, so it cannot decrypt its data.
-pub fn sealed() -> Error {
+pub fn node_sealed() -> Error {
     let text = "This node is sealed: its operator has to unseal it. Others may serve you.";
     Error::new(ErrorCode::ServiceUnavailableException, text)
 }
@@ -454,7 +454,7 @@ pub fn access_denied_explicitly(
 }
 
 /// Access to another account's resource is denied, without revealing whether it exists.
-pub fn access_denied_foreign(principal: impl Display, action: &str) -> Error {
+pub fn access_denied_cross_account(principal: impl Display, action: &str) -> Error {
     denied(principal, action, format_args!("on this resource {OPAQUE_DENIAL_REASON}"))
 }
 

@@ -62,7 +62,7 @@ pub struct ValueShape {
 
 impl ValueShape {
     /// Whether the value must not be shown: secrets, tokens and all blobs.
-    pub fn hidden(&self) -> bool {
+    pub fn is_secret(&self) -> bool {
         self.sensitive || self.bearer || matches!(self.kind, Kind::Blob)
     }
 }

@@ -84,20 +84,20 @@ impl Violations {
     }
 
     /// Records that a required member is missing.
-    pub(crate) fn missing(&mut self) {
+    pub(crate) fn record_missing(&mut self) {
         self.record("Value null", format_args!("not be null"));
     }
 
     /// Records a name that is not in the enumeration.
-    pub(crate) fn unknown_text(&mut self, shape: &EnumShape, text: &str) {
+    pub(crate) fn reject_enum_name(&mut self, shape: &EnumShape, text: &str) {
         let texts = shape.texts.join(", ");
         self.record(&quote_value(text), format_args!("satisfy enum value set: [{texts}]"));
     }
 
     /// Records a number that is not in the enumeration, unless the decoder has reported it.
-    pub(crate) fn unknown_number(&mut self, shape: &EnumShape, number: i32) {
+    pub(crate) fn reject_enum_number(&mut self, shape: &EnumShape, number: i32) {
         if !self.decoder_checks_enums {
-            self.unknown_text(shape, &number.to_string());
+            self.reject_enum_name(shape, &number.to_string());
         }
     }
 
@@ -132,7 +132,7 @@ impl Violations {
     }
 
     /// Records a violation if the number is outside the shape's limits.
-    pub(crate) fn number(&mut self, shape: &ValueShape, number: i32) {
+    pub(crate) fn check_range(&mut self, shape: &ValueShape, number: i32) {
         self.check_limits(shape, "value", number.into(), Some(&number.to_string()));
     }
 
@@ -146,7 +146,7 @@ impl Violations {
     }
 
     /// Records that a timestamp is out of range.
-    pub(crate) fn invalid_timestamp(&mut self) {
+    pub(crate) fn reject_timestamp(&mut self) {
         self.record("Value", format_args!("be a timestamp of the years 1 to 9999"));
     }
 
@@ -193,7 +193,7 @@ impl Violations {
 /// Returns `Value 'x'`, or only `Value` if the value is hidden.
 fn describe_value(shape: &ValueShape, text: Option<&str>) -> String {
     match text {
-        Some(text) if !shape.hidden() => quote_value(text),
+        Some(text) if !shape.is_secret() => quote_value(text),
         _ => "Value".to_owned(),
     }
 }

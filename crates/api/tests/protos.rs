@@ -18,7 +18,7 @@ const PACKAGES: [&str; 2] = ["keystead.kms.v1", "keystead.options"];
 #[test]
 fn protos_match_the_lock_file() {
     let path = Path::new("../../proto/kms.lock");
-    let now = lock();
+    let now = lock_file_text();
     if env::var_os("KEYSTEAD_BLESS").is_some() {
         fs::write(path, &now).unwrap();
     }
@@ -47,7 +47,7 @@ fn descriptors() -> FileDescriptorSet {
 }
 
 /// Returns the lock file: one line for each item whose change would break clients.
-fn lock() -> String {
+fn lock_file_text() -> String {
     let mut lines = Vec::new();
     for file in descriptors().file.iter().filter(|file| PACKAGES.contains(&file.package())) {
         file.message_type.iter().for_each(|message| lock_message(message, &mut lines));

@@ -13,7 +13,7 @@ use crate::sink::Sink;
 #[derive(Debug)]
 pub(crate) struct LineFile {
     path: PathBuf,
-    open: Mutex<OpenFile>,
+    current: Mutex<OpenFile>,
 }
 
 #[derive(Debug)]
@@ -33,23 +33,23 @@ impl LineFile {
         if let Some(folder) = path.parent() {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         }
-        Ok(Self { path: path.to_owned(), open: Mutex::new(OpenFile::open(path)?) })
+        Ok(Self { path: path.to_owned(), current: Mutex::new(OpenFile::open(path)?) })
     }
 
     fn lock(&self) -> MutexGuard<'_, OpenFile> {
         // Poisoning is harmless: a panic leaves at worst an incomplete line, as a full disk does.
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Sink for LineFile {
     /// If the file was moved, replaced or removed, reopens the path first.
     fn append(&self, line: &[u8]) -> io::Result<()> {
-        let mut open = self.lock();
-        if fs::metadata(&self.path).map_or(true, |named| file_id(&named) != open.id) {
-            *open = OpenFile::open(&self.path)?;
+        let mut current = self.lock();
+        if fs::metadata(&self.path).map_or(true, |named| file_id(&named) != current.id) {
+            *current = OpenFile::open(&self.path)?;
         }
-        open.append(line)
+        current.append(line)
     }
 
     fn folder(&self) -> Option<&Path> {

@@ -11,11 +11,11 @@ use serde_json::Value;
 
 /// `requestParameters` or `responseElements`: a JSON object, or `null` if empty.
 #[derive(Debug, Clone, Default)]
-pub struct Parameters(Vec<(Cow<'static, str>, Item)>);
+pub struct Parameters(Vec<(Cow<'static, str>, FieldValue)>);
 
 /// A parameter value. Strings have their own variant because most values are strings.
 #[derive(Debug, Clone)]
-enum Item {
+enum FieldValue {
     Text(Cow<'static, str>),
     Value(Value),
 }
@@ -34,7 +34,7 @@ impl Parameters {
         match serde_json::to_value(message).map(to_cloudtrail_json) {
             Ok(Value::Object(members)) => {
                 let members = members.into_iter();
-                Self(members.map(|(name, value)| (name.into(), Item::Value(value))).collect())
+                Self(members.map(|(name, value)| (name.into(), FieldValue::Value(value))).collect())
             }
             _ => Self::none(),
         }
@@ -42,12 +42,12 @@ impl Parameters {
 
     /// Adds a string, if present.
     pub fn text(self, name: &'static str, value: &Option<String>) -> Self {
-        self.item(name, value.clone().map(|text| Item::Text(text.into())))
+        self.item(name, value.clone().map(|text| FieldValue::Text(text.into())))
     }
 
     /// Adds the name of an enum value, unless the name is empty.
     pub fn name(self, name: &'static str, value: &'static str) -> Self {
-        self.item(name, (!value.is_empty()).then_some(Item::Text(value.into())))
+        self.item(name, (!value.is_empty()).then_some(FieldValue::Text(value.into())))
     }
 
     /// Adds a number, if present.
@@ -92,10 +92,10 @@ impl Parameters {
     }
 
     fn value(self, name: &'static str, value: Option<Value>) -> Self {
-        self.item(name, value.map(Item::Value))
+        self.item(name, value.map(FieldValue::Value))
     }
 
-    fn item(mut self, name: &'static str, item: Option<Item>) -> Self {
+    fn item(mut self, name: &'static str, item: Option<FieldValue>) -> Self {
         self.0.extend(item.map(|item| (name.into(), item)));
         self
     }
@@ -106,9 +106,9 @@ impl Parameters {
     /// replaced by its prefix, its length and its hash.
     pub fn truncate_to(mut self, mut room: usize) -> Self {
         for (_, item) in &mut self.0 {
-            let length = item.length();
-            if length > room.max(MAX_SHORTENED_BYTES) {
-                *item = Item::Text(item.shortened().into());
+            let length = item.json_len();
+            if length > room.max(MAX_TRUNCATED_BYTES) {
+                *item = FieldValue::Text(item.truncated().into());
             }
             room = room.saturating_sub(length.min(room));
         }
@@ -119,11 +119,11 @@ impl Parameters {
 /// The number of leading characters to keep when a value is truncated.
 const PREFIX_CHARS: usize = 256;
 /// The maximum size of a truncated value. Values up to this size are never truncated.
-const MAX_SHORTENED_BYTES: usize = 2048;
+const MAX_TRUNCATED_BYTES: usize = 2048;
 
-impl Item {
+impl FieldValue {
     /// Returns the size of the value as JSON, in bytes.
-    fn length(&self) -> usize {
+    fn json_len(&self) -> usize {
         let mut counted = ByteCounter(0);
         let written = match self {
             Self::Text(text) => serde_json::to_writer(&mut counted, text),
@@ -132,7 +132,7 @@ impl Item {
         written.map_or(0, |()| counted.0)
     }
 
-    fn shortened(&self) -> String {
+    fn truncated(&self) -> String {
         let text = match self {
             Self::Text(text) => text.to_string(),
             Self::Value(value) => value.to_string(),
@@ -165,8 +165,8 @@ impl Serialize for Parameters {
         let mut members = serializer.serialize_map(Some(self.0.len()))?;
         for (name, item) in &self.0 {
             match item {
-                Item::Text(text) => members.serialize_entry(name, text)?,
-                Item::Value(value) => members.serialize_entry(name, value)?,
+                FieldValue::Text(text) => members.serialize_entry(name, text)?,
+                FieldValue::Value(value) => members.serialize_entry(name, value)?,
             }
         }
         members.end()

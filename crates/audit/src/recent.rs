@@ -18,18 +18,18 @@ pub struct RecentLines {
     pub lines: VecDeque<Arc<[u8]>>,
     /// The number of older records that were evicted.
     pub dropped: u64,
-    bytes: usize,
+    total_bytes: usize,
 }
 
 impl Sink for RecentEvents {
     fn append(&self, line: &[u8]) -> io::Result<()> {
         let mut kept = self.lock();
-        kept.bytes += line.len();
+        kept.total_bytes += line.len();
         kept.lines.push_back(line.into());
-        while kept.bytes > MAX_BYTES
+        while kept.total_bytes > MAX_BYTES
             && let Some(oldest) = kept.lines.pop_front()
         {
-            kept.bytes -= oldest.len();
+            kept.total_bytes -= oldest.len();
             kept.dropped += 1;
         }
         Ok(())

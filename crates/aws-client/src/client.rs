@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::credentials::Credentials;
 use crate::sts;
-use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, form, send, text};
+use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, send, text};
 
 /// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
 pub struct Client {
@@ -95,7 +95,7 @@ impl Client {
     /// Calls an STS operation.
     pub async fn call_sts(&self, action: &str, fields: &[(&str, &str)]) -> Result<Response<Bytes>> {
         let common = [("Action", action), ("Version", "2011-06-15")];
-        let body = form(common.into_iter().chain(fields.iter().copied()));
+        let body = encode_form(common.into_iter().chain(fields.iter().copied()));
         let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
         let request = self.signed_request("sts", &content, body.into_bytes())?;
         sts::call_sts(&self.endpoint, request).await

@@ -38,12 +38,12 @@ impl Credentials {
             non_empty_env_var("AWS_ROLE_ARN").zip(non_empty_env_var("AWS_WEB_IDENTITY_TOKEN_FILE"))
         {
             let role = Role::from_environment(role_arn, endpoint.clone())?;
-            return Self::read(&role.assume_with_file(Path::new(&file)).await?);
+            return Self::from_json(&role.assume_with_file(Path::new(&file)).await?);
         }
         let name =
             non_empty_env_var("AWS_PROFILE").or_else(|| non_empty_env_var("AWS_DEFAULT_PROFILE"));
         if let Some(found) = profile::read_profile(name.as_deref().unwrap_or("default"))? {
-            return Self::read(&found);
+            return Self::from_json(&found);
         }
         match name {
             Some(name) => bail!("the shared credentials file has no access key for profile {name}"),
@@ -56,7 +56,7 @@ impl Credentials {
     }
 
     /// Parses credentials in the output format of `credential_process`.
-    fn read(found: &Value) -> Result<Self> {
+    fn from_json(found: &Value) -> Result<Self> {
         let member =
             |name: &str| Some(text(found, name).to_owned()).filter(|text| !text.is_empty());
         Ok(Self {

@@ -53,7 +53,7 @@ impl Profile {
     }
 
     /// Writes credentials into the profile.
-    pub fn put(&self, credentials: &Value) -> Result<()> {
+    pub fn save_credentials(&self, credentials: &Value) -> Result<()> {
         let mut section = Zeroizing::new(format!("[{}]\n{LOGIN_MARKER}\n", self.name));
         for (member, named) in CREDENTIAL_FIELDS {
             let value = text(credentials, named);
@@ -75,8 +75,8 @@ impl Profile {
 /// The file cannot be read.
 pub fn read_profile(name: &str) -> Result<Option<Value>> {
     let file = read(&path()?)?;
-    let lines = file.lines().skip_while(|line| header(line) != Some(name)).skip(1);
-    let lines: Vec<_> = lines.take_while(|line| header(line).is_none()).collect();
+    let lines = file.lines().skip_while(|line| section_name(line) != Some(name)).skip(1);
+    let lines: Vec<_> = lines.take_while(|line| section_name(line).is_none()).collect();
     let member = |(member, named): (&str, &str)| {
         let value = lines.iter().find_map(|line| {
             let (key, value) = line.split_once('=')?;
@@ -112,7 +112,7 @@ fn with_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<Strin
     let mut lines = file.split_inclusive('\n').peekable();
     let mut found = false;
     while let Some(line) = lines.next() {
-        if header(line) != Some(name) {
+        if section_name(line) != Some(name) {
             new.push_str(line);
             continue;
         }
@@ -136,7 +136,7 @@ fn with_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<Strin
 }
 
 /// Returns the profile's name if the line is a section header.
-fn header(line: &str) -> Option<&str> {
+fn section_name(line: &str) -> Option<&str> {
     line.trim_start_matches('\u{feff}')
         .trim()
         .strip_prefix('[')?

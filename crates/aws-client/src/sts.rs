@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 use zeroize::Zeroizing;
 
-use crate::transport::{ServiceError, form, send};
+use crate::transport::{ServiceError, encode_form, send};
 
 /// The default role session name.
-pub const SESSION_NAME: &str = "keystead";
+pub const DEFAULT_SESSION_NAME: &str = "keystead";
 
 /// A role to assume, and the STS endpoint to ask.
 pub struct Role {
@@ -33,7 +33,7 @@ impl Role {
         Ok(Self {
             role_arn,
             endpoint: endpoint.context("read AWS_ENDPOINT_URL_STS")?,
-            session_name: session_name.unwrap_or_else(|_| SESSION_NAME.to_owned()),
+            session_name: session_name.unwrap_or_else(|_| DEFAULT_SESSION_NAME.to_owned()),
             duration: None,
         })
     }
@@ -50,11 +50,11 @@ impl Role {
         let endpoint = &self.endpoint;
         let request = Request::post("/")
             .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
-            .body(Full::new(Bytes::from(self.form(token))))?;
+            .body(Full::new(Bytes::from(self.encode_form(token))))?;
         credentials(endpoint, &call_sts(endpoint, request).await?)
     }
 
-    fn form(&self, token: &str) -> String {
+    fn encode_form(&self, token: &str) -> String {
         let seconds = self.duration.map(|seconds| seconds.to_string());
         let parameters = [
             ("Action", "AssumeRoleWithWebIdentity"),
@@ -64,7 +64,7 @@ impl Role {
             ("WebIdentityToken", token),
         ];
         let duration = seconds.as_deref().map(|seconds| ("DurationSeconds", seconds));
-        form(parameters.into_iter().chain(duration))
+        encode_form(parameters.into_iter().chain(duration))
     }
 }
 
@@ -76,13 +76,13 @@ pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<R
         return Ok(response);
     }
     let answer = String::from_utf8_lossy(response.body());
-    let Some(code) = element(&answer, "Code") else {
+    let Some(code) = element_text(&answer, "Code") else {
         bail!(
             "{endpoint} answered with status {status} and not with an STS error; check that the \
             endpoint is a KMS"
         );
     };
-    let message = element(&answer, "Message").unwrap_or_default();
+    let message = element_text(&answer, "Message").unwrap_or_default();
     Err(ServiceError { code, message }.into())
 }
 
@@ -90,7 +90,8 @@ pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<R
 pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> {
     let answer = std::str::from_utf8(response.body()).context("the answer is not UTF-8 text")?;
     let member = |name: &str| {
-        element(answer, name).with_context(|| format!("the answer of {endpoint} has no {name}"))
+        element_text(answer, name)
+            .with_context(|| format!("the answer of {endpoint} has no {name}"))
     };
     Ok(json!({
         "Version": 1,
@@ -102,7 +103,7 @@ pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> 
 }
 
 /// Returns the text of the first element named `name`.
-fn element(xml: &str, name: &str) -> Option<String> {
+fn element_text(xml: &str, name: &str) -> Option<String> {
     let mut tokens = Tokenizer::from(xml).map_while(Result::ok);
     tokens.find(|token| matches!(token, Token::ElementStart { local, .. } if *local == name))?;
     let mut content = String::new();
@@ -136,9 +137,9 @@ mod tests {
     #[test]
     fn xml_element_text_is_extracted_and_unescaped() {
         let xml = "<A><Code>Denied</Code><Message>a &lt;b&gt; &amp;lt; &apos;</Message></A>";
-        assert_eq!(element(xml, "Code").as_deref(), Some("Denied"));
-        assert_eq!(element(xml, "Message").as_deref(), Some("a <b> &lt; '"));
-        assert_eq!(element(xml, "None"), None);
-        assert_eq!(element("<Code>x", "Code"), None);
+        assert_eq!(element_text(xml, "Code").as_deref(), Some("Denied"));
+        assert_eq!(element_text(xml, "Message").as_deref(), Some("a <b> &lt; '"));
+        assert_eq!(element_text(xml, "None"), None);
+        assert_eq!(element_text("<Code>x", "Code"), None);
     }
 }

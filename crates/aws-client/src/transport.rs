@@ -20,7 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response. No operation returns this much.
 pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const ENCODED_CHARS: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// An error response from the service.
 #[derive(Debug, thiserror::Error)]
@@ -56,11 +57,11 @@ pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<R
     let Ok(response) = tokio::time::timeout(TIMEOUT, sending).await else {
         return Err(anyhow!("no answer from {endpoint} within {TIMEOUT:?}"));
     };
-    response.map_err(|error| explain(endpoint, error))
+    response.map_err(|error| explain_error(endpoint, error))
 }
 
 /// Adds the endpoint and a hint to the cause of a failure.
-pub fn explain(endpoint: &Uri, error: RequestError) -> anyhow::Error {
+pub fn explain_error(endpoint: &Uri, error: RequestError) -> anyhow::Error {
     match error {
         RequestError::Connect(why) => anyhow!(why).context(format!("connect to {endpoint}")),
         RequestError::Handshake(why) => anyhow!(why).context(format!(
@@ -77,8 +78,8 @@ pub fn is_https(endpoint: &Uri) -> bool {
 }
 
 /// Encodes fields as a form body.
-pub fn form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let encode = |(name, value)| format!("{name}={}", utf8_percent_encode(value, RESERVED));
+pub fn encode_form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let encode = |(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED_CHARS));
     fields.map(encode).collect::<Vec<_>>().join("&")
 }
 
@@ -111,6 +112,6 @@ mod tests {
     #[test]
     fn form_values_are_percent_encoded() {
         let fields = [("a", "a-._~Z9/+=& é"), ("b", "")];
-        assert_eq!(form(fields.into_iter()), "a=a-._~Z9%2F%2B%3D%26%20%C3%A9&b=");
+        assert_eq!(encode_form(fields.into_iter()), "a=a-._~Z9%2F%2B%3D%26%20%C3%A9&b=");
     }
 }

@@ -57,7 +57,7 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
         if plan.steps.is_empty() || arguments.plan {
             return Ok(());
         }
-        match arguments.mass_deletion(&plan) {
+        match arguments.mass_deletion_count(&plan) {
             Some(deleted) if arguments.deletions == Some(deleted) => {}
             Some(deleted) => confirm_deletions(deleted, plan.entities).await?,
             None if arguments.yes || confirm_plan().await? => {}
@@ -77,7 +77,7 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
 
 impl ApplyArguments {
     /// Returns the number of deletions if the plan is a mass deletion, a sign of a truncated file.
-    fn mass_deletion(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
+    fn mass_deletion_count(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
         let is_whole =
             |step: &&PlannedStep| step.kind() == StepKind::Delete && step.what.is_empty();
         let deleted = plan.steps.iter().filter(is_whole).count();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, RemoteNode};
-use keystead_config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
+use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
 use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 
@@ -68,9 +68,9 @@ impl NodeArguments {
         }
         let file = match &self.config {
             Some(file) => file,
-            None if path_exists(LOCAL_FILE) => Path::new(LOCAL_FILE),
-            None if !path_exists(DEFAULT_DATA_DIR) && path_exists(SYSTEM_FILE) => {
-                Path::new(SYSTEM_FILE)
+            None if path_exists(LOCAL_CONFIG) => Path::new(LOCAL_CONFIG),
+            None if !path_exists(DEFAULT_DATA_DIR) && path_exists(SYSTEM_CONFIG) => {
+                Path::new(SYSTEM_CONFIG)
             }
             None => return Ok(DEFAULT_DATA_DIR.into()),
         };

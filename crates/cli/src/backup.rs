@@ -15,8 +15,8 @@ use keystead_crypto::seal::{Seal, SealedRoot};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{Recovered, RecoverySource};
-use keystead_lifecycle::rehearsal;
-use keystead_node::setup::{ensure_join_secret, member};
+use keystead_lifecycle::test_restore;
+use keystead_node::setup::{ensure_join_secret, local_member};
 use keystead_server::admin::DataDirectoryLock;
 use keystead_server::corrected_statements;
 use keystead_types::{UnixMillis, lower_hex};
@@ -33,7 +33,7 @@ use crate::server::ConfigArguments;
 /// The timeout of a test restore. The node makes no other backup while one runs.
 const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The number of bytes between two progress messages.
-const PROGRESS_BYTES: u64 = 64 << 20;
+const PROGRESS_STEP_BYTES: u64 = 64 << 20;
 
 /// `keystead backup`
 #[derive(Subcommand)]
@@ -53,7 +53,7 @@ pub enum BackupCommand {
     /// List the records in which two backups of a cluster differ.
     Compare {
         #[command(flatten)]
-        opening: OpeningArguments,
+        opening: RootKeyArguments,
         /// First backup file.
         #[arg(value_name = "FIRST")]
         first: PathBuf,
@@ -65,13 +65,13 @@ pub enum BackupCommand {
         output: Output,
     },
     /// Read a whole backup, verify it and show its contents.
-    Verify(ReadArguments),
+    Verify(ReadBackupArguments),
     /// Show the status of scheduled backups.
     Schedule(ShowRegionArguments),
     /// List policies in a backup that this version evaluates differently from the first release.
     ///
     /// Run it before an upgrade: who relied on what such a policy did may be locked out.
-    CheckPolicies(ReadArguments),
+    CheckPolicies(ReadBackupArguments),
     /// Test a backup by restoring it to a temporary directory; nodes do this with scheduled backups
     /// automatically.
     Rehearse {
@@ -84,7 +84,7 @@ pub enum BackupCommand {
     /// Restore a backup into an empty data directory.
     Restore {
         #[command(flatten)]
-        opening: OpeningArguments,
+        opening: RootKeyArguments,
         /// Backup file.
         #[arg(value_name = "FILE")]
         file: PathBuf,
@@ -96,7 +96,7 @@ pub enum BackupCommand {
 
 /// How to open the root key where no node runs.
 #[derive(Args)]
-pub struct OpeningArguments {
+pub struct RootKeyArguments {
     #[command(flatten)]
     config: ConfigArguments,
     #[command(flatten)]
@@ -105,9 +105,9 @@ pub struct OpeningArguments {
 
 /// Arguments of a command that reads one backup.
 #[derive(Args)]
-pub struct ReadArguments {
+pub struct ReadBackupArguments {
     #[command(flatten)]
-    opening: OpeningArguments,
+    opening: RootKeyArguments,
     /// Backup file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -120,7 +120,7 @@ pub struct ReadArguments {
 #[derive(Args)]
 pub struct RecoverArguments {
     #[command(flatten)]
-    opening: OpeningArguments,
+    opening: RootKeyArguments,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -173,7 +173,7 @@ async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) 
         file.write_all(&part.data)?;
         let before = bytes;
         bytes += part.data.len() as u64;
-        if before / PROGRESS_BYTES != bytes / PROGRESS_BYTES {
+        if before / PROGRESS_STEP_BYTES != bytes / PROGRESS_STEP_BYTES {
             eprint_line(&format!("{} MiB", bytes >> 20));
         }
     }
@@ -219,7 +219,7 @@ async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
         std::process::exit(1);
     });
     let samples = path.with_extension("samples");
-    let used = rehearsal::rehearse(path, &samples, &scratch, &config.seals).await;
+    let used = test_restore::rehearse(path, &samples, &scratch, &config.seals).await;
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
     match used? {
         0 => line(&format!("{} can be restored.", path.display())),
@@ -237,7 +237,7 @@ fn open(path: &Path) -> Result<Backup<BufReader<File>>> {
 
 /// Opens a backup file, and finds a seal that unwraps its root key.
 fn open_with_seal(
-    opening: &OpeningArguments,
+    opening: &RootKeyArguments,
     path: &Path,
 ) -> Result<(Backup<BufReader<File>>, Seal)> {
     let config = opening.config.load_for_secrets()?;
@@ -247,7 +247,7 @@ fn open_with_seal(
     Ok((backup, seal))
 }
 
-fn verify(arguments: &ReadArguments) -> Result<()> {
+fn verify(arguments: &ReadBackupArguments) -> Result<()> {
     let (backup, seal) = open_with_seal(&arguments.opening, &arguments.file)?;
     let opened_by = seal.id().to_string();
     let (about, view, _) = backup.read(&[seal])?;
@@ -264,7 +264,7 @@ fn verify(arguments: &ReadArguments) -> Result<()> {
     output::object(arguments.output == Output::Json, &facts)
 }
 
-fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
+fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
     let second = open(paths[1])?;
     let (first, seal) = open_with_seal(opening, paths[0])?;
     if first.about().cluster != second.about().cluster {
@@ -302,7 +302,7 @@ fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Resu
     print_section("Differences", &["Kind", "Difference", "Name"], &rows)
 }
 
-fn check_policies(arguments: &ReadArguments) -> Result<()> {
+fn check_policies(arguments: &ReadBackupArguments) -> Result<()> {
     let (backup, seal) = open_with_seal(&arguments.opening, &arguments.file)?;
     let (_, view, _) = backup.read(&[seal])?;
     let found = corrected_statements(&view).into_iter();
@@ -313,7 +313,7 @@ fn check_policies(arguments: &ReadArguments) -> Result<()> {
     print_section(CORRECTED_HEADING, &CORRECTED_COLUMNS, &found)
 }
 
-async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<()> {
+async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<()> {
     let config = opening.config.load_for_secrets()?;
     fs::create_dir_all(&config.data_dir)?;
     let _hold = DataDirectoryLock::take(&config.data_dir)?;
@@ -426,13 +426,13 @@ fn restore_data_dir(config: &Config, source: RecoverySource) -> Result<()> {
     let clock: UnixMillis = source.view().clock();
     let seals = usable_seals(config, source.view().sealed_roots())?;
     ensure_join_secret(config)?;
-    let Recovered { node, incarnation, former } =
-        source.recover_into(&config.data_dir, member(config, None), &seals)?;
+    let Recovered { node, incarnation, old_data_dir } =
+        source.recover_into(&config.data_dir, local_member(config, None), &seals)?;
     line(&format!("{} continues from {clock} as node {node},", config.region))?;
     line(&format!(
         "in incarnation {incarnation}. Start it with `keystead server`; let new nodes join it."
     ))?;
-    match former {
+    match old_data_dir {
         Some(folder) => line(&format!("Delete {} when everything works.", folder.display())),
         None => Ok(()),
     }

@@ -17,7 +17,7 @@ use keystead_lifecycle::cluster;
 use keystead_node::setup::{ensure_join_secret, open_audit, setup, ticket};
 use keystead_node::{declared, serve};
 use keystead_raft::peer::join::Admission;
-use keystead_raft::peer::{GrpcTransport, Realm};
+use keystead_raft::peer::{ClusterIdentity, GrpcTransport};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
@@ -326,7 +326,7 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
 /// The interval at which the progress of a CA rotation is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A running member finishes a rotation step within this time. Slower members are reported.
-const SLOW_MEMBER_AFTER: Duration = Duration::from_secs(5);
+const SLOW_MEMBER_LIMIT: Duration = Duration::from_secs(5);
 
 /// Replaces the CA of the members' certificates, and waits until all members have switched.
 async fn rotate_authority(node: &NodeArguments) -> Result<()> {
@@ -348,7 +348,7 @@ async fn rotate_authority(node: &NodeArguments) -> Result<()> {
         }
         if status.waiting_for != waiting.1 {
             (waiting, reported) = ((Instant::now(), status.waiting_for), false);
-        } else if !reported && !waiting.1.is_empty() && waiting.0.elapsed() >= SLOW_MEMBER_AFTER {
+        } else if !reported && !waiting.1.is_empty() && waiting.0.elapsed() >= SLOW_MEMBER_LIMIT {
             eprint_line(&format!("Waiting for: {}", waiting.1.join(", ")));
             reported = true;
         }
@@ -399,7 +399,7 @@ fn read_admission(text: &str) -> Result<cluster::IssuedAdmission> {
     });
     let number =
         |name: &str| Ok::<_, anyhow::Error>(u64::from_str_radix(&text(&value, name)?, 16)?);
-    let realm = Realm {
+    let cluster_identity = ClusterIdentity {
         cluster: text(&value, "ClusterId")?.parse()?,
         incarnation: Incarnation(number("Incarnation")?),
     };
@@ -407,12 +407,12 @@ fn read_admission(text: &str) -> Result<cluster::IssuedAdmission> {
         node: NodeId(number("NodeId")?),
         key: bytes(&value, "Key")?.into(),
         admission: Admission {
-            realm,
+            cluster_identity,
             region: text(&value, "Region")?.parse()?,
             certificate: bytes(&value, "Certificate")?,
             authority: bytes(&value, "Authority")?,
             roots: roots.collect::<Result<_>>()?,
-            letter: Vec::new(),
+            encrypted_key: Vec::new(),
         },
     })
 }

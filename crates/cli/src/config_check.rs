@@ -9,7 +9,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use keystead_config::Config;
 use keystead_lifecycle::seals::AutomaticSeals;
-use keystead_node::setup::{operator_tls, ticket, tls};
+use keystead_node::setup::{load_tls, operator_tls, ticket};
 use keystead_oidc::{IssuerConfig, Issuers};
 use keystead_telemetry::Otlp;
 
@@ -41,7 +41,7 @@ pub fn config(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let files = files.filter(|path| path.exists()).map(Path::to_owned).collect();
     let files = AutomaticSeals { files, ..AutomaticSeals::default() };
     files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
-    tls(&config)?;
+    load_tls(&config)?;
     operator_tls(&config)?;
     let secret = config.cluster.join_secret.as_deref().filter(|path| path.exists());
     secret.map(ticket).transpose()?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use http::Uri;
-use keystead_aws_client::sts::{Role, SESSION_NAME};
+use keystead_aws_client::sts::{DEFAULT_SESSION_NAME, Role};
 
 use crate::output;
 
@@ -19,7 +19,7 @@ pub struct RoleArguments {
     #[arg(long, env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
     endpoint: Uri,
     /// Role session name.
-    #[arg(long, env = "AWS_ROLE_SESSION_NAME", default_value = SESSION_NAME, value_name = "NAME")]
+    #[arg(long, env = "AWS_ROLE_SESSION_NAME", default_value = DEFAULT_SESSION_NAME, value_name = "NAME")]
     session_name: String,
     /// Duration of the credentials in seconds.
     #[arg(long, value_name = "SECONDS")]

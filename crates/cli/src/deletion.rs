@@ -46,7 +46,8 @@ pub async fn schedule(
         return output::object(true, &answer);
     }
     let key = answer["KeyId"].as_str().unwrap_or(key_id);
-    let when = time(&answer["DeletionDate"]).map_or_else(String::new, |time| format!(" at {time}"));
+    let when =
+        parse_time(&answer["DeletionDate"]).map_or_else(String::new, |time| format!(" at {time}"));
     output::text(&format!("{key} cannot be used any more and will be deleted{when}"))
 }
 
@@ -61,8 +62,8 @@ async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>>
         Err(error) => return Err(error),
     };
     let last = &answer["KeyLastUsage"];
-    let Some(at) = time(&last["Timestamp"]) else {
-        let since = time(&answer["TrackingStartDate"]).unwrap_or_default();
+    let Some(at) = parse_time(&last["Timestamp"]) else {
+        let since = parse_time(&answer["TrackingStartDate"]).unwrap_or_default();
         return Ok(vec![format!("The key was not used since {since}.")]);
     };
     let operation = last["Operation"].as_str().unwrap_or_default();
@@ -77,6 +78,6 @@ async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>>
 
 /// Parses a timestamp in seconds since the epoch.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
-fn time(value: &Value) -> Option<UnixMillis> {
+fn parse_time(value: &Value) -> Option<UnixMillis> {
     Some(UnixMillis((value.as_f64()?.max(0.0) * 1000.0) as u64))
 }

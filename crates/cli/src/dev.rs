@@ -14,7 +14,7 @@ use keystead_types::Region;
 use crate::account::show_new_accounts;
 use crate::logging;
 use crate::output::line;
-use crate::secret::harden;
+use crate::secret::harden_process;
 
 /// Arguments of `keystead dev`.
 #[derive(Args)]
@@ -38,7 +38,7 @@ pub struct DevArguments {
     #[arg(
         long = "account",
         default_value = "000000000000:test:test",
-        value_parser = seed::account,
+        value_parser = seed::parse_account,
         value_name = "ID[:ACCESS_KEY:SECRET]"
     )]
     accounts: Vec<seed::AccountSeed>,
@@ -57,7 +57,7 @@ pub struct DevArguments {
 pub async fn run(arguments: DevArguments) -> Result<()> {
     logging::install(false);
     let signals = Signals::watch()?;
-    harden();
+    harden_process();
     check_address(&arguments)?;
     if !arguments.ephemeral {
         dev::refuse_server_directory(&arguments.data_dir, &arguments.regions)?;

@@ -22,13 +22,13 @@ fn as_json(response: &proto::ErasureStatusResponse) -> Value {
         json!({
             "Name": node.name,
             "NodeId": node.node_id,
-            "ErasedAt": time(node.erased_ms),
+            "ErasedAt": format_time(node.erased_ms),
         })
     };
     json!({
         "KeyArn": response.key,
         "KeyExists": response.exists,
-        "MaterialLostAt": time(response.lost_ms),
+        "MaterialLostAt": format_time(response.lost_ms),
         "MaterialLostAtIndex": response.lost_ms.map(|_| response.lost_index),
         "Erased": response.lost_ms.is_some() && is_erased_everywhere(response),
         "Nodes": response.nodes.iter().map(node).collect::<Vec<_>>(),
@@ -37,12 +37,12 @@ fn as_json(response: &proto::ErasureStatusResponse) -> Value {
 }
 
 fn show(response: &proto::ErasureStatusResponse) -> Result<()> {
-    let Some(lost) = time(response.lost_ms) else {
+    let Some(lost) = format_time(response.lost_ms) else {
         return output::text(&format!("{} has not lost any material", response.key));
     };
     let exists = if response.exists { "lost material" } else { "was deleted" };
     output::text(&format!("{} {exists} at {lost}", response.key))?;
-    let rows: Vec<Value> = response.nodes.iter().map(row).collect();
+    let rows: Vec<Value> = response.nodes.iter().map(node_row).collect();
     output::table(&["Node", "Name", "Erased"], &rows)?;
     if response.nodes.iter().any(|node| node.erased_ms.is_none()) {
         output::line("Members without a time may still have a copy on their disks.")?;
@@ -60,8 +60,8 @@ fn show(response: &proto::ErasureStatusResponse) -> Result<()> {
     Ok(())
 }
 
-fn row(node: &proto::NodeErasure) -> Value {
-    let erased = time(node.erased_ms).unwrap_or_else(|| "not yet".into());
+fn node_row(node: &proto::NodeErasure) -> Value {
+    let erased = format_time(node.erased_ms).unwrap_or_else(|| "not yet".into());
     json!({ "Node": node.node_id, "Name": node.name, "Erased": erased })
 }
 
@@ -69,6 +69,6 @@ fn is_erased_everywhere(response: &proto::ErasureStatusResponse) -> bool {
     response.copies.is_empty() && response.nodes.iter().all(|node| node.erased_ms.is_some())
 }
 
-fn time(millis: Option<u64>) -> Option<String> {
+fn format_time(millis: Option<u64>) -> Option<String> {
     millis.map(|millis| UnixMillis(millis).to_string())
 }

@@ -38,7 +38,7 @@ struct RequestArguments {
     account: Option<AccountId>,
     /// Condition key of the request, such as aws:SourceIp=10.0.0.1 or
     /// kms:EncryptionContext:dept=finance; may be repeated.
-    #[arg(long = "context", value_name = "KEY=VALUE", value_parser = condition_value)]
+    #[arg(long = "context", value_name = "KEY=VALUE", value_parser = parse_condition)]
     context: Vec<(String, String)>,
 }
 
@@ -123,7 +123,7 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
     let request = proto::WhoCanRequest { region, supposition };
     let response = arguments.node.connect().await?.api().who_can(request).await.into_message()?;
     if arguments.shown.is_json() {
-        let able: Vec<Value> = response.able.iter().map(able_as_json).collect();
+        let able: Vec<Value> = response.able.iter().map(principal_as_json).collect();
         let answer = json!({
             "Action": response.action,
             "KeyArn": response.key,
@@ -133,12 +133,12 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
         });
         return output::object(true, &answer);
     }
-    let rows: Vec<Value> = response.able.iter().map(able_row).collect();
+    let rows: Vec<Value> = response.able.iter().map(principal_row).collect();
     output::table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
     show_notes(&response.notes)
 }
 
-fn able_as_json(able: &proto::Able) -> Value {
+fn principal_as_json(able: &proto::Able) -> Value {
     let decision = able.decision.clone().unwrap_or_default();
     json!({
         "Principal": able.principal,
@@ -149,7 +149,7 @@ fn able_as_json(able: &proto::Able) -> Value {
     })
 }
 
-fn able_row(able: &proto::Able) -> Value {
+fn principal_row(able: &proto::Able) -> Value {
     let by = able.decision.iter().flat_map(|decision| &decision.by);
     json!({
         "Principal": able.principal,
@@ -169,10 +169,10 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
         .iter()
         .map(|open| json!({ "KeyArn": open.key, "Statement": open.statement, "Sid": open.sid }))
         .collect();
-    let old: Vec<Value> = response.old_access_keys.iter().map(access_key).collect();
-    let root: Vec<Value> = response.root_access_keys.iter().map(access_key).collect();
+    let old: Vec<Value> = response.old_access_keys.iter().map(access_key_row).collect();
+    let root: Vec<Value> = response.root_access_keys.iter().map(access_key_row).collect();
     let corrected: Vec<Value> = response.corrected.iter().map(corrected_statement_row).collect();
-    let published: Vec<Value> = response.publishing_aliases.iter().map(publishing_alias).collect();
+    let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
         .iter()
@@ -212,7 +212,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     Ok(())
 }
 
-fn publishing_alias(alias: &proto::PublishingAlias) -> Value {
+fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
     let since = UnixMillis(alias.updated_ms).to_string();
     json!({ "KeyArn": alias.key, "AliasName": alias.name, "Since": since })
 }
@@ -261,7 +261,7 @@ fn days(text: &str) -> Result<u64> {
     millis.context("expected a number of days, such as 90d")
 }
 
-fn condition_value(text: &str) -> Result<(String, String)> {
+fn parse_condition(text: &str) -> Result<(String, String)> {
     let (key, value) = text.split_once('=').context("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }
@@ -307,7 +307,7 @@ fn step_row(step: &proto::Step) -> Value {
     json!({ "Effect": effect(step), "Of": of, "Why it did not decide": why })
 }
 
-fn access_key(key: &proto::AccessKey) -> Value {
+fn access_key_row(key: &proto::AccessKey) -> Value {
     json!({
         "AccessKeyId": key.id,
         "Owner": key.owner,
@@ -353,8 +353,8 @@ mod tests {
 
     #[test]
     fn condition_value_may_contain_an_equals_sign() {
-        let read = condition_value("kms:EncryptionContext:a=b=c").unwrap();
+        let read = parse_condition("kms:EncryptionContext:a=b=c").unwrap();
         assert_eq!(read, ("kms:EncryptionContext:a".into(), "b=c".into()));
-        assert!(condition_value("aws:SourceIp").is_err());
+        assert!(parse_condition("aws:SourceIp").is_err());
     }
 }

@@ -15,7 +15,7 @@ use keystead_crypto::OperationError;
 use keystead_crypto::import::{self, WrappingAlgorithm};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
 use keystead_crypto::public::PublicKey;
-use keystead_crypto::spec::{self, MAX_HMAC_KEY, Use};
+use keystead_crypto::spec::{self, MAX_HMAC_KEY_LEN, Usage};
 use keystead_types::{KeySpec, UnixMillis};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -26,7 +26,7 @@ use crate::output;
 
 /// The size limit of the input, which is more than any single key needs.
 const MAX_FILE_BYTES: usize = 16 * 1024;
-const STANDARD_INPUT: &str = "-";
+const STDIN_PATH: &str = "-";
 /// The first byte of PKCS#8 in DER and in BER.
 const ASN1_SEQUENCE_TAG: u8 = 0x30;
 
@@ -60,12 +60,12 @@ pub struct ImportArguments {
 
 /// Imports the material of a file into a key.
 pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Result<()> {
-    let content = read(&arguments.file)?;
+    let content = read_input(&arguments.file)?;
     let answer = client.call("DescribeKey", &json!({ "KeyId": arguments.key_id })).await?;
     let metadata = &answer["KeyMetadata"];
     let spec: KeySpec = text(metadata, "KeySpec").parse().context("read the key's spec")?;
     let name = output::escaped(&arguments.file.to_string_lossy());
-    let material = material(spec, content, &name)?;
+    let material = parse_material(spec, content, &name)?;
     let algorithm =
         arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::for_material(spec));
 
@@ -103,9 +103,9 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
 }
 
 /// Reads a file into a zeroising buffer, without leaving copies in other buffers.
-fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
+fn read_input(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     let failed = || format!("read {}", path.display());
-    let file = if path == Path::new(STANDARD_INPUT) {
+    let file = if path == Path::new(STDIN_PATH) {
         File::from(io::stdin().as_fd().try_clone_to_owned().with_context(failed)?)
     } else {
         let file = File::open(path).with_context(failed)?;
@@ -130,7 +130,11 @@ fn warn_if_readable(path: &Path, file: &File) -> io::Result<()> {
 
 /// Returns the key material in a file, decoded from PEM if necessary. Validates it as the service
 /// would, so that a mistake is reported before import parameters are requested.
-fn material(spec: KeySpec, content: Zeroizing<Vec<u8>>, name: &str) -> Result<Zeroizing<Vec<u8>>> {
+fn parse_material(
+    spec: KeySpec,
+    content: Zeroizing<Vec<u8>>,
+    name: &str,
+) -> Result<Zeroizing<Vec<u8>>> {
     let has_der = !spec::of(spec).public_key || content.first() == Some(&ASN1_SEQUENCE_TAG);
     let material = if has_der { content } else { pkcs8_from_pem(&content, name)? };
     match KeyMaterial::import(spec, &material) {
@@ -158,8 +162,10 @@ fn pkcs8_from_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
 /// Describes the key material that a spec requires, for an error message.
 fn expected_format(spec: KeySpec, len: usize) -> String {
     let raw = |lengths| format!("it must be {lengths} raw bytes, not hex or base64, and has {len}");
-    match spec::of(spec).uses {
-        [Use::GenerateVerifyMac([mac, ..])] => raw(format!("{} to {MAX_HMAC_KEY}", mac.key)),
+    match spec::of(spec).usages {
+        [Usage::GenerateVerifyMac([mac, ..])] => {
+            raw(format!("{} to {MAX_HMAC_KEY_LEN}", mac.key_len))
+        }
         _ if spec == KeySpec::SymmetricDefault => raw("32".into()),
         _ => "it must be a sound private key of exactly this kind".into(),
     }

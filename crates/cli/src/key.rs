@@ -83,7 +83,7 @@ enum KeyCommand {
         /// Key id, ARN or alias.
         key: String,
         /// Encryption context pair: `name=value`; may be repeated.
-        #[arg(long = "context", value_parser = pair)]
+        #[arg(long = "context", value_parser = parse_pair)]
         context: Vec<(String, String)>,
     },
     /// Decrypt a base64 ciphertext from standard input and print the plaintext.
@@ -92,7 +92,7 @@ enum KeyCommand {
         #[arg(long)]
         key: Option<String>,
         /// Encryption context pair: `name=value`; may be repeated.
-        #[arg(long = "context", value_parser = pair)]
+        #[arg(long = "context", value_parser = parse_pair)]
         context: Vec<(String, String)>,
     },
 }
@@ -114,7 +114,11 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
         KeyCommand::Rotate { key_id } => {
             let input = json!({ "KeyId": key_id });
-            output::member(json, &client().await?.call("RotateKeyOnDemand", &input).await?, "KeyId")
+            output::print_member(
+                json,
+                &client().await?.call("RotateKeyOnDemand", &input).await?,
+                "KeyId",
+            )
         }
         KeyCommand::ScheduleDeletion { key_id, pending_window_in_days, yes } => {
             deletion::schedule(&client().await?, json, &key_id, pending_window_in_days, yes).await
@@ -123,9 +127,9 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,
         KeyCommand::Encrypt { key, context } => {
             let (client, context) = (client().await?, BTreeMap::from_iter(context));
-            let data = STANDARD.encode(standard_input()?);
+            let data = STANDARD.encode(read_stdin()?);
             let input = json!({ "KeyId": key, "Plaintext": data, "EncryptionContext": context });
-            output::member(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
+            output::print_member(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
         }
         KeyCommand::Decrypt { key, context } => decrypt(&client().await?, json, key, context).await,
     }
@@ -150,7 +154,7 @@ async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>)
             .await
             .with_context(|| format!("key {key} was created, but not its alias"))?;
     }
-    output::member(json, metadata, "KeyId")
+    output::print_member(json, metadata, "KeyId")
 }
 
 async fn list(client: &Client, json: bool) -> Result<()> {
@@ -180,7 +184,7 @@ async fn decrypt(
     key: Option<String>,
     context: Vec<(String, String)>,
 ) -> Result<()> {
-    let ciphertext = String::from_utf8(standard_input()?).context("read base64")?;
+    let ciphertext = String::from_utf8(read_stdin()?).context("read base64")?;
     let context = BTreeMap::from_iter(context);
     let mut input = json!({ "CiphertextBlob": ciphertext.trim(), "EncryptionContext": context });
     if let Some(key) = key {
@@ -210,13 +214,13 @@ async fn list_all_pages(client: &Client, operation: &str, member: &str) -> Resul
     }
 }
 
-fn standard_input() -> Result<Vec<u8>> {
+fn read_stdin() -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     std::io::stdin().read_to_end(&mut bytes).context("read standard input")?;
     Ok(bytes)
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
+fn parse_pair(text: &str) -> Result<(String, String), String> {
     text.split_once('=')
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .ok_or_else(|| format!("{text:?} is not of the form name=value"))

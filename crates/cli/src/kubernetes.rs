@@ -9,13 +9,13 @@ use clap::{Args, Subcommand};
 use http::Uri;
 use keystead_aws_client::transport::is_https;
 use keystead_config::duration;
-use keystead_gateways::kubernetes::{Identity, Nodes, Plugin, socket};
+use keystead_gateways::kubernetes::{FailoverClient, Identity, Plugin, socket};
 use keystead_node::signals::{Signals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
 use crate::logging;
 use crate::output::line;
-use crate::secret::harden;
+use crate::secret::harden_process;
 
 /// The commands of `keystead kubernetes`.
 #[derive(Subcommand)]
@@ -36,12 +36,12 @@ pub struct KmsArguments {
         env = "AWS_ENDPOINT_URL_KMS",
         required = true,
         value_delimiter = ',',
-        value_parser = endpoint,
+        value_parser = parse_endpoint,
         value_name = "URL"
     )]
     endpoints: Vec<Uri>,
     /// Unix socket to listen on.
-    #[arg(long, default_value = "/run/keystead-kms/kms.sock", value_parser = socket::path, value_name = "PATH")]
+    #[arg(long, default_value = "/run/keystead-kms/kms.sock", value_parser = socket::parse_path, value_name = "PATH")]
     socket: PathBuf,
     /// Value of kubernetes-cluster in the encryption context; never change it for a cluster.
     #[arg(long, default_value = "kubernetes", value_name = "NAME")]
@@ -61,10 +61,11 @@ pub struct KmsArguments {
 pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
     logging::install(true);
     let (mut signals, _ignored) = (Signals::watch()?, watch_sighup()?);
-    harden();
+    harden_process();
     let identity = identity(&arguments)?;
     let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
-    let plugin = Arc::new(Plugin::new(Nodes::new(endpoints, identity), key, cluster, timeout));
+    let plugin =
+        Arc::new(Plugin::new(FailoverClient::new(endpoints, identity), key, cluster, timeout));
     let listener = socket::listen(&socket).await;
     let listener = listener.with_context(|| format!("listen on {}", socket.display()))?;
     line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
@@ -79,10 +80,10 @@ fn identity(arguments: &KmsArguments) -> Result<Identity> {
         ensure!(arguments.endpoints.iter().all(is_https), "--tls-certificate needs https:// URLs");
         return Ok(Identity::Certificate { chain, key });
     }
-    Ok(Identity::AccessKey { region: region_in(&arguments.key) })
+    Ok(Identity::AccessKey { region: arn_region(&arguments.key) })
 }
 
-fn region_in(arn: &str) -> Option<Region> {
+fn arn_region(arn: &str) -> Option<Region> {
     let of_key = arn.parse().map(|arn: KeyArn| arn.region).ok();
     of_key.or_else(|| arn.parse().map(|arn: AliasArn| arn.region).ok())
 }
@@ -92,13 +93,13 @@ fn key(text: &str) -> Result<String> {
     ensure!(
         key.parse::<KeyId>().is_ok()
             || key.parse::<AliasName>().is_ok()
-            || region_in(key).is_some(),
+            || arn_region(key).is_some(),
         "expected a key id, an ARN or alias/NAME"
     );
     Ok(key.to_owned())
 }
 
-fn endpoint(text: &str) -> Result<Uri> {
+fn parse_endpoint(text: &str) -> Result<Uri> {
     keystead_oidc::secure_url(text.trim())
         .context("expected https://HOST:PORT; http:// works only on the loopback address")
 }

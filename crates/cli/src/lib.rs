@@ -146,12 +146,12 @@ pub fn run(commit: &'static str) -> ExitCode {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     // Only a node starts an HSM worker, so this command is not in the help or the completions.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
-        secret::harden();
+        secret::harden_process();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
     }
     redact::hide_arguments();
     build_info::set_commit(commit);
-    let arguments = arguments(commit);
+    let arguments = parse_arguments(commit);
     let runtime = Builder::new_multi_thread().event_interval(EVENT_INTERVAL).enable_all().build();
     let runtime = match runtime.context("start the runtime") {
         Ok(runtime) => runtime,
@@ -198,7 +198,7 @@ pub fn run(commit: &'static str) -> ExitCode {
         .map(|()| ExitCode::SUCCESS)
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
-    logging::finish();
+    logging::flush();
     result.unwrap_or_else(|error| report(&error, failed))
 }
 
@@ -214,7 +214,7 @@ fn exit_with_clap_error(error: &clap::Error) -> ! {
 }
 
 /// Parses the command line, or exits with the help, the version or an error.
-fn arguments(commit: &str) -> Arguments {
+fn parse_arguments(commit: &str) -> Arguments {
     let version: &str = format!("{VERSION} (commit {commit})").leak();
     let matches = Arguments::command().version(version).try_get_matches();
     let arguments = matches.and_then(|matches| Arguments::from_arg_matches(&matches));

@@ -8,15 +8,16 @@ use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 
 /// The default filter. It mutes openraft's errors about its stopped core when a node shuts down.
-const FILTER: &str =
+const DEFAULT_FILTER: &str =
     "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 /// The guard of the log writer thread. Dropping the guard flushes the remaining lines.
-static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
+static WRITER_GUARD: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 
 /// Installs the subscriber. `json` selects the machine-readable format.
 pub fn install(json: bool) {
-    let filter = EnvFilter::try_from_env("KEYSTEAD_LOG").unwrap_or_else(|_| EnvFilter::new(FILTER));
+    let filter =
+        EnvFilter::try_from_env("KEYSTEAD_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())
@@ -25,7 +26,7 @@ pub fn install(json: bool) {
     let _ = if json {
         // Drop lines if standard error is not being read, so that logging never blocks a node.
         let (writer, guard) = NonBlocking::new(redact::Stderr);
-        if let Ok(mut kept) = WRITER.lock() {
+        if let Ok(mut kept) = WRITER_GUARD.lock() {
             *kept = Some(guard);
         }
         builder.json().with_writer(writer).try_init()
@@ -35,6 +36,6 @@ pub fn install(json: bool) {
 }
 
 /// Flushes the log, provided that standard error is still being read.
-pub fn finish() {
-    drop(WRITER.lock().ok().and_then(|mut writer| writer.take()));
+pub fn flush() {
+    drop(WRITER_GUARD.lock().ok().and_then(|mut writer| writer.take()));
 }

@@ -27,7 +27,7 @@ pub fn text(text: &str) -> Result<()> {
 
 /// Escapes control characters, so that they never reach the terminal.
 pub fn escaped(text: &str) -> String {
-    text.chars().flat_map(printable).collect()
+    text.chars().flat_map(escape_char).collect()
 }
 
 /// Prints an object as JSON, or with one member per line.
@@ -44,7 +44,7 @@ pub fn object(json: bool, value: &Value) -> Result<()> {
 }
 
 /// Prints a response as JSON, or else one of its members.
-pub fn member(json: bool, response: &Value, name: &str) -> Result<()> {
+pub fn print_member(json: bool, response: &Value, name: &str) -> Result<()> {
     if json { object(true, response) } else { line(response[name].as_str().unwrap_or_default()) }
 }
 
@@ -75,7 +75,7 @@ fn cell(value: &Value) -> String {
     }
 }
 
-fn printable(character: char) -> Vec<char> {
+fn escape_char(character: char) -> Vec<char> {
     if character.is_control() { character.escape_default().collect() } else { vec![character] }
 }
 

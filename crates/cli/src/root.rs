@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
 use crate::seal::{parse_shares, show_shares};
-use crate::secret::{ask_new_passphrase, confirmed, eprint_line, require_terminal};
+use crate::secret::{ask_new_passphrase, ask_yes_no, eprint_line, require_terminal};
 
 /// `keystead root`
 #[derive(Subcommand)]
@@ -98,7 +98,7 @@ async fn rotate(
         // Without the new shares the nodes could not be unsealed, so confirm that they arrived.
         "Does everybody have their share? From now on the old ones open nothing new."
     };
-    if !yes && !confirmed(question)? {
+    if !yes && !ask_yes_no(question)? {
         bail!("the root key was not changed; discard the new shares");
     }
     let request = proto::RotateRootRequest { region: region.name(), id: next.id };

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::arguments::{NodeArguments, RegionArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
 use crate::secret::{
-    SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line, warn,
+    SecretArguments, ask_new_passphrase, ask_optional, ask_secret, ask_yes_no, eprint_line, warn,
 };
 
 /// How long `keystead unseal` waits for the node to start.
@@ -129,7 +129,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
             // The new seal is added first, so a failure leaves one seal too many, never too few.
             add(&region, new).await?;
             let asked = !yes && is_interactive();
-            if asked && !confirmed(&format!("Remove {seal}?"))? {
+            if asked && !ask_yes_no(&format!("Remove {seal}?"))? {
                 bail!("nothing was removed: both seals open the root key");
             }
             remove(&region, vec![seal]).await
@@ -163,7 +163,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
                 bail!("the node is not sealed; its state: {state}");
             }
         }
-        given.push(ask("Passphrase or share: ")?);
+        given.push(ask_secret("Passphrase or share: ")?);
         // A terminal user enters one share, but a file or a pipe may supply several.
         while !std::io::stdin().is_terminal()
             && let Some(more) = ask_optional("")?
@@ -292,7 +292,7 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
             Err(error) => return Err(error.into()),
         }
         request.secrets.clear();
-        while let secret = ask("Passphrase or share: ")?
+        while let secret = ask_secret("Passphrase or share: ")?
             && !secret.is_empty()
         {
             request.secrets.push(secret.to_string());
@@ -324,7 +324,7 @@ fn prompt_for_shares(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     let mut entered = BTreeMap::new();
     while entered.len() < usize::from(needed) {
         let number = entered.len() + 1;
-        match Share::parse(&ask(&format!("Share {number} of {needed}: "))?) {
+        match Share::parse(&ask_secret(&format!("Share {number} of {needed}: "))?) {
             Ok(share) if !shares.iter().any(|shown| **shown == *share.to_text()) => {
                 eprint_line("this share belongs to another seal");
             }

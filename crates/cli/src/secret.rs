@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_config::redact;
 use keystead_crypto::seal::{self, Seal, SealedRoot};
-use keystead_lifecycle::seals::{AutomaticSeals, SecretError, Secrets};
+use keystead_lifecycle::seals::{AutomaticSeals, SecretCollector, SecretError};
 use keystead_types::ClusterId;
 use zeroize::Zeroizing;
 
@@ -52,7 +52,7 @@ impl SecretArguments {
         roots: &[SealedRoot],
         cluster: ClusterId,
     ) -> Result<Seal> {
-        let mut secrets = Secrets::default();
+        let mut secrets = SecretCollector::default();
         let mut offer = |secret: &str| {
             let (progress, opened) = secrets.submit(secret, roots, cluster)?;
             if opened.is_none() {
@@ -80,7 +80,7 @@ impl SecretArguments {
             ids.join(", ")
         ));
         loop {
-            match offer(&ask("Passphrase or share: ")?) {
+            match offer(&ask_secret("Passphrase or share: ")?) {
                 Ok(Some(seal)) => return Ok(seal),
                 Ok(None) => {}
                 Err(error) if stdin().is_terminal() => eprint_line(&error.to_string()),
@@ -91,7 +91,7 @@ impl SecretArguments {
 }
 
 /// Hardens the process to protect the secrets in its memory. Failures are only logged.
-pub fn harden() {
+pub fn harden_process() {
     for failure in keystead_crypto::memory::harden_process() {
         tracing::warn!(%failure, "this process could not be hardened");
     }
@@ -118,12 +118,12 @@ fn read_file(path: &Path) -> Result<Zeroizing<String>> {
 }
 
 /// Prompts for a secret without echo. Without a terminal, reads a line of standard input.
-pub fn ask(prompt: &str) -> Result<Zeroizing<String>> {
+pub fn ask_secret(prompt: &str) -> Result<Zeroizing<String>> {
     let nothing = "there is neither a terminal nor a line on standard input to read a secret from";
     ask_optional(prompt)?.context(nothing)
 }
 
-/// Like [`ask`], but returns `None` at the end of standard input.
+/// Like [`ask_secret`], but returns `None` at the end of standard input.
 pub fn ask_optional(prompt: &str) -> Result<Option<Zeroizing<String>>> {
     if stdin().is_terminal() {
         let typed = rpassword::prompt_password(prompt).context("ask for a secret")?;
@@ -136,8 +136,8 @@ pub fn ask_optional(prompt: &str) -> Result<Option<Zeroizing<String>>> {
 
 /// Prompts for a new passphrase, twice if there is a terminal.
 pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
-    let passphrase = ask("New passphrase: ")?;
-    if stdin().is_terminal() && *ask("Repeat the passphrase: ")? != *passphrase {
+    let passphrase = ask_secret("New passphrase: ")?;
+    if stdin().is_terminal() && *ask_secret("Repeat the passphrase: ")? != *passphrase {
         bail!("the entries do not match; nothing was changed");
     }
     Ok(passphrase)
@@ -151,12 +151,12 @@ pub fn require_terminal() -> Result<()> {
 
 /// Fails unless `yes` is set or the operator confirms at the terminal.
 pub fn confirm(yes: bool, question: &str) -> Result<()> {
-    ensure!(yes || confirmed(question)?, "nothing was changed");
+    ensure!(yes || ask_yes_no(question)?, "nothing was changed");
     Ok(())
 }
 
 /// Asks a question at the terminal, and returns whether the answer is "yes".
-pub fn confirmed(question: &str) -> Result<bool> {
+pub fn ask_yes_no(question: &str) -> Result<bool> {
     require_terminal()?;
     write!(std::io::stderr(), "{question} Enter \"yes\" to continue: ")?;
     let mut answer = String::new();

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use clap::Args;
 use futures::FutureExt;
-use keystead_config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
+use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
 use keystead_node::signals::{Signals, watch_sighup};
 
 use crate::logging;
-use crate::secret::harden;
+use crate::secret::harden_process;
 
 /// Arguments that name a configuration.
 #[derive(Args)]
@@ -23,15 +23,15 @@ pub struct ConfigArguments {
 impl ConfigArguments {
     /// Returns the given configuration file, or else the default one.
     pub fn path(&self) -> &Path {
-        let default = || [LOCAL_FILE, SYSTEM_FILE].into_iter().find(|file| path_exists(file));
-        self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_FILE)))
+        let default = || [LOCAL_CONFIG, SYSTEM_CONFIG].into_iter().find(|file| path_exists(file));
+        self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_CONFIG)))
     }
 
     /// Loads the configuration for a command that handles the root key. First starts the log and
     /// hardens the process.
     pub fn load_for_secrets(&self) -> Result<Config> {
         logging::install(false);
-        harden();
+        harden_process();
         Config::load(self.path())
     }
 }
@@ -41,7 +41,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     logging::install(true);
     // `late` catches signals that arrive during sealing, when `signals` is no longer awaited.
     let (signals, mut late, hangups) = (Signals::watch()?, Signals::watch()?, watch_sighup()?);
-    harden();
+    harden_process();
     let config = Config::load(arguments.path())?;
     let sealed = keystead_node::server::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.received().now_or_never().is_some();
@@ -51,7 +51,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
 /// Re-executes the program with the same arguments, so that none of this process's memory remains.
 fn restart_sealed() -> Result<()> {
     tracing::info!("the node is sealed");
-    logging::finish();
+    logging::flush();
     let mut arguments = std::env::args_os();
     let mut command = std::process::Command::new("/proc/self/exe");
     command.arg0(arguments.next().unwrap_or_default());

@@ -35,12 +35,12 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     let client = Client::from_environment(endpoint.as_deref()).await?;
     let own = client.credentials();
     if let Some(token) = &own.session_token {
-        return print(token, &own.secret_access_key, cluster_wants_proof(&client).await);
+        return print_token(token, &own.secret_access_key, cluster_wants_proof(&client).await);
     }
     let seconds = arguments.duration.to_string();
     let response = client.call_sts("GetSessionToken", &[("DurationSeconds", &seconds)]).await?;
     let new = sts::credentials(client.endpoint(), &response)?;
-    print(text(&new, "SessionToken"), text(&new, "SecretAccessKey"), wants_proof(&response))
+    print_token(text(&new, "SessionToken"), text(&new, "SecretAccessKey"), wants_proof(&response))
 }
 
 /// Asks whether the cluster expects a token proof. An existing session's token can be printed
@@ -64,7 +64,7 @@ fn wants_proof(response: &Response<Bytes>) -> bool {
 }
 
 /// Prints the token. Older nodes reject a proof, so it is omitted for their clusters.
-fn print(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
+fn print_token(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
     if with_proof {
         return output::line(&token_proof::bearer_token(session_token, secret));
     }

@@ -16,7 +16,7 @@ use keystead_types::{KeyArn, KeyId};
 
 use crate::logging;
 use crate::output::line;
-use crate::secret::harden;
+use crate::secret::harden_process;
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
@@ -24,7 +24,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 #[derive(Args)]
 pub struct XksArguments {
     /// HMAC_256 key to serve, by id or ARN; NAME is its XksKeyId in AWS, by default the key id. Repeatable.
-    #[arg(long = "key", required = true, value_parser = named_key, value_name = "[NAME=]KEY")]
+    #[arg(long = "key", required = true, value_parser = parse_named_key, value_name = "[NAME=]KEY")]
     keys: Vec<(String, String)>,
     /// File with the credentials of AWS's key stores: an access key id and its secret on each line.
     #[arg(long, value_name = "FILE")]
@@ -53,16 +53,19 @@ pub struct XksArguments {
 pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     logging::install(true);
     let (mut signals, mut hangups) = (Signals::watch()?, watch_sighup()?);
-    harden();
-    let listener = Listener::bind(arguments.listen, tls(&arguments)?).await?;
-    let mut names = BTreeMap::new();
+    harden_process();
+    let listener = Listener::bind(arguments.listen, load_tls(&arguments)?).await?;
+    let mut key_ids = BTreeMap::new();
     for (name, key) in arguments.keys {
-        ensure!(names.insert(name.clone(), key).is_none(), "--key: the name {name} is used twice");
+        ensure!(
+            key_ids.insert(name.clone(), key).is_none(),
+            "--key: the name {name} is used twice"
+        );
     }
     let credentials = Credentials::load(arguments.credentials)?;
     let kms = Kms::new(arguments.endpoint_url).await?;
-    let keys = Keys { names, kms, version };
-    keys.check().await?;
+    let keys = Keys { key_ids, kms, version };
+    keys.check_key_specs().await?;
     let front = Arc::new(XksService { path: arguments.uri_path, credentials, keys });
     line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
     let stop = async {
@@ -77,7 +80,7 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     Ok(())
 }
 
-fn tls(arguments: &XksArguments) -> Result<Option<TlsIdentity>> {
+fn load_tls(arguments: &XksArguments) -> Result<Option<TlsIdentity>> {
     if let (Some(certificate), Some(key)) = (&arguments.tls_certificate, &arguments.tls_key) {
         return Ok(Some(TlsIdentity::load(certificate, key, &[])?));
     }
@@ -89,7 +92,7 @@ fn tls(arguments: &XksArguments) -> Result<Option<TlsIdentity>> {
     Ok(None)
 }
 
-fn named_key(text: &str) -> Result<(String, String)> {
+fn parse_named_key(text: &str) -> Result<(String, String)> {
     let (name, key) = text.split_once('=').map_or((None, text), |(name, key)| (Some(name), key));
     let key = key.trim();
     let id = key.parse::<KeyId>().ok().or_else(|| Some(key.parse::<KeyArn>().ok()?.id));

@@ -18,7 +18,7 @@ pub fn read(path: &Path) -> Result<DeclaredState> {
     let text = std::fs::read_to_string(path).with_context(failed)?;
     let file: File = toml::from_str(&text).with_context(failed)?;
     let folder = path.parent().unwrap_or(Path::new(""));
-    let accounts = file.accounts.into_iter().map(|account| account.declared(folder));
+    let accounts = file.accounts.into_iter().map(|account| account.into_declared(folder));
     Ok(DeclaredState { accounts: accounts.collect::<Result<_>>().with_context(failed)? })
 }
 
@@ -131,32 +131,32 @@ struct Role {
 }
 
 impl Account {
-    fn declared(self, folder: &Path) -> Result<DeclaredAccount> {
+    fn into_declared(self, folder: &Path) -> Result<DeclaredAccount> {
         let at = || format!("account {}", self.id);
-        let policies = self.policies.into_iter().map(|policy| policy.declared(folder));
-        let groups = self.groups.into_iter().map(|group| group.declared(folder));
-        let users = self.users.into_iter().map(|user| user.declared(folder));
-        let roles = self.roles.into_iter().map(|role| role.declared(folder));
+        let policies = self.policies.into_iter().map(|policy| policy.into_declared(folder));
+        let groups = self.groups.into_iter().map(|group| group.into_declared(folder));
+        let users = self.users.into_iter().map(|user| user.into_declared(folder));
+        let roles = self.roles.into_iter().map(|role| role.into_declared(folder));
         Ok(DeclaredAccount {
             policies: policies.collect::<Result<_>>().with_context(at)?,
             groups: groups.collect::<Result<_>>().with_context(at)?,
             users: users.collect::<Result<_>>().with_context(at)?,
             roles: roles.collect::<Result<_>>().with_context(at)?,
-            providers: self.providers.into_iter().map(Provider::declared).collect(),
+            providers: self.providers.into_iter().map(Provider::into_declared).collect(),
             id: self.id,
         })
     }
 }
 
 impl Provider {
-    fn declared(self) -> DeclaredProvider {
+    fn into_declared(self) -> DeclaredProvider {
         let Self { url, client_ids, thumbprints, tags } = self;
         DeclaredProvider { url, client_ids, thumbprints, tags }
     }
 }
 
 impl ManagedPolicy {
-    fn declared(self, folder: &Path) -> Result<DeclaredPolicy> {
+    fn into_declared(self, folder: &Path) -> Result<DeclaredPolicy> {
         let Self { name, path, description, document, document_file, tags } = self;
         let document = inline_or_file("document", document, document_file.as_deref(), folder);
         let document = document.with_context(|| format!("policy {name}"))?;
@@ -165,7 +165,7 @@ impl ManagedPolicy {
 }
 
 impl Group {
-    fn declared(self, folder: &Path) -> Result<DeclaredGroup> {
+    fn into_declared(self, folder: &Path) -> Result<DeclaredGroup> {
         let Self { name, path, attached_policies, policies } = self;
         let permissions = permissions(attached_policies, policies, folder);
         let permissions = Some(permissions.with_context(|| format!("group {name}"))?);
@@ -174,7 +174,7 @@ impl Group {
 }
 
 impl User {
-    fn declared(self, folder: &Path) -> Result<DeclaredUser> {
+    fn into_declared(self, folder: &Path) -> Result<DeclaredUser> {
         let Self { name, path, groups, attached_policies, policies, boundary, tags } = self;
         let permissions = permissions(attached_policies, policies, folder);
         let permissions = Some(permissions.with_context(|| format!("user {name}"))?);
@@ -183,13 +183,13 @@ impl User {
 }
 
 impl Role {
-    fn declared(self, folder: &Path) -> Result<DeclaredRole> {
+    fn into_declared(self, folder: &Path) -> Result<DeclaredRole> {
         let at = || format!("role {}", self.name);
         let trust_file = self.trust_policy_file.as_deref();
         let trust_policy = inline_or_file("trust_policy", self.trust_policy, trust_file, folder);
         let max_session_seconds = match &self.max_session_duration {
             None => 0,
-            Some(text) => seconds(text)
+            Some(text) => parse_seconds(text)
                 .with_context(|| format!("max_session_duration = {text:?}"))
                 .with_context(at)?,
         };
@@ -239,7 +239,7 @@ fn inline_or_file(
     }
 }
 
-fn seconds(text: &str) -> Result<u32> {
+fn parse_seconds(text: &str) -> Result<u32> {
     let duration = duration(text)?;
     if duration.subsec_nanos() != 0 || duration.is_zero() {
         bail!("must be a whole number of seconds greater than zero");

@@ -17,12 +17,12 @@ use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{Key, Reader, duration, expand_home, from_environment, string_list};
+use super::read::{Key, Reader, duration, env_var, expand_home, string_list};
 use super::settings::{KEYS, LISTS};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
-const PROXY_TIMEOUT: Duration = Duration::from_millis(250);
-const HSM_TIMEOUT: Duration = Duration::from_secs(3);
+const DEFAULT_PROXY_TIMEOUT: Duration = Duration::from_millis(250);
+const DEFAULT_HSM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The unparsed settings. The files that they name are read later, and only by a node.
 #[derive(Debug, Clone, PartialEq)]
@@ -47,7 +47,7 @@ impl ExternalConfig {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
         };
         let text = path.map(std::fs::read_to_string).transpose()?.unwrap_or_default();
-        Self::read(&Reader::new(&text, &own(KEYS), &own(LISTS), from_environment)?)
+        Self::read(&Reader::new(&text, &own(KEYS), &own(LISTS), env_var)?)
     }
 
     /// Builds the XKS proxies and HSMs for the key stores of a Region.
@@ -95,7 +95,7 @@ fn proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
         vpc_service: entry.text("vpc_endpoint_service")?.map(str::to_owned),
         client: PooledClient::new(roots::client_config(trusted)?, Some(name)),
         region: region.clone(),
-        timeout: entry.timeout(PROXY_TIMEOUT)?,
+        timeout: entry.timeout(DEFAULT_PROXY_TIMEOUT)?,
         accounts: entry.accounts()?,
     })
 }
@@ -117,7 +117,7 @@ fn hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
         cluster_id: cluster_id.to_owned(),
         token: Token { module, label: entry.required("token")?.to_owned() },
         trust_anchor: trust_anchor.transpose()?,
-        timeout: entry.timeout(HSM_TIMEOUT)?,
+        timeout: entry.timeout(DEFAULT_HSM_TIMEOUT)?,
         accounts: entry.accounts()?,
     })
 }

@@ -36,22 +36,22 @@ use keystead_region::security::Security;
 use keystead_telemetry::Otlp;
 use keystead_types::{AccountId, Region};
 
-use read::{Reader, expand_home, from_environment, misspelt_variables, size};
+use read::{Reader, env_var, expand_home, misspelt_variables, size};
 use settings::{KEYS, LISTS};
 
 pub use external::ExternalConfig;
-pub use read::{duration, is_path};
-pub use redacted::Redacted;
+pub use read::{duration, is_plausible_path};
+pub use redacted::RedactedConfig;
 
 /// The configuration file that commands look for first.
-pub const LOCAL_FILE: &str = "keystead.toml";
+pub const LOCAL_CONFIG: &str = "keystead.toml";
 /// The configuration file that packages install.
-pub const SYSTEM_FILE: &str = "/etc/keystead/keystead.toml";
+pub const SYSTEM_CONFIG: &str = "/etc/keystead/keystead.toml";
 
-const DEFAULT_GRACE: Duration = Duration::from_secs(10);
+const DEFAULT_SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 const DEFAULT_USE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
-const DEFAULT_BACKUP_EVERY: Duration = Duration::from_secs(24 * 3600);
+const DEFAULT_BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_BACKUPS_KEPT: usize = 7;
 const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
 
@@ -151,7 +151,7 @@ impl Config {
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
         let text = std::fs::read_to_string(path).with_context(read)?;
-        Self::parse(&text, from_environment).with_context(read)
+        Self::parse(&text, env_var).with_context(read)
     }
 
     /// Returns warnings about likely mistakes that do not prevent the node from starting.
@@ -199,19 +199,21 @@ impl Config {
             region: read.required("", "region")?.parse()?,
             data_dir: expand_home(&read.required("", "data_dir")?)?,
             name: read.text("", "name")?.map_or_else(host_name, Ok)?,
-            shutdown_grace: read.parsed("", "shutdown_grace", duration)?.unwrap_or(DEFAULT_GRACE),
+            shutdown_grace: read
+                .parsed("", "shutdown_grace", duration)?
+                .unwrap_or(DEFAULT_SHUTDOWN_GRACE),
             clients,
             operations: read.address("listen", "operations")?.unwrap_or_else(|| loopback(9472)),
             peers: read.address("listen", "peers")?,
             regions: read.address("listen", "regions")?,
-            cluster: cluster(&read)?,
-            reads: reads(&read)?,
+            cluster: read_cluster(&read)?,
+            reads: read_consistency(&read)?,
             proxies: proxies::proxies(&read)?,
-            admin: admin(&read, tls.as_ref())?,
+            admin: read_admin(&read, tls.as_ref())?,
             tls,
             client_authorities,
             seals: seals::seals(&read)?,
-            backups: backups(&read)?,
+            backups: read_backups(&read)?,
             audit: expand_home(&read.required("audit", "path")?)?,
             use_interval: keys_duration(&read, "use_interval", 1, DEFAULT_USE_INTERVAL)?,
             erase_within: keys_duration(&read, "erase_within", 4, DEFAULT_ERASE_WITHIN)?,
@@ -234,8 +236,8 @@ pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }
 
-fn backups(read: &Reader) -> Result<Option<BackupConfig>> {
-    let every = read.parsed("backup", "every", duration)?.unwrap_or(DEFAULT_BACKUP_EVERY);
+fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
+    let every = read.parsed("backup", "every", duration)?.unwrap_or(DEFAULT_BACKUP_INTERVAL);
     let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_BACKUPS_KEPT);
     if every.is_zero() || keep == 0 {
         bail!("backup.every and backup.keep must be greater than zero");
@@ -269,7 +271,7 @@ fn backups(read: &Reader) -> Result<Option<BackupConfig>> {
     Ok(folder.map(|folder| BackupConfig { folder, every, keep, copies }))
 }
 
-fn cluster(read: &Reader) -> Result<ClusterConfig> {
+fn read_cluster(read: &Reader) -> Result<ClusterConfig> {
     let cluster = ClusterConfig {
         advertise: read.text("cluster", "advertise")?,
         seeds: read.string_list("cluster", "seeds")?,
@@ -287,7 +289,7 @@ fn cluster(read: &Reader) -> Result<ClusterConfig> {
     Ok(cluster)
 }
 
-fn reads(read: &Reader) -> Result<Reads> {
+fn read_consistency(read: &Reader) -> Result<Reads> {
     let bound = read.parsed("reads", "bound", duration)?;
     match read.text("reads", "mode")?.as_deref() {
         None | Some("strict") if bound.is_none() => Ok(Reads::Strict),
@@ -315,7 +317,7 @@ fn certificate_and_key(read: &Reader, section: &str) -> Result<Option<(PathBuf, 
     }
 }
 
-fn admin(read: &Reader, tls: Option<&(PathBuf, PathBuf)>) -> Result<Option<AdminConfig>> {
+fn read_admin(read: &Reader, tls: Option<&(PathBuf, PathBuf)>) -> Result<Option<AdminConfig>> {
     let (client_ca, own) = (read.path("admin", "client_ca")?, certificate_and_key(read, "admin")?);
     let Some(listen) = read.address("admin", "listen")? else {
         if client_ca.is_some() || own.is_some() {

@@ -30,12 +30,12 @@ pub fn quotas(read: &Reader) -> Result<Quotas> {
             grants_per_key: at_most("grants_per_key", aws.grants_per_key)?,
             tags_per_key: at_most("tags_per_key", aws.tags_per_key)?,
         },
-        policy_size: at_most("policy_size", MAX_KEY_POLICY_BYTES)?,
-        requests: requests(read)?,
+        max_policy_bytes: at_most("policy_size", MAX_KEY_POLICY_BYTES)?,
+        requests: request_quotas(read)?,
     })
 }
 
-fn requests(read: &Reader) -> Result<RequestQuotas> {
+fn request_quotas(read: &Reader) -> Result<RequestQuotas> {
     let (named, unnamed): (Vec<_>, Vec<_>) =
         read.list("request_quota").partition(|table| table.contains_key("account"));
     ensure!(
@@ -43,7 +43,7 @@ fn requests(read: &Reader) -> Result<RequestQuotas> {
         "request_quota: only one table may omit the account; it applies to all other accounts"
     );
     let others = match unnamed.first() {
-        Some(table) => rates(table, Rates::default())?,
+        Some(table) => parse_rates(table, Rates::default())?,
         None => Rates::default(),
     };
     let mut accounts = HashMap::new();
@@ -51,14 +51,14 @@ fn requests(read: &Reader) -> Result<RequestQuotas> {
         let account = table.get("account").and_then(Value::as_str);
         let account = account.context("request_quota.account must be a text")?;
         let id = account.parse().with_context(|| format!("request_quota.account: {account:?}"))?;
-        if accounts.insert(id, rates(table, others)?).is_some() {
+        if accounts.insert(id, parse_rates(table, others)?).is_some() {
             bail!("request_quota.account: {account:?} is set twice");
         }
     }
     Ok(RequestQuotas::new(others, accounts))
 }
 
-fn rates(table: &Table, mut rates: Rates) -> Result<Rates> {
+fn parse_rates(table: &Table, mut rates: Rates) -> Result<Rates> {
     for class in Class::ALL {
         let Some(rate) = table.get(class.name()) else { continue };
         let rate = rate.as_integer().and_then(|rate| u32::try_from(rate).ok());
@@ -87,7 +87,7 @@ mod tests {
     fn resource_quotas_default_to_aws_values_and_are_range_checked() {
         assert_eq!(parse("").unwrap(), Quotas::default());
         let small = parse("[quotas]\naliases_per_key = 2\npolicy_size = 900").unwrap();
-        assert_eq!((small.resources.aliases_per_key, small.policy_size), (2, 900));
+        assert_eq!((small.resources.aliases_per_key, small.max_policy_bytes), (2, 900));
         assert_eq!(small.resources.tags_per_key, 50);
         assert!(parse_error("[quotas]\ntags_per_key = 51").contains("between 1 and 50"));
         assert!(parse_error("[quotas]\ntags_per_key = 0").contains("between 1 and 50"));

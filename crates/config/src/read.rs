@@ -10,7 +10,7 @@ use toml::{Table, Value};
 use crate::redact;
 
 /// Settings that name files with secrets.
-pub const SECRET_FILES: [&str; 7] = [
+pub const SECRET_FILE_SETTINGS: [&str; 7] = [
     "admin.key",
     "cluster.join_secret",
     "oidc.issuer.token_file",
@@ -20,7 +20,7 @@ pub const SECRET_FILES: [&str; 7] = [
     "tls.key",
 ];
 
-/// Shorter values of `SECRET_FILES` count as file names: redacting them could garble messages.
+/// Shorter values of `SECRET_FILE_SETTINGS` count as file names: redacting them could garble messages.
 const MIN_PASTED_SECRET_LEN: usize = 16;
 const MAX_EXTENSION_LEN: usize = 8;
 
@@ -167,17 +167,17 @@ fn looks_secret(setting: &str, text: &str) -> bool {
         let extension = Path::new(text).extension();
         extension.is_some_and(|extension| extension.len() <= MAX_EXTENSION_LEN)
             || (text.starts_with(['/', '.', '~']) && !text.ends_with('='))
-            || is_path(text)
+            || is_plausible_path(text)
     };
-    redact::has_key(text)
+    redact::looks_like_key(text)
         || after_scheme.is_some_and(|rest| rest.contains(['@', '?']))
-        || (SECRET_FILES.contains(&setting)
+        || (SECRET_FILE_SETTINGS.contains(&setting)
             && text.len() >= MIN_PASTED_SECRET_LEN
             && !is_file_name())
 }
 
 /// Whether `text` is a path that exists, or that lies below an existing directory.
-pub fn is_path(text: &str) -> bool {
+pub fn is_plausible_path(text: &str) -> bool {
     expand_home(text).is_ok_and(|path| redact::is_in_directory(&path))
 }
 
@@ -190,7 +190,7 @@ pub fn expand_home(text: &str) -> Result<PathBuf> {
 }
 
 /// Returns an environment variable, unless empty. Strips the quotes that some tools leave on it.
-pub fn from_environment(name: &str) -> Option<String> {
+pub fn env_var(name: &str) -> Option<String> {
     let value = std::env::var(name).ok()?;
     let value = value.trim();
     let inner = ['"', '\'']

@@ -18,7 +18,7 @@ const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end 
 const MIN_KEY_LEN: usize = 40;
 
 /// The secret values that are redacted from errors and logs.
-static HIDDEN: RwLock<Vec<String>> = RwLock::new(Vec::new());
+static HIDDEN_SECRETS: RwLock<Vec<String>> = RwLock::new(Vec::new());
 
 /// Whether a text contains PEM, plain or in base64.
 pub fn has_pem(text: &str) -> bool {
@@ -27,7 +27,7 @@ pub fn has_pem(text: &str) -> bool {
 
 /// Whether a text looks like a base64 key. URLs, ARNs and paths below an existing directory do not
 /// count.
-pub fn has_key(text: &str) -> bool {
+pub fn looks_like_key(text: &str) -> bool {
     let classes = [u8::is_ascii_uppercase, u8::is_ascii_lowercase, u8::is_ascii_digit];
     let is_key = |run: &str| {
         run.len() >= MIN_KEY_LEN && classes.iter().all(|class| run.as_bytes().iter().any(class))
@@ -49,7 +49,7 @@ fn is_base64(letter: char) -> bool {
 
 /// Removes a value from all later errors and log lines.
 pub fn hide(value: &str) {
-    let mut hidden = HIDDEN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut hidden = HIDDEN_SECRETS.write().unwrap_or_else(PoisonError::into_inner);
     // Errors may quote a value plain or escaped, and a JSON log line escapes it once more.
     let escape = |text: &str| {
         let quoted = format!("{text:?}");
@@ -64,7 +64,7 @@ pub fn hide_arguments() {
     for argument in std::env::args_os().skip(1).filter_map(|text| text.into_string().ok()) {
         let flag = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
         let value = flag.map_or(argument.as_str(), |(_, value)| value);
-        if !has_pem(value) && has_key(value) {
+        if !has_pem(value) && looks_like_key(value) {
             hide(value);
         }
     }
@@ -72,7 +72,7 @@ pub fn hide_arguments() {
 
 /// Removes PEM and the hidden values from a text. JSON stays valid.
 pub fn text(text: &str) -> String {
-    let hidden = HIDDEN.read().unwrap_or_else(PoisonError::into_inner);
+    let hidden = HIDDEN_SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
     let text = redact_spans(&text, PEM_BEGIN, pem_length);
     let text = redact_spans(&text, ENCODED_PEM_BEGIN, |rest| {

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use toml::{Table, Value};
 
 use super::read::{
-    SECRET_FILES, apply_env_overrides, from_environment, full_name, is_path, parse_toml,
+    SECRET_FILE_SETTINGS, apply_env_overrides, env_var, full_name, is_plausible_path, parse_toml,
 };
 use super::settings::{KEYS, LISTS};
 use crate::redact::{self, REDACTED};
@@ -17,44 +17,44 @@ const MIN_SECRET_LEN: usize = 4;
 
 /// The settings from a file and from environment variables, which need not be valid.
 #[derive(Default)]
-pub struct Redacted {
+pub struct RedactedConfig {
     /// The settings, with possible secrets redacted.
     pub settings: Table,
-    removed: Vec<String>,
+    secrets: Vec<String>,
 }
 
-impl Redacted {
+impl RedactedConfig {
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
         let text = std::fs::read_to_string(path).with_context(read)?;
-        let (mut settings, mut removed) = (parse_toml(&text).with_context(read)?, Vec::new());
-        apply_env_overrides(&mut settings, KEYS, from_environment);
-        settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut removed));
+        let (mut settings, mut secrets) = (parse_toml(&text).with_context(read)?, Vec::new());
+        apply_env_overrides(&mut settings, KEYS, env_var);
+        settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut secrets));
         // Errors may quote a value plain or escaped, or only one line or list item of it.
-        let parts = removed.iter().flat_map(|value| value.split(['\n', ',']).map(str::trim));
+        let parts = secrets.iter().flat_map(|value| value.split(['\n', ',']).map(str::trim));
         let parts = parts.filter(|part| part.len() >= MIN_SECRET_LEN);
-        let removed = parts.flat_map(|part| [part.to_owned(), part.escape_debug().to_string()]);
-        Ok(Self { settings, removed: removed.collect() })
+        let secrets = parts.flat_map(|part| [part.to_owned(), part.escape_debug().to_string()]);
+        Ok(Self { settings, secrets: secrets.collect() })
     }
 
     /// Removes PEM and the redacted values from a text, such as an error message.
     pub fn scrub(&self, text: &str) -> String {
-        self.removed.iter().fold(redact::text(text), |text, value| text.replace(value, REDACTED))
+        self.secrets.iter().fold(redact::text(text), |text, value| text.replace(value, REDACTED))
     }
 }
 
-fn redact(setting: &str, value: &mut Value, removed: &mut Vec<String>) {
+fn redact(setting: &str, value: &mut Value, secrets: &mut Vec<String>) {
     match value {
         Value::Table(inner) => {
             inner
                 .iter_mut()
-                .for_each(|(name, value)| redact(&full_name(setting, name), value, removed));
+                .for_each(|(name, value)| redact(&full_name(setting, name), value, secrets));
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| redact(setting, item, removed)),
+        Value::Array(items) => items.iter_mut().for_each(|item| redact(setting, item, secrets)),
         _ => {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             if may_be_secret(setting, &text) {
-                removed.push(text);
+                secrets.push(text);
                 *value = REDACTED.into();
             }
         }
@@ -68,6 +68,6 @@ fn may_be_secret(setting: &str, value: &str) -> bool {
     !is_known
         || value.contains(['@', '?'])
         || redact::has_pem(value)
-        || redact::has_key(value)
-        || (SECRET_FILES.contains(&setting) && !is_path(value))
+        || redact::looks_like_key(value)
+        || (SECRET_FILE_SETTINGS.contains(&setting) && !is_plausible_path(value))
 }

@@ -87,13 +87,13 @@ mod tests {
 
     /// Checks whether each block is zeroed before it is freed.
     #[derive(Default)]
-    struct Inspector {
-        freed: AtomicUsize,
-        dirty: AtomicUsize,
+    struct CheckingAllocator {
+        freed_blocks: AtomicUsize,
+        dirty_blocks: AtomicUsize,
     }
 
     // SAFETY: passes everything on to `System`.
-    unsafe impl GlobalAlloc for Inspector {
+    unsafe impl GlobalAlloc for CheckingAllocator {
         unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
             // SAFETY: the caller upholds the contract. The block is zeroed, so reading is defined.
             unsafe { System.alloc_zeroed(layout) }
@@ -102,8 +102,9 @@ mod tests {
         unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
             // SAFETY: the block is still allocated, and was initialised by `alloc`.
             let bytes = unsafe { slice::from_raw_parts(block, layout.size()) };
-            self.freed.fetch_add(1, Ordering::Relaxed);
-            self.dirty.fetch_add(usize::from(bytes.iter().any(|&b| b != 0)), Ordering::Relaxed);
+            self.freed_blocks.fetch_add(1, Ordering::Relaxed);
+            self.dirty_blocks
+                .fetch_add(usize::from(bytes.iter().any(|&b| b != 0)), Ordering::Relaxed);
             // SAFETY: the caller upholds the contract of `dealloc`.
             unsafe { System.dealloc(block, layout) }
         }
@@ -111,7 +112,7 @@ mod tests {
 
     #[test]
     fn freed_and_moved_blocks_are_erased() {
-        let allocator = ZeroingAllocator::with_inner(Inspector::default());
+        let allocator = ZeroingAllocator::with_inner(CheckingAllocator::default());
         for (size, new_size) in [(1, 2), (24, 4096), (4096, 24), (300_000, 600_000)] {
             let layout = Layout::from_size_align(size, 8).unwrap();
             let new_layout = Layout::from_size_align(new_size, 8).unwrap();
@@ -127,8 +128,8 @@ mod tests {
                 allocator.dealloc(moved, new_layout);
             }
         }
-        assert_eq!(allocator.inner.freed.load(Ordering::Relaxed), 8);
-        assert_eq!(allocator.inner.dirty.load(Ordering::Relaxed), 0);
+        assert_eq!(allocator.inner.freed_blocks.load(Ordering::Relaxed), 8);
+        assert_eq!(allocator.inner.dirty_blocks.load(Ordering::Relaxed), 0);
     }
 
     #[test]

@@ -20,7 +20,7 @@ const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const CONSTRUCTED: u8 = 0x20;
-const CLASS: u8 = 0xc0;
+const CLASS_MASK: u8 = 0xc0;
 /// The tag number which means that the tag continues in the next byte.
 const LONG_TAG: u8 = 0x1f;
 
@@ -174,7 +174,7 @@ fn is_valid_tag(tag: u8) -> bool {
     if tag & LONG_TAG == LONG_TAG {
         return false;
     }
-    if tag & CLASS != 0 {
+    if tag & CLASS_MASK != 0 {
         return true;
     }
     let constructed = tag & CONSTRUCTED != 0;

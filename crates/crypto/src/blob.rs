@@ -22,14 +22,14 @@ use crate::context::CanonicalContext;
 use crate::error::{CryptoError, OpenError};
 use crate::material::KeyMaterial;
 
-pub use crate::spec::{MAX_PLAINTEXT, OVERHEAD};
+pub use crate::spec::{MAX_PLAINTEXT_LEN, OVERHEAD};
 
 const LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
 /// The suite of [`double_encryption`](crate::double_encryption).
 pub(crate) const DOUBLE_ENCRYPTION_SUITE: u8 = 0x02;
-const MULTI_REGION: u8 = 0x01;
+const MULTI_REGION_FLAG: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
 const _: () = assert!(OVERHEAD == HEADER_LEN + committing::OVERHEAD);
 /// The minimum and maximum number of bytes that the outer layer of double encryption adds.
@@ -39,8 +39,8 @@ const ID_LEN: usize = 16;
 /// Why a plaintext was not encrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncryptError {
-    /// The plaintext is empty or longer than [`MAX_PLAINTEXT`].
-    #[error("a plaintext must have 1 to {MAX_PLAINTEXT} bytes")]
+    /// The plaintext is empty or longer than [`MAX_PLAINTEXT_LEN`].
+    #[error("a plaintext must have 1 to {MAX_PLAINTEXT_LEN} bytes")]
     Length,
     /// The key is not symmetric.
     #[error("the key material is not symmetric")]
@@ -65,18 +65,18 @@ impl<'a> ParsedBlob<'a> {
     /// [`OpenError`] if `bytes` is not a ciphertext of version 1.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, OpenError> {
         let (flags, ids, (least, most)) = match bytes {
-            [VERSION, SUITE, flags @ (0 | MULTI_REGION), 0, ids @ ..] => (flags, ids, (0, 0)),
+            [VERSION, SUITE, flags @ (0 | MULTI_REGION_FLAG), 0, ids @ ..] => (flags, ids, (0, 0)),
             [VERSION, DOUBLE_ENCRYPTION_SUITE, flags @ 0, 0, ids @ ..] => {
                 (flags, ids, OUTER_LAYER_OVERHEAD)
             }
             _ => return Err(OpenError),
         };
-        if !(OVERHEAD + least + 1..=OVERHEAD + most + MAX_PLAINTEXT).contains(&bytes.len()) {
+        if !(OVERHEAD + least + 1..=OVERHEAD + most + MAX_PLAINTEXT_LEN).contains(&bytes.len()) {
             return Err(OpenError);
         }
         let (key_id, rest) = ids.split_first_chunk::<ID_LEN>().ok_or(OpenError)?;
         let material_id_prefix = rest.first_chunk().ok_or(OpenError)?;
-        let key_id = KeyId::new(*key_id, *flags == MULTI_REGION);
+        let key_id = KeyId::new(*key_id, *flags == MULTI_REGION_FLAG);
         Ok(Self { bytes, key_id, material_id_prefix })
     }
 
@@ -102,7 +102,7 @@ pub fn encrypt(
     context: &CanonicalContext,
     plaintext: &[u8],
 ) -> Result<Vec<u8>, EncryptError> {
-    if !(1..=MAX_PLAINTEXT).contains(&plaintext.len()) {
+    if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
         return Err(EncryptError::Length);
     }
     let key = material.symmetric().ok_or(EncryptError::NotSymmetric)?;

@@ -32,7 +32,7 @@ pub struct StreamContext<'a> {
 }
 
 impl StreamContext<'_> {
-    fn binding(&self, chunk_index: u64, last: bool) -> Vec<u8> {
+    fn chunk_binding(&self, chunk_index: u64, last: bool) -> Vec<u8> {
         [self.binding, &chunk_index.to_be_bytes(), &[u8::from(last)]].concat()
     }
 }
@@ -62,7 +62,7 @@ impl<'a, W: Write> SealingWriter<'a, W> {
 
     fn write_chunk(&mut self, last: bool) -> io::Result<()> {
         let StreamContext { keyring, purpose, .. } = self.stream;
-        let binding = self.stream.binding(self.chunk_index, last);
+        let binding = self.stream.chunk_binding(self.chunk_index, last);
         let sealed =
             keyring.seal_value(purpose, &binding, &self.chunk).map_err(io::Error::other)?;
         let length = u32::try_from(sealed.len()).map_err(io::Error::other)?;
@@ -125,7 +125,7 @@ impl<'a, R: Read> OpeningReader<'a, R> {
         }
         let mut sealed = vec![0; length];
         self.inner.read_exact(&mut sealed).map_err(|_| corrupt_stream_error())?;
-        let binding = self.stream.binding(self.chunk_index, last == 1);
+        let binding = self.stream.chunk_binding(self.chunk_index, last == 1);
         let StreamContext { keyring, purpose, .. } = self.stream;
         let opened = keyring.open_value(purpose, &binding, &sealed);
         (self.chunk, self.position) = (opened.map_err(|_| corrupt_stream_error())?, 0);
@@ -162,14 +162,14 @@ mod tests {
     use super::*;
     use crate::keyring::RootKey;
 
-    fn sealed(keyring: &Keyring, binding: &[u8], plaintext: &[u8]) -> Vec<u8> {
+    fn encrypt(keyring: &Keyring, binding: &[u8], plaintext: &[u8]) -> Vec<u8> {
         let stream = StreamContext { keyring, purpose: Purpose::Backup, binding };
         let mut writer = SealingWriter::new(stream, Vec::new());
         writer.write_all(plaintext).unwrap();
         writer.finish().unwrap()
     }
 
-    fn opened(keyring: &Keyring, binding: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
+    fn decrypt(keyring: &Keyring, binding: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
         let stream = StreamContext { keyring, purpose: Purpose::Backup, binding };
         let mut plaintext = Vec::new();
         OpeningReader::new(stream, sealed).read_to_end(&mut plaintext)?;
@@ -181,20 +181,20 @@ mod tests {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
         for length in [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 3 * CHUNK_LEN] {
             let plaintext: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
-            let sealed = sealed(&keyring, b"x", &plaintext);
-            assert_eq!(opened(&keyring, b"x", &sealed).unwrap(), plaintext);
-            assert!(opened(&keyring, b"y", &sealed).is_err());
+            let sealed = encrypt(&keyring, b"x", &plaintext);
+            assert_eq!(decrypt(&keyring, b"x", &sealed).unwrap(), plaintext);
+            assert!(decrypt(&keyring, b"y", &sealed).is_err());
         }
     }
 
     #[test]
     fn missing_reordered_or_extra_chunks_are_rejected() {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
-        let sealed = sealed(&keyring, b"", &vec![7; 2 * CHUNK_LEN + 5]);
+        let sealed = encrypt(&keyring, b"", &vec![7; 2 * CHUNK_LEN + 5]);
         let chunk = CHUNK_HEADER_LEN + CHUNK_LEN + envelope::OVERHEAD;
         let (first, rest) = sealed.split_at(chunk);
         let (second, last) = rest.split_at(chunk);
-        assert!(opened(&keyring, b"", &[first, second, last].concat()).is_ok());
+        assert!(decrypt(&keyring, b"", &[first, second, last].concat()).is_ok());
         let mut early = [first, second].concat();
         early[chunk] = 1;
         for wrong in [
@@ -205,7 +205,7 @@ mod tests {
             [first, second, last, b"x"].concat(),
             early,
         ] {
-            assert!(opened(&keyring, b"", &wrong).is_err());
+            assert!(decrypt(&keyring, b"", &wrong).is_err());
         }
     }
 }

@@ -21,7 +21,7 @@ const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
 
 /// Encrypts `plaintext` under `key`. Authenticates `header`, which is part of the output, and the
-/// associated data `bound`, which is not.
+/// associated data `binding`, which is not.
 ///
 /// # Errors
 /// The random generator or the library failed.
@@ -29,15 +29,15 @@ pub(crate) fn seal(
     key: &[u8; KEY_LEN],
     label: &str,
     header: &[u8],
-    bound: &[u8],
+    binding: &[u8],
     plaintext: &[u8],
 ) -> Result<Vec<u8>, CryptoError> {
     let mut sealed = Vec::with_capacity(header.len() + OVERHEAD + plaintext.len());
     sealed.extend_from_slice(header);
     sealed.extend_from_slice(&random::bytes::<SALT_LEN>()?);
-    let message = MessageKeys::derive(key, label, &sealed, bound)?;
+    let message = MessageKeys::derive(key, label, &sealed, binding)?;
     sealed.extend_from_slice(message.commitment());
-    let aad = [&sealed, bound].concat();
+    let aad = [&sealed, binding].concat();
     let iv_at = sealed.len();
     sealed.extend_from_slice(&[0; IV_LEN]);
     sealed.extend_from_slice(plaintext);
@@ -55,7 +55,7 @@ pub(crate) fn open(
     key: &[u8; KEY_LEN],
     label: &str,
     header_len: usize,
-    bound: &[u8],
+    binding: &[u8],
     sealed: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
     if sealed.len() < header_len + OVERHEAD {
@@ -64,8 +64,8 @@ pub(crate) fn open(
     let (salted_header, rest) = sealed.split_at(header_len + SALT_LEN);
     let (commitment, rest) = rest.split_at(COMMITMENT_LEN);
     let (iv, rest) = rest.split_at(IV_LEN);
-    let message = MessageKeys::derive(key, label, salted_header, bound).map_err(|_| OpenError)?;
-    let aad = [salted_header, commitment, bound].concat();
+    let message = MessageKeys::derive(key, label, salted_header, binding).map_err(|_| OpenError)?;
+    let aad = [salted_header, commitment, binding].concat();
     let iv = Nonce::try_assume_unique_for_key(iv).map_err(|_| OpenError)?;
     let mut plaintext = Zeroizing::new(rest.to_vec());
 
@@ -91,10 +91,10 @@ impl MessageKeys {
         key: &[u8; KEY_LEN],
         label: &str,
         salted_header: &[u8],
-        bound: &[u8],
+        binding: &[u8],
     ) -> Result<Self, CryptoError> {
         let mut keys = Zeroizing::new(vec![0; KEY_LEN + COMMITMENT_LEN]);
-        kbkdf::derive(key, label, &[salted_header, &digest::sha384(bound)], &mut keys)?;
+        kbkdf::derive(key, label, &[salted_header, &digest::sha384(binding)], &mut keys)?;
         Ok(Self(keys))
     }
 

@@ -7,7 +7,7 @@
 use keystead_types::{KeyId, MaterialId};
 use zeroize::Zeroizing;
 
-use crate::blob::{self, DOUBLE_ENCRYPTION_SUITE, EncryptError, HEADER_LEN, MAX_PLAINTEXT};
+use crate::blob::{self, DOUBLE_ENCRYPTION_SUITE, EncryptError, HEADER_LEN, MAX_PLAINTEXT_LEN};
 use crate::context::CanonicalContext;
 use crate::digest::sha256;
 use crate::error::{CryptoError, OpenError};
@@ -52,7 +52,7 @@ impl<'a> DoubleEncryption<'a> {
         context: &'a CanonicalContext,
         plaintext: &[u8],
     ) -> Result<(Self, Vec<u8>), EncryptError> {
-        if !(1..=MAX_PLAINTEXT).contains(&plaintext.len()) {
+        if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
             return Err(EncryptError::Length);
         }
         let key = material.symmetric().ok_or(EncryptError::NotSymmetric)?;

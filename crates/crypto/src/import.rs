@@ -11,7 +11,7 @@ use keystead_types::{EncryptionAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
 use crate::error::{OpenError, OperationError};
-use crate::family::RsaKey;
+use crate::key_types::RsaKey;
 use crate::material::MaterialError;
 use crate::public::PublicKey;
 use crate::secret::Key32;
@@ -140,7 +140,8 @@ impl WrappingKey {
     ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let oaep = algorithm.oaep();
         let entry = spec::of(self.0.public().spec()).encryption(oaep).ok_or(OpenError)?;
-        let (by_rsa, by_aes) = wrapped.split_at_checked(entry.max_ciphertext).ok_or(OpenError)?;
+        let (by_rsa, by_aes) =
+            wrapped.split_at_checked(entry.max_ciphertext_len).ok_or(OpenError)?;
         if algorithm.has_aes_key() == by_aes.is_empty() {
             return Err(OpenError);
         }

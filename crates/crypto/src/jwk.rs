@@ -22,10 +22,10 @@ impl<'a> Jwk<'a> {
         let bits = der::element(rest)?.1.get(1..)?;
         match key.spec() {
             KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096 => Self::rsa(bits),
-            KeySpec::EccNistP256 => Self::point("P-256", "ES256", bits),
-            KeySpec::EccNistP384 => Self::point("P-384", "ES384", bits),
-            KeySpec::EccNistP521 => Self::point("P-521", "ES512", bits),
-            KeySpec::EccSecgP256k1 => Self::point("secp256k1", "ES256K", bits),
+            KeySpec::EccNistP256 => Self::ec("P-256", "ES256", bits),
+            KeySpec::EccNistP384 => Self::ec("P-384", "ES384", bits),
+            KeySpec::EccNistP521 => Self::ec("P-521", "ES512", bits),
+            KeySpec::EccSecgP256k1 => Self::ec("secp256k1", "ES256K", bits),
             KeySpec::EccNistEdwards25519 => Some(Self {
                 string_members: vec![("kty", "OKP"), ("crv", "Ed25519"), ("alg", "EdDSA")],
                 binary_members: vec![("x", bits)],
@@ -42,7 +42,7 @@ impl<'a> Jwk<'a> {
         Some(Self { string_members: vec![("kty", "RSA")], binary_members })
     }
 
-    fn point(curve: &'static str, algorithm: &'static str, uncompressed: &'a [u8]) -> Option<Self> {
+    fn ec(curve: &'static str, algorithm: &'static str, uncompressed: &'a [u8]) -> Option<Self> {
         let (x, y) = uncompressed.get(1..)?.split_at(uncompressed.len() / 2);
         let string_members = vec![("kty", "EC"), ("crv", curve), ("alg", algorithm)];
         Some(Self { string_members, binary_members: vec![("x", x), ("y", y)] })

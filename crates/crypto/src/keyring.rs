@@ -120,8 +120,8 @@ pub struct Keyring {
 /// A root key and the keys derived from it.
 struct RootKeys {
     root: Key32,
-    purposes: [Key32; Purpose::ALL.len()],
-    domain_wrap: Key32,
+    purpose_keys: [Key32; Purpose::ALL.len()],
+    domain_kek: Key32,
 }
 
 /// The sources from which the keyring can get the next root key.
@@ -183,9 +183,9 @@ impl Keyring {
     pub fn seal_root_for_receiver(
         &self,
         receiver: &[u8],
-        bound: &[u8],
+        binding: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        seal_message(receiver, bound, &self.root()?.encode())
+        seal_message(receiver, binding, &self.root()?.encode())
     }
 
     /// Generates the next root key, without putting it into effect.
@@ -286,7 +286,7 @@ impl Keyring {
         plaintext: &[u8],
     ) -> Result<Vec<u8>, CryptoError> {
         let (epoch, keys) = self.current_root_keys();
-        envelope::seal(Label::Value, keys.purpose(purpose), epoch, binding, plaintext)
+        envelope::seal(Label::Value, keys.purpose_key(purpose), epoch, binding, plaintext)
     }
 
     /// Decrypts a value that was sealed with this purpose and binding. Tokens of earlier root keys
@@ -308,7 +308,7 @@ impl Keyring {
             let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
             roots.get(epoch as usize).cloned().ok_or(OpenError)?
         };
-        envelope::open(Label::Value, keys.purpose(purpose), binding, sealed)
+        envelope::open(Label::Value, keys.purpose_key(purpose), binding, sealed)
     }
 
     /// Derives the secret access key of a sealed session token. The secret is never stored.
@@ -321,20 +321,20 @@ impl Keyring {
     ) -> Result<Zeroizing<[u8; SESSION_SECRET_LEN]>, CryptoError> {
         let mut secret = Zeroizing::new([0; SESSION_SECRET_LEN]);
         let (_, keys) = self.current_root_keys();
-        let key = keys.purpose(Purpose::Credential).expose();
+        let key = keys.purpose_key(Purpose::Credential).expose();
         kbkdf::derive(key, SESSION_SECRET_LABEL, &[token], &mut *secret)?;
         Ok(secret)
     }
 
-    /// Derives a join token's secret, which is never stored, from its public part `about`.
+    /// Derives a join token's secret, which is never stored, from its public part `header`.
     ///
     /// # Errors
     /// [`CryptoError::Library`].
-    pub fn join_secret(&self, about: &[u8]) -> Result<Zeroizing<[u8; 32]>, CryptoError> {
+    pub fn join_secret(&self, header: &[u8]) -> Result<Zeroizing<[u8; 32]>, CryptoError> {
         let mut secret = Zeroizing::new([0; 32]);
         let (_, keys) = self.current_root_keys();
-        let key = keys.purpose(Purpose::Token).expose();
-        kbkdf::derive(key, JOIN_SECRET_LABEL, &[about], &mut *secret)?;
+        let key = keys.purpose_key(Purpose::Token).expose();
+        kbkdf::derive(key, JOIN_SECRET_LABEL, &[header], &mut *secret)?;
         Ok(secret)
     }
 
@@ -344,7 +344,7 @@ impl Keyring {
     /// The random generator or the library failed.
     pub fn wrap_domain_key(&self, key: &DomainKey) -> Result<Vec<u8>, CryptoError> {
         let (_, keys) = self.current_root_keys();
-        envelope::seal(Label::DomainKey, &keys.domain_wrap, key.epoch, &[], key.key.expose())
+        envelope::seal(Label::DomainKey, &keys.domain_kek, key.epoch, &[], key.key.expose())
     }
 
     /// Unwraps a domain key and adds it. The domain key with the highest epoch wraps key material.
@@ -357,9 +357,10 @@ impl Keyring {
         }
         let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
         // The envelope has the domain key's epoch, not the root key's, so try every root key.
-        let opened = roots.iter().rev().find_map(|keys| {
-            envelope::open(Label::DomainKey, &keys.domain_wrap, &[], wrapped).ok()
-        });
+        let opened = roots
+            .iter()
+            .rev()
+            .find_map(|keys| envelope::open(Label::DomainKey, &keys.domain_kek, &[], wrapped).ok());
         let key = opened.ok_or(OpenError)?;
         let key = key.as_slice().try_into().map_err(|_| OpenError)?;
         let key = Key32::from_bytes(key).map_err(|_| OpenError)?;
@@ -452,14 +453,14 @@ impl RootKeys {
             Purpose::ALL.map(|p| derive(p.name()));
         Ok(Arc::new(Self {
             root: Key32::from_bytes(root.expose())?,
-            purposes: [log?, state?, snapshot?, token?, credential?, backup?],
-            domain_wrap: derive(DOMAIN_KEY_PURPOSE)?,
+            purpose_keys: [log?, state?, snapshot?, token?, credential?, backup?],
+            domain_kek: derive(DOMAIN_KEY_PURPOSE)?,
         }))
     }
 
-    fn purpose(&self, purpose: Purpose) -> &Key32 {
-        // `purposes` is in the order of `Purpose::ALL`, which is the order of the variants.
-        &self.purposes[purpose as usize]
+    fn purpose_key(&self, purpose: Purpose) -> &Key32 {
+        // `purpose_keys` is in the order of `Purpose::ALL`, which is the order of the variants.
+        &self.purpose_keys[purpose as usize]
     }
 }
 

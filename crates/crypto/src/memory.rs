@@ -45,7 +45,7 @@ impl LockedBytes {
     /// [`CryptoError::Memory`] if `len` is above 4096 or the system has no memory left.
     pub fn zeroed(len: usize) -> Result<Self, CryptoError> {
         let class = SLOT_SIZES.iter().position(|&slot| len <= slot).ok_or(CryptoError::Memory)?;
-        let start = arena().take(class)?;
+        let start = arena().take_slot(class)?;
         Ok(Self { start, len, class })
     }
 
@@ -87,7 +87,7 @@ impl fmt::Debug for LockedBytes {
 
 /// The amount of memory that is allocated for secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Usage {
+pub struct MemoryUsage {
     /// Bytes set aside for secrets.
     pub mapped_bytes: usize,
     /// Bytes that are locked against swapping. A value below `mapped_bytes` means that the limit on
@@ -96,16 +96,16 @@ pub struct Usage {
 }
 
 /// Returns the amount of memory that the process has allocated for secrets.
-pub fn usage() -> Usage {
+pub fn usage() -> MemoryUsage {
     let arena = arena();
-    Usage { mapped_bytes: arena.mapped_bytes, locked_bytes: arena.locked_bytes }
+    MemoryUsage { mapped_bytes: arena.mapped_bytes, locked_bytes: arena.locked_bytes }
 }
 
 /// A protection that could not be enabled. The process can run without it, but should log this.
 #[derive(Debug, thiserror::Error)]
-#[error("{what}: {cause}; {remedy}")]
+#[error("{problem}: {cause}; {remedy}")]
 pub struct HardeningFailure {
-    what: &'static str,
+    problem: &'static str,
     remedy: &'static str,
     cause: io::Error,
 }
@@ -143,8 +143,8 @@ pub fn harden_process() -> Vec<HardeningFailure> {
         ),
     ];
     raise_open_file_limit();
-    let failures = attempts.into_iter().filter_map(|(what, remedy, result)| {
-        result.err().map(|cause| HardeningFailure { what, remedy, cause })
+    let failures = attempts.into_iter().filter_map(|(problem, remedy, result)| {
+        result.err().map(|cause| HardeningFailure { problem, remedy, cause })
     });
     failures.collect()
 }
@@ -181,7 +181,7 @@ impl Arena {
         Self { free: [const { Vec::new() }; SLOT_SIZES.len()], mapped_bytes: 0, locked_bytes: 0 }
     }
 
-    fn take(&mut self, class: usize) -> Result<NonNull<u8>, CryptoError> {
+    fn take_slot(&mut self, class: usize) -> Result<NonNull<u8>, CryptoError> {
         if self.free[class].is_empty() {
             let chunk = Chunk::map().map_err(|_| CryptoError::Memory)?;
             // A chunk that could not be locked is still used; `usage` reports it.

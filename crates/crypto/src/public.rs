@@ -110,7 +110,7 @@ impl PublicKey {
         plaintext: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
         let entry = spec::of(self.spec).encryption(algorithm).ok_or(OperationError::Unsupported)?;
-        if plaintext.len() > entry.max_plaintext {
+        if plaintext.len() > entry.max_plaintext_len {
             return Err(OperationError::Length);
         }
         let (Parsed::Rsa(key), Some(oaep)) = (&self.parsed, oaep(algorithm)) else {
@@ -190,7 +190,7 @@ fn parse_rsa(spec: KeySpec, der: &[u8]) -> Option<Parsed> {
 
 fn rsa_bits(spec: KeySpec) -> Option<usize> {
     let oaep = spec::of(spec).encryption(EncryptionAlgorithm::RsaesOaepSha256)?;
-    Some(8 * oaep.max_ciphertext)
+    Some(8 * oaep.max_ciphertext_len)
 }
 
 /// Accepts only the library's own encoding, not other forms that it parses, such as bare points.

@@ -8,7 +8,7 @@ use crate::context::CanonicalContext;
 use crate::error::OperationError;
 use crate::material::KeyMaterial;
 use crate::public::PublicKey;
-use crate::spec::{self, Use};
+use crate::spec::{self, Usage};
 
 /// The fixed message that is encrypted or MACed to make a sample.
 const MESSAGE: [u8; 32] = *b"a sample of keystead, 32 bytes..";
@@ -22,8 +22,8 @@ impl KeyMaterial {
         if let Some(public) = self.public_key() {
             return Ok(public.der().to_vec());
         }
-        match spec::of(self.spec()).uses {
-            [Use::GenerateVerifyMac([mac, ..]), ..] => self.mac(mac.algorithm, &MESSAGE),
+        match spec::of(self.spec()).usages {
+            [Usage::GenerateVerifyMac([mac, ..]), ..] => self.mac(mac.algorithm, &MESSAGE),
             _ => {
                 let sealed = blob::encrypt(self, key, id, &CanonicalContext::empty(), &MESSAGE);
                 sealed.map_err(|_| OperationError::Unsupported)
@@ -39,23 +39,23 @@ impl KeyMaterial {
     pub fn matches_sample(&self, sample: &[u8]) -> Result<bool, OperationError> {
         let spec = spec::of(self.spec());
         let public = || PublicKey::parse(self.spec(), sample);
-        Ok(match spec.uses {
-            [Use::GenerateVerifyMac([mac, ..]), ..] => {
+        Ok(match spec.usages {
+            [Usage::GenerateVerifyMac([mac, ..]), ..] => {
                 self.verify_mac(mac.algorithm, &MESSAGE, sample).is_ok()
             }
-            [Use::SignVerify([signing, ..]), ..] => {
+            [Usage::SignVerify([signing, ..]), ..] => {
                 let [message, ..] = signing.messages else { return Ok(false) };
                 let (algorithm, kind) = (signing.algorithm, message.message_type);
                 let text = vec![7; message.length.unwrap_or(MESSAGE.len())];
                 let signature = self.sign(algorithm, kind, &text)?;
                 public()?.verify(algorithm, kind, &text, &signature).is_ok()
             }
-            [Use::EncapsulateDecapsulate([kem, ..]), ..] => {
+            [Usage::EncapsulateDecapsulate([kem, ..]), ..] => {
                 let made = public()?.encapsulate(kem.algorithm)?;
                 let found = self.decapsulate(kem.algorithm, &made.ciphertext)?;
                 *found == *made.shared_secret
             }
-            [Use::EncryptDecrypt([encryption, ..]), ..] if spec.public_key => {
+            [Usage::EncryptDecrypt([encryption, ..]), ..] if spec.public_key => {
                 let ciphertext = public()?.encrypt(encryption.algorithm, &MESSAGE)?;
                 self.decrypt(encryption.algorithm, &ciphertext).is_ok_and(|text| *text == MESSAGE)
             }
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn key_material_matches_only_its_own_sample() {
         let (key, id) = (KeyId::new([1; 16], false), MaterialId::new([2; 32]));
-        for spec in KeySpec::ALL.iter().copied().filter(|spec| spec::of(*spec).supported()) {
+        for spec in KeySpec::ALL.iter().copied().filter(|spec| spec::of(*spec).is_supported()) {
             let [own, other] = [(); 2].map(|()| KeyMaterial::generate(spec).unwrap());
             let sample = own.sample(&key, &id).unwrap();
             assert!(own.matches_sample(&sample).unwrap(), "{spec}");

@@ -11,7 +11,7 @@ use keystead_types::{
 use crate::error::OperationError;
 
 /// The longest plaintext of a `SYMMETRIC_DEFAULT` key.
-pub const MAX_PLAINTEXT: usize = 4096;
+pub const MAX_PLAINTEXT_LEN: usize = 4096;
 /// The number of bytes that a `SYMMETRIC_DEFAULT` ciphertext adds to its plaintext.
 pub const OVERHEAD: usize = 120;
 
@@ -21,19 +21,19 @@ pub struct Spec {
     /// The spec.
     pub key_spec: KeySpec,
     /// The possible key usages. Empty for an unsupported spec. A key keeps one usage for life.
-    pub uses: &'static [Use],
+    pub usages: &'static [Usage],
     /// Whether keys have a public key that `GetPublicKey` can return.
     pub public_key: bool,
     /// Whether `GenerateDataKeyPair` makes pairs of this spec.
-    pub data_key_pair: bool,
+    pub has_data_key_pair: bool,
     /// Whether generating and using private keys takes milliseconds or more, which is too long for
     /// a thread that serves other requests.
-    pub slow: bool,
+    pub is_slow: bool,
 }
 
 /// One usage of a key, with its algorithms in the order in which AWS lists them.
 #[derive(Debug)]
-pub enum Use {
+pub enum Usage {
     /// `ENCRYPT_DECRYPT`.
     EncryptDecrypt(&'static [Encryption]),
     /// `SIGN_VERIFY`.
@@ -52,9 +52,9 @@ pub struct Encryption {
     /// The algorithm.
     pub algorithm: EncryptionAlgorithm,
     /// The longest plaintext.
-    pub max_plaintext: usize,
+    pub max_plaintext_len: usize,
     /// The ciphertext length, or its maximum if it depends on the plaintext.
-    pub max_ciphertext: usize,
+    pub max_ciphertext_len: usize,
 }
 
 /// A signing algorithm with keys of one spec.
@@ -65,7 +65,7 @@ pub struct Signing {
     /// The message types that the algorithm accepts.
     pub messages: &'static [Message],
     /// The signature length, or its maximum if it varies.
-    pub max_signature: usize,
+    pub max_signature_len: usize,
 }
 
 /// A message type that a signing algorithm accepts, with its length.
@@ -83,9 +83,9 @@ pub struct Mac {
     /// The algorithm.
     pub algorithm: MacAlgorithm,
     /// The length of a generated key, and the minimum length of an imported one.
-    pub key: usize,
+    pub key_len: usize,
     /// The length of the MAC.
-    pub mac: usize,
+    pub mac_len: usize,
 }
 
 /// A key agreement algorithm with keys of one spec.
@@ -94,7 +94,7 @@ pub struct Agreement {
     /// The algorithm.
     pub algorithm: KeyAgreementAlgorithm,
     /// The length of the shared secret.
-    pub shared_secret: usize,
+    pub shared_secret_len: usize,
 }
 
 /// An encapsulation algorithm with keys of one spec.
@@ -103,13 +103,13 @@ pub struct Encapsulation {
     /// The algorithm.
     pub algorithm: EncapsulationAlgorithm,
     /// The length of the ciphertext.
-    pub ciphertext: usize,
+    pub ciphertext_len: usize,
     /// The length of the shared secret.
-    pub shared_secret: usize,
+    pub shared_secret_len: usize,
 }
 
 /// The longest HMAC key that can be imported.
-pub const MAX_HMAC_KEY: usize = 128;
+pub const MAX_HMAC_KEY_LEN: usize = 128;
 
 /// Returns the table entry of a key spec.
 pub fn of(key_spec: KeySpec) -> &'static Spec {
@@ -139,27 +139,27 @@ pub fn of(key_spec: KeySpec) -> &'static Spec {
 
 impl Spec {
     /// Whether keys of this spec can be created.
-    pub fn supported(&self) -> bool {
-        !self.uses.is_empty()
+    pub fn is_supported(&self) -> bool {
+        !self.usages.is_empty()
     }
 
     /// Returns the algorithms of a key usage, or `None` if this spec does not allow the usage.
-    pub fn usage(&self, usage: KeyUsage) -> Option<&'static Use> {
-        self.uses.iter().find(|one| one.usage() == usage)
+    pub fn usage(&self, usage: KeyUsage) -> Option<&'static Usage> {
+        self.usages.iter().find(|one| one.usage() == usage)
     }
 
     /// The encryption algorithm, if keys of this spec have it.
     pub fn encryption(&self, algorithm: EncryptionAlgorithm) -> Option<&'static Encryption> {
-        self.uses.iter().find_map(|one| match one {
-            Use::EncryptDecrypt(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+        self.usages.iter().find_map(|one| match one {
+            Usage::EncryptDecrypt(all) => all.iter().find(|entry| entry.algorithm == algorithm),
             _ => None,
         })
     }
 
     /// The signing algorithm, if keys of this spec have it.
     pub fn signing(&self, algorithm: SigningAlgorithm) -> Option<&'static Signing> {
-        self.uses.iter().find_map(|one| match one {
-            Use::SignVerify(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+        self.usages.iter().find_map(|one| match one {
+            Usage::SignVerify(all) => all.iter().find(|entry| entry.algorithm == algorithm),
             _ => None,
         })
     }
@@ -184,16 +184,16 @@ impl Spec {
 
     /// The MAC algorithm, if keys of this spec have it.
     pub fn mac(&self, algorithm: MacAlgorithm) -> Option<&'static Mac> {
-        self.uses.iter().find_map(|one| match one {
-            Use::GenerateVerifyMac(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+        self.usages.iter().find_map(|one| match one {
+            Usage::GenerateVerifyMac(all) => all.iter().find(|entry| entry.algorithm == algorithm),
             _ => None,
         })
     }
 
     /// The key agreement algorithm, if keys of this spec have it.
     pub fn agreement(&self, algorithm: KeyAgreementAlgorithm) -> Option<&'static Agreement> {
-        self.uses.iter().find_map(|one| match one {
-            Use::KeyAgreement(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+        self.usages.iter().find_map(|one| match one {
+            Usage::KeyAgreement(all) => all.iter().find(|entry| entry.algorithm == algorithm),
             _ => None,
         })
     }
@@ -203,8 +203,8 @@ impl Spec {
         &self,
         algorithm: EncapsulationAlgorithm,
     ) -> Option<&'static Encapsulation> {
-        self.uses.iter().find_map(|one| match one {
-            Use::EncapsulateDecapsulate(all) => {
+        self.usages.iter().find_map(|one| match one {
+            Usage::EncapsulateDecapsulate(all) => {
                 all.iter().find(|entry| entry.algorithm == algorithm)
             }
             _ => None,
@@ -212,7 +212,7 @@ impl Spec {
     }
 }
 
-impl Use {
+impl Usage {
     /// The usage.
     pub fn usage(&self) -> KeyUsage {
         match self {
@@ -245,44 +245,44 @@ impl Signing {
     }
 
     /// Returns the required digest length, or `None` if the algorithm does not accept digests.
-    pub fn digest(&self) -> Option<usize> {
+    pub fn digest_len(&self) -> Option<usize> {
         self.message(MessageType::Digest)?.length
     }
 }
 
 static SYMMETRIC_DEFAULT: Spec = Spec {
     key_spec: KeySpec::SymmetricDefault,
-    uses: &[Use::EncryptDecrypt(&[Encryption {
+    usages: &[Usage::EncryptDecrypt(&[Encryption {
         algorithm: EncryptionAlgorithm::SymmetricDefault,
-        max_plaintext: MAX_PLAINTEXT,
-        max_ciphertext: MAX_PLAINTEXT + OVERHEAD,
+        max_plaintext_len: MAX_PLAINTEXT_LEN,
+        max_ciphertext_len: MAX_PLAINTEXT_LEN + OVERHEAD,
     }])],
     public_key: false,
-    data_key_pair: false,
-    slow: false,
+    has_data_key_pair: false,
+    is_slow: false,
 };
 
 const RAW: Message = Message { message_type: MessageType::Raw, length: None };
 
-const fn digest(length: usize) -> Message {
+const fn digest_message(length: usize) -> Message {
     Message { message_type: MessageType::Digest, length: Some(length) }
 }
 
-const SHA_256: &[Message] = &[RAW, digest(32)];
-const SHA_384: &[Message] = &[RAW, digest(48)];
-const SHA_512: &[Message] = &[RAW, digest(64)];
+const SHA_256: &[Message] = &[RAW, digest_message(32)];
+const SHA_384: &[Message] = &[RAW, digest_message(48)];
+const SHA_512: &[Message] = &[RAW, digest_message(64)];
 
 /// Builds the entry of an RSA spec with a modulus of `$modulus` bytes.
 macro_rules! rsa {
     ($spec:ident, $modulus:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            uses: &[
-                Use::EncryptDecrypt(&[
+            usages: &[
+                Usage::EncryptDecrypt(&[
                     oaep(EncryptionAlgorithm::RsaesOaepSha1, $modulus, 20),
                     oaep(EncryptionAlgorithm::RsaesOaepSha256, $modulus, 32),
                 ]),
-                Use::SignVerify(&[
+                Usage::SignVerify(&[
                     signing(SigningAlgorithm::RsassaPkcs1V15Sha256, SHA_256, $modulus),
                     signing(SigningAlgorithm::RsassaPkcs1V15Sha384, SHA_384, $modulus),
                     signing(SigningAlgorithm::RsassaPkcs1V15Sha512, SHA_512, $modulus),
@@ -292,23 +292,23 @@ macro_rules! rsa {
                 ]),
             ],
             public_key: true,
-            data_key_pair: true,
-            slow: true,
+            has_data_key_pair: true,
+            is_slow: true,
         }
     };
 }
 
 /// RFC 8017, section 7.1.1: the plaintext has at most `modulus - 2 * hash - 2` bytes.
 const fn oaep(algorithm: EncryptionAlgorithm, modulus: usize, hash: usize) -> Encryption {
-    Encryption { algorithm, max_plaintext: modulus - 2 * hash - 2, max_ciphertext: modulus }
+    Encryption { algorithm, max_plaintext_len: modulus - 2 * hash - 2, max_ciphertext_len: modulus }
 }
 
 const fn signing(
     algorithm: SigningAlgorithm,
     messages: &'static [Message],
-    max_signature: usize,
+    max_signature_len: usize,
 ) -> Signing {
-    Signing { algorithm, messages, max_signature }
+    Signing { algorithm, messages, max_signature_len }
 }
 
 static RSA_2048: Spec = rsa!(Rsa2048, 256);
@@ -317,22 +317,22 @@ static RSA_3072: Spec = rsa!(Rsa3072, 384);
 
 static RSA_4096: Spec = rsa!(Rsa4096, 512);
 
-/// Builds the entry of a NIST curve. `$signature` is the maximum DER length of two integers below
-/// the order, and `$secret` is the length of the x coordinate.
+/// Builds the entry of a NIST curve. `$signature` is the maximum length of an ECDSA signature in
+/// DER, and `$secret` is the length of the x coordinate.
 macro_rules! nist_curve {
     ($spec:ident, $algorithm:ident, $messages:ident, $signature:literal, $secret:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            uses: &[
-                Use::SignVerify(&[signing(SigningAlgorithm::$algorithm, $messages, $signature)]),
-                Use::KeyAgreement(&[Agreement {
+            usages: &[
+                Usage::SignVerify(&[signing(SigningAlgorithm::$algorithm, $messages, $signature)]),
+                Usage::KeyAgreement(&[Agreement {
                     algorithm: KeyAgreementAlgorithm::Ecdh,
-                    shared_secret: $secret,
+                    shared_secret_len: $secret,
                 }]),
             ],
             public_key: true,
-            data_key_pair: true,
-            slow: false,
+            has_data_key_pair: true,
+            is_slow: false,
         }
     };
 }
@@ -345,21 +345,21 @@ static ECC_NIST_P521: Spec = nist_curve!(EccNistP521, EcdsaSha512, SHA_512, 139,
 
 static ECC_SECG_P256K1: Spec = Spec {
     key_spec: KeySpec::EccSecgP256k1,
-    uses: &[Use::SignVerify(&[signing(SigningAlgorithm::EcdsaSha256, SHA_256, 72)])],
+    usages: &[Usage::SignVerify(&[signing(SigningAlgorithm::EcdsaSha256, SHA_256, 72)])],
     public_key: true,
-    data_key_pair: true,
-    slow: false,
+    has_data_key_pair: true,
+    is_slow: false,
 };
 
 static ECC_NIST_EDWARDS25519: Spec = Spec {
     key_spec: KeySpec::EccNistEdwards25519,
-    uses: &[Use::SignVerify(&[
+    usages: &[Usage::SignVerify(&[
         signing(SigningAlgorithm::Ed25519Sha512, &[RAW], 64),
-        signing(SigningAlgorithm::Ed25519PhSha512, &[digest(64)], 64),
+        signing(SigningAlgorithm::Ed25519PhSha512, &[digest_message(64)], 64),
     ])],
     public_key: true,
-    data_key_pair: true,
-    slow: false,
+    has_data_key_pair: true,
+    is_slow: false,
 };
 
 /// Builds the entry of an HMAC spec. The key and the MAC are as long as the hash.
@@ -367,14 +367,14 @@ macro_rules! hmac {
     ($spec:ident, $algorithm:ident, $hash:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            uses: &[Use::GenerateVerifyMac(&[Mac {
+            usages: &[Usage::GenerateVerifyMac(&[Mac {
                 algorithm: MacAlgorithm::$algorithm,
-                key: $hash,
-                mac: $hash,
+                key_len: $hash,
+                mac_len: $hash,
             }])],
             public_key: false,
-            data_key_pair: false,
-            slow: false,
+            has_data_key_pair: false,
+            is_slow: false,
         }
     };
 }
@@ -394,14 +394,14 @@ macro_rules! ml_dsa {
     ($spec:ident, $signature:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            uses: &[Use::SignVerify(&[signing(
+            usages: &[Usage::SignVerify(&[signing(
                 SigningAlgorithm::MlDsaShake256,
                 &[RAW, EXTERNAL_MU],
                 $signature,
             )])],
             public_key: true,
-            data_key_pair: false,
-            slow: false,
+            has_data_key_pair: false,
+            is_slow: false,
         }
     };
 }
@@ -417,14 +417,14 @@ macro_rules! ml_kem {
     ($spec:ident, $ciphertext:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            uses: &[Use::EncapsulateDecapsulate(&[Encapsulation {
+            usages: &[Usage::EncapsulateDecapsulate(&[Encapsulation {
                 algorithm: EncapsulationAlgorithm::MlKem,
-                ciphertext: $ciphertext,
-                shared_secret: 32,
+                ciphertext_len: $ciphertext,
+                shared_secret_len: 32,
             }])],
             public_key: true,
-            data_key_pair: true,
-            slow: false,
+            has_data_key_pair: true,
+            is_slow: false,
         }
     };
 }
@@ -438,10 +438,10 @@ static ML_KEM_1024: Spec = ml_kem!(MlKem1024, 1568);
 /// AWS has SM2 in the China Regions only, and the cryptographic library is built without it.
 static SM2: Spec = Spec {
     key_spec: KeySpec::Sm2,
-    uses: &[],
+    usages: &[],
     public_key: false,
-    data_key_pair: false,
-    slow: false,
+    has_data_key_pair: false,
+    is_slow: false,
 };
 
 #[cfg(test)]
@@ -453,8 +453,8 @@ mod tests {
         for &key_spec in KeySpec::ALL {
             let spec = of(key_spec);
             assert_eq!(spec.key_spec, key_spec);
-            assert_eq!(spec.supported(), key_spec != KeySpec::Sm2);
-            for one in spec.uses {
+            assert_eq!(spec.is_supported(), key_spec != KeySpec::Sm2);
+            for one in spec.usages {
                 assert!(!one.algorithms().is_empty());
                 assert_eq!(spec.usage(one.usage()).unwrap().algorithms(), one.algorithms());
             }
@@ -463,7 +463,7 @@ mod tests {
 
     #[test]
     fn plaintext_limits_match_the_aws_documentation() {
-        let max = |spec, algorithm| of(spec).encryption(algorithm).unwrap().max_plaintext;
+        let max = |spec, algorithm| of(spec).encryption(algorithm).unwrap().max_plaintext_len;
         let (sha1, sha256) =
             (EncryptionAlgorithm::RsaesOaepSha1, EncryptionAlgorithm::RsaesOaepSha256);
         assert_eq!([max(KeySpec::Rsa2048, sha1), max(KeySpec::Rsa2048, sha256)], [214, 190]);
@@ -475,13 +475,13 @@ mod tests {
     #[test]
     fn lookups_find_only_the_algorithms_of_the_key_spec() {
         let ecdsa = of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha384).unwrap();
-        assert_eq!(ecdsa.digest(), Some(48));
+        assert_eq!(ecdsa.digest_len(), Some(48));
         assert_eq!(ecdsa.message(MessageType::ExternalMu), None);
         assert!(of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha256).is_none());
         assert!(of(KeySpec::EccSecgP256k1).agreement(KeyAgreementAlgorithm::Ecdh).is_none());
         assert!(of(KeySpec::Hmac256).mac(MacAlgorithm::HmacSha384).is_none());
         let ml_dsa = of(KeySpec::MlDsa44).signing(SigningAlgorithm::MlDsaShake256).unwrap();
-        assert_eq!(ml_dsa.digest(), None);
+        assert_eq!(ml_dsa.digest_len(), None);
         assert!(of(KeySpec::Rsa2048).usage(KeyUsage::KeyAgreement).is_none());
     }
 }

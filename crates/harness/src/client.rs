@@ -72,7 +72,7 @@ impl Target {
 
     /// Opens a new connection to the node.
     pub(crate) async fn connect(&self) -> Result<TokioIo<Box<dyn Stream>>> {
-        let stream = open(self.address).await?;
+        let stream = open_tcp(self.address).await?;
         let stream: Box<dyn Stream> = match &self.tls {
             None => Box::new(stream),
             Some(tls) => Box::new(tls.connect(self.address.ip(), stream).await?),
@@ -182,7 +182,7 @@ impl Client {
     /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
         let request_timeout = self.request_timeout;
-        let reply = tokio::time::timeout(request_timeout, self.exchange(request)).await;
+        let reply = tokio::time::timeout(request_timeout, self.round_trip(request)).await;
         let reply = reply.unwrap_or_else(|_| bail!("no reply within {request_timeout:?}"));
         if reply.is_err() {
             self.sender = None;
@@ -190,7 +190,7 @@ impl Client {
         reply
     }
 
-    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
+    async fn round_trip(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
         let mut sender = match self.sender.take() {
             Some(sender) => sender,
             None => handshake(self.target.connect().await?).await?,
@@ -212,10 +212,10 @@ impl Client {
 /// # Errors
 /// The connection cannot be established.
 pub async fn connect(address: SocketAddr) -> Result<SendRequest<Full<Bytes>>> {
-    handshake(TokioIo::new(open(address).await?)).await
+    handshake(TokioIo::new(open_tcp(address).await?)).await
 }
 
-async fn open(address: SocketAddr) -> Result<TcpStream> {
+async fn open_tcp(address: SocketAddr) -> Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)

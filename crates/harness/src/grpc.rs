@@ -16,9 +16,9 @@ use crate::client::{TIMEOUT, Target};
 use crate::mutate::proto;
 
 /// The path prefix of all KMS operations.
-pub const SERVICE: &str = "/keystead.kms.v1.KeyManagementService/";
+pub const SERVICE_PATH: &str = "/keystead.kms.v1.KeyManagementService/";
 /// The length of the header before each message: a flag and the message's length.
-const FRAME_HEADER: usize = 5;
+const FRAME_HEADER_LEN: usize = 5;
 
 /// Builds a gRPC request from a body that is already framed.
 ///
@@ -75,7 +75,7 @@ impl Client {
         message: &[u8],
         metadata: &[(HeaderName, HeaderValue)],
     ) -> Result<GrpcResponse> {
-        let path = format!("{SERVICE}{operation}");
+        let path = format!("{SERVICE_PATH}{operation}");
         let mut request = request(&self.target, &path, proto::frame(message))?;
         request.headers_mut().extend(metadata.iter().cloned());
         self.send(request).await
@@ -87,7 +87,7 @@ impl Client {
     /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<GrpcResponse> {
         let request_timeout = self.request_timeout;
-        let answer = tokio::time::timeout(request_timeout, self.exchange(request)).await;
+        let answer = tokio::time::timeout(request_timeout, self.round_trip(request)).await;
         let answer = answer.unwrap_or_else(|_| bail!("no answer within {request_timeout:?}"));
         if answer.is_err() {
             self.sender = None;
@@ -95,7 +95,7 @@ impl Client {
         answer
     }
 
-    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<GrpcResponse> {
+    async fn round_trip(&mut self, request: Request<Full<Bytes>>) -> Result<GrpcResponse> {
         let mut sender = match self.sender.take() {
             Some(sender) if !sender.is_closed() => sender,
             _ => self.connect().await?,
@@ -122,7 +122,7 @@ impl Client {
 impl GrpcResponse {
     /// Returns `OK`, the AWS error code, or the gRPC or HTTP status if there is no code.
     pub fn code(&self) -> String {
-        match (&self.status, self.reason()) {
+        match (&self.status, self.error_code()) {
             (_, Some(reason)) => reason.as_str().into(),
             (Some(status), None) if status.code() == Code::Ok => "OK".into(),
             (Some(status), None) => format!("gRPC {:?}", status.code()),
@@ -137,11 +137,11 @@ impl GrpcResponse {
 
     /// Returns the message of a successful response, without its frame header.
     pub fn payload(&self) -> Bytes {
-        self.body.slice(FRAME_HEADER.min(self.body.len())..)
+        self.body.slice(FRAME_HEADER_LEN.min(self.body.len())..)
     }
 
     /// Returns whether the response shows a failure of the service, or has no gRPC status.
-    pub fn is_failure(&self) -> bool {
+    pub fn is_server_error(&self) -> bool {
         let failures = [Code::Internal, Code::Unknown, Code::Unavailable, Code::DataLoss];
         self.http_status >= 500
             || self.status.as_ref().is_none_or(|status| failures.contains(&status.code()))
@@ -149,7 +149,7 @@ impl GrpcResponse {
 
     /// Returns the AWS error code. Field 3 of `google.rpc.Status` is an `Any`, whose field 2 is an
     /// `ErrorInfo`, whose field 1 is the reason.
-    fn reason(&self) -> Option<ErrorCode> {
+    fn error_code(&self) -> Option<ErrorCode> {
         let mut bytes = self.status.as_ref()?.details();
         for number in [3, 2, 1] {
             let fields = proto::fields(bytes);

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use fastrand::Rng;
 use serde_json::{Map, Value, json};
 
-const DESCRIPTIONS: &str = include_str!("../../api/tests/data/operations.json");
+const OPERATIONS_JSON: &str = include_str!("../../api/tests/data/operations.json");
 
 /// Every operation with its description.
 pub struct OperationCatalogue {
@@ -32,7 +32,7 @@ impl OperationCatalogue {
     /// # Errors
     /// The description file is not a JSON object.
     pub fn new() -> Result<Self> {
-        let operations = serde_json::from_str(DESCRIPTIONS).context("operations.json")?;
+        let operations = serde_json::from_str(OPERATIONS_JSON).context("operations.json")?;
         Ok(Self { operations })
     }
 
@@ -46,10 +46,10 @@ impl OperationCatalogue {
         // These members are marked optional, so random choice would hardly ever include them all.
         if operation == "CreateCustomKeyStore" && rng.bool() {
             return json!({
-                "CustomKeyStoreName": text(rng, 1, 40),
+                "CustomKeyStoreName": random_text(rng, 1, 40),
                 "CloudHsmClusterId": "cluster-abcdefghijk",
-                "KeyStorePassword": text(rng, 7, 32),
-                "TrustAnchorCertificate": text(rng, 1, 40),
+                "KeyStorePassword": random_text(rng, 7, 32),
+                "TrustAnchorCertificate": random_text(rng, 1, 40),
             });
         }
         let maker = InputGenerator { known, destructive: is_destructive(operation) };
@@ -85,7 +85,7 @@ impl InputGenerator<'_> {
         match shape["type"].as_str().unwrap_or_default() {
             "blob" => Value::String(self.blob(rng, name, shape)),
             "boolean" => rng.bool().into(),
-            "integer" => number(rng, shape).into(),
+            "integer" => random_integer(rng, shape).into(),
             "timestamp" => (1_800_000_000 + rng.u32(..1_000_000)).into(),
             "list" => {
                 let items = 0..rng.usize(1..4);
@@ -93,7 +93,9 @@ impl InputGenerator<'_> {
             }
             "map" => {
                 let pairs = 0..rng.usize(..4);
-                pairs.map(|_| (text(rng, 1, 12), Value::String(text(rng, 1, 12)))).collect()
+                pairs
+                    .map(|_| (random_text(rng, 1, 12), Value::String(random_text(rng, 1, 12))))
+                    .collect()
             }
             "structure" => self.structure(rng, shape),
             _ => Value::String(self.string(rng, name, shape)),
@@ -119,7 +121,7 @@ impl InputGenerator<'_> {
         };
         match (known, name) {
             (Some(known), _) => known.clone(),
-            (None, "AliasName") => format!("alias/{}", text(rng, 8, 16)),
+            (None, "AliasName") => format!("alias/{}", random_text(rng, 8, 16)),
             (None, "CloudHsmClusterId") => "cluster-abcdefghijk".into(),
             (None, "XksProxyUriEndpoint") => "https://proxy.invalid".into(),
             (None, "XksProxyUriPath") => "/kms/xks/v1".into(),
@@ -127,8 +129,8 @@ impl InputGenerator<'_> {
             (None, "ReplicaRegion" | "PrimaryRegion") => "eu-west-1".into(),
             (None, "Policy") => r#"{"Version":"2012-10-17","Statement":[]}"#.into(),
             _ => {
-                let (min, max) = bounds(shape);
-                text(rng, min, max.min(min + 40))
+                let (min, max) = length_bounds(shape);
+                random_text(rng, min, max.min(min + 40))
             }
         }
     }
@@ -139,25 +141,25 @@ impl InputGenerator<'_> {
         {
             return ciphertext.clone();
         }
-        let (min, max) = bounds(shape);
+        let (min, max) = length_bounds(shape);
         let length = rng.usize(min..=max.min(min + 64));
         STANDARD.encode((0..length).map(|_| rng.u8(..)).collect::<Vec<u8>>())
     }
 }
 
 /// Returns the minimum and maximum length that a description allows.
-fn bounds(shape: &Value) -> (usize, usize) {
+fn length_bounds(shape: &Value) -> (usize, usize) {
     let bound = |name: &str| shape[name].as_u64().and_then(|bound| usize::try_from(bound).ok());
     let min = bound("min").unwrap_or(0);
     (min, bound("max").unwrap_or(4096).max(min))
 }
 
-fn number(rng: &mut Rng, shape: &Value) -> i64 {
+fn random_integer(rng: &mut Rng, shape: &Value) -> i64 {
     let bound = |name: &str, default| shape[name].as_i64().unwrap_or(default);
     rng.i64(bound("min", 0)..=bound("max", 1000))
 }
 
-fn text(rng: &mut Rng, min: usize, max: usize) -> String {
+fn random_text(rng: &mut Rng, min: usize, max: usize) -> String {
     (0..rng.usize(min..=max)).map(|_| rng.alphanumeric()).collect()
 }
 

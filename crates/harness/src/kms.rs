@@ -13,7 +13,7 @@ use crate::grpc;
 /// The header that all attempts of one SDK call share. `REQUEST_ID` is its gRPC equivalent.
 pub(crate) const INVOCATION_ID: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
 const REQUEST_ID: HeaderName = HeaderName::from_static("keystead-request-id");
-const INDEX: &str = "x-keystead-index";
+const INDEX_HEADER: &str = "x-keystead-index";
 
 /// A KMS client that uses AWS JSON or gRPC.
 pub struct KmsClient(WireClient);
@@ -108,7 +108,7 @@ async fn call_grpc<I: Message, O: Message>(
     let answer = client.call(operation, &message, &[(REQUEST_ID, invocation)]).await?;
     let result = match answer.code() {
         code if code == "OK" => decode(Wire::Proto, &answer.payload()),
-        code => Err(ServiceError::new(code, answer.is_failure())),
+        code => Err(ServiceError::new(code, answer.is_server_error())),
     };
     Ok(ApiResponse { result, index: index(&answer.headers) })
 }
@@ -119,7 +119,7 @@ fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, ServiceError> {
 }
 
 fn index(headers: &HeaderMap) -> Option<u64> {
-    headers.get(INDEX)?.to_str().ok()?.parse().ok()
+    headers.get(INDEX_HEADER)?.to_str().ok()?.parse().ok()
 }
 
 impl ServiceError {

@@ -10,9 +10,9 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 use keystead_harness::checks::{
-    Outcome, audit, bench, bench_cluster, chaos, contention, fairness, listings, material,
-    materials, memory, mutations, neighbour, retries, revocation, sim, slow_keys, slow_member,
-    soak, syscalls, tamper, timing, tls, wycheproof,
+    Outcome, audit, bench, bench_cluster, chaos, contention, dump_materials, fairness, listings,
+    memory, mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member, soak,
+    stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
 };
 use keystead_harness::proxy::DropFirstReply;
 
@@ -48,7 +48,7 @@ enum Check {
     /// Measures Encrypt latency while another account exceeds its request quota.
     Fairness(fairness::Options),
     /// Measures Encrypt latency while another account sends the most expensive requests.
-    Neighbour(neighbour::Options),
+    Neighbour(noisy_neighbour::Options),
     /// Measures memory per key.
     Memory(memory::Options),
     /// Checks that a cluster's memory levels off under a long mixed load.
@@ -70,12 +70,12 @@ enum Check {
     /// Runs MAC and signature requests from standard input, for tests in other languages.
     Material,
     /// Prints all key material of a stopped node.
-    Materials(materials::Options),
+    Materials(dump_materials::Options),
     /// Changes a key policy on the disk of one stopped member.
     Tamper(tamper::Options),
     /// Runs the bare HTTP server that `bench` compares with.
     #[command(hide = true)]
-    BareServer(bench::BareOptions),
+    BareServer(bench::BareServerOptions),
 }
 
 #[derive(Args)]
@@ -105,7 +105,7 @@ async fn main() -> ExitCode {
         Check::BenchCluster(options) => bench_cluster::run(&options).await,
         Check::Listings(options) => listings::run(&options).await,
         Check::Fairness(options) => fairness::run(&options).await,
-        Check::Neighbour(options) => neighbour::run(&options).await,
+        Check::Neighbour(options) => noisy_neighbour::run(&options).await,
         Check::Memory(options) => memory::run(&options).await,
         Check::Soak(options) => soak::run(&options).await,
         Check::SlowKeys(options) => slow_keys::run(&options).await,
@@ -115,8 +115,10 @@ async fn main() -> ExitCode {
         Check::Wycheproof(options) => wycheproof::run(&options).await,
         Check::TlsGroup(options) => tls::run(&options).await,
         Check::Proxy(options) => proxy(&options).await.map(|()| Outcome::default()),
-        Check::Material => material::run().map(|()| Outcome::default()),
-        Check::Materials(options) => materials::run(&options).await.map(|()| Outcome::default()),
+        Check::Material => stdio_crypto::run().map(|()| Outcome::default()),
+        Check::Materials(options) => {
+            dump_materials::run(&options).await.map(|()| Outcome::default())
+        }
         Check::Tamper(options) => tamper::run(options).map(|()| Outcome::default()),
         Check::BareServer(options) => {
             bench::serve_bare(&options).await.map(|()| Outcome::default())

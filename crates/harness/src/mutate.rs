@@ -6,7 +6,7 @@ use fastrand::Rng;
 use serde_json::{Map, Number, Value, json};
 
 /// Lengths around the limits of the API, and powers of two.
-const LENGTHS: &[usize] = &[
+const EDGE_CASE_LENGTHS: &[usize] = &[
     0, 1, 2, 31, 32, 33, 63, 64, 65, 127, 128, 129, 255, 256, 257, 1023, 1024, 1025, 2047, 2048,
     2049, 4095, 4096, 4097, 6143, 6144, 6145, 8191, 8192, 8193, 32_768, 32_769, 131_072, 131_073,
 ];
@@ -74,17 +74,17 @@ const MAX_DEPTH: usize = 50_000;
 /// Builds a mutated JSON body: changes one to three values of `input`, and sometimes its text.
 pub fn mutate(rng: &mut Rng, mut input: Value) -> Vec<u8> {
     for _ in 0..rng.u8(1..=3) {
-        change(rng, &mut input);
+        mutate_value(rng, &mut input);
     }
     let mut body = input.to_string().into_bytes();
     if rng.u8(..10) < 4 {
-        break_text(rng, &mut body);
+        corrupt_text(rng, &mut body);
     }
     body
 }
 
 /// Changes one value at a random depth.
-fn change(rng: &mut Rng, value: &mut Value) {
+fn mutate_value(rng: &mut Rng, value: &mut Value) {
     let deeper = match value {
         Value::Object(members) if !members.is_empty() && rng.u8(..5) < 4 => {
             let at = rng.usize(..members.len());
@@ -94,15 +94,15 @@ fn change(rng: &mut Rng, value: &mut Value) {
         _ => None,
     };
     if let Some(deeper) = deeper {
-        return change(rng, deeper);
+        return mutate_value(rng, deeper);
     }
     match value {
-        Value::Object(members) if rng.u8(..4) < 3 => change_members(rng, members),
+        Value::Object(members) if rng.u8(..4) < 3 => mutate_members(rng, members),
         value => *value = random_value(rng),
     }
 }
 
-fn change_members(rng: &mut Rng, members: &mut Map<String, Value>) {
+fn mutate_members(rng: &mut Rng, members: &mut Map<String, Value>) {
     let name = members.keys().nth(rng.usize(..=members.len())).cloned();
     match (rng.u8(..3), name) {
         (0, Some(name)) => {
@@ -121,7 +121,7 @@ fn change_members(rng: &mut Rng, members: &mut Map<String, Value>) {
 }
 
 fn random_value(rng: &mut Rng) -> Value {
-    let length = rng.choice(LENGTHS).copied().unwrap_or_default();
+    let length = rng.choice(EDGE_CASE_LENGTHS).copied().unwrap_or_default();
     match rng.u8(..9) {
         0 => Value::Null,
         1 => rng.bool().into(),
@@ -148,7 +148,7 @@ fn swap_case(name: &str) -> String {
 }
 
 /// Corrupts the body's text, usually making it invalid JSON.
-fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
+fn corrupt_text(rng: &mut Rng, body: &mut Vec<u8>) {
     let at = rng.usize(..=body.len());
     match rng.u8(..10) {
         0 => repeat_member(rng, body),
@@ -162,7 +162,7 @@ fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
             at,
             rng.choice(EDGE_CASE_NUMBERS).copied().unwrap_or_default().as_bytes(),
         ),
-        5 => splice_value(body, at, &nested(rng)),
+        5 => splice_value(body, at, &deeply_nested(rng)),
         6 => splice_value(
             body,
             at,
@@ -175,7 +175,7 @@ fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
                 .unwrap_or_default()
                 .to_vec()
         }
-        8 => *body = nested(rng),
+        8 => *body = deeply_nested(rng),
         _ => {
             if let Some(byte) = body.get_mut(at) {
                 *byte ^= 1 << rng.u8(..8);
@@ -202,7 +202,7 @@ fn splice_value(body: &mut Vec<u8>, at: usize, text: &[u8]) {
     body.splice(start + 1..end, text.iter().copied());
 }
 
-fn nested(rng: &mut Rng) -> Vec<u8> {
+fn deeply_nested(rng: &mut Rng) -> Vec<u8> {
     let depth = rng.usize(100..=MAX_DEPTH);
     let (open, close) = *rng.choice(&[("[", "]"), ("{\"a\":", "}")]).unwrap_or(&("[", "]"));
     let close = if rng.bool() { close.repeat(depth) } else { String::new() };

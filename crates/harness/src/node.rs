@@ -17,7 +17,7 @@ use crate::client::{AccessKey, Target};
 use crate::process::Process;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Ports that outgoing connections never get, so that a killed node can bind its ports again. The
 /// Python tests use another range (`tests/conformance/ports.py`).
 const PORTS: std::ops::Range<u16> = 12_000..20_000;
@@ -71,7 +71,7 @@ impl Node {
     /// `keystead account create` fails. The error includes its message.
     pub fn create_account(&self, account: &str) -> Result<Target> {
         let arguments = ["account", "create", account, "--config"];
-        let printed = run(&self.binary, &arguments, &self.path("keystead.toml"))?;
+        let printed = run_cli(&self.binary, &arguments, &self.path("keystead.toml"))?;
         let mut target = self.target.clone();
         AccessKey::from_exports(&printed)?.apply_to(&mut target);
         Ok(target)
@@ -133,14 +133,14 @@ impl Node {
     /// Returns the path of the audit trail. In [`Mode::Ephemeral`] this is the log file.
     pub fn audit(&self) -> PathBuf {
         match self.mode {
-            Mode::Ephemeral => self.log(),
+            Mode::Ephemeral => self.log_path(),
             Mode::Server => self.path("audit.json"),
         }
     }
 
     /// Returns the path of the node's standard error output, accumulated over all starts.
-    pub fn log(&self) -> PathBuf {
-        self.process.log()
+    pub fn log_path(&self) -> PathBuf {
+        self.process.log_path()
     }
 
     /// Returns the path of an entry in the node's folder, such as `data` or `seal.key`.
@@ -166,9 +166,9 @@ impl Node {
         self.process.start()?;
         while !self.ready().await {
             if !self.is_alive() || Instant::now() > deadline {
-                bail!("the node does not get ready:\n{}", self.last_lines());
+                bail!("the node does not get ready:\n{}", self.log_tail());
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -203,8 +203,8 @@ impl Node {
     }
 
     /// Returns the last lines of the log.
-    pub fn last_lines(&self) -> String {
-        self.process.last_lines()
+    pub fn log_tail(&self) -> String {
+        self.process.log_tail()
     }
 
     fn configuration(&self) -> String {
@@ -240,18 +240,18 @@ impl Node {
 /// The command fails. The error includes its message.
 pub(crate) fn initialise(binary: &Path, config: &Path) -> Result<AccessKey> {
     let arguments = ["cluster", "init", "--account", ACCOUNT, "--config"];
-    AccessKey::from_exports(&run(binary, &arguments, config)?)
+    AccessKey::from_exports(&run_cli(binary, &arguments, config)?)
 }
 
 /// Returns the members that `keystead cluster status` reports. `flag` and `path` name the node.
 pub(crate) fn members(binary: &Path, flag: &str, path: &Path) -> Result<Vec<Value>> {
-    let printed = run(binary, &["cluster", "status", "--output", "json", flag], path)?;
+    let printed = run_cli(binary, &["cluster", "status", "--output", "json", flag], path)?;
     let mut status: Value = serde_json::from_str(&printed)?;
     serde_json::from_value(status["Members"].take()).context("no members in the status")
 }
 
 /// Runs a command whose last argument is `path`, and returns its output.
-fn run(binary: &Path, arguments: &[&str], path: &Path) -> Result<String> {
+fn run_cli(binary: &Path, arguments: &[&str], path: &Path) -> Result<String> {
     let output = Command::new(binary).args(arguments).arg(path).output()?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "`keystead {}` failed: {said}", arguments[..2].join(" "));
@@ -266,17 +266,17 @@ fn operations_address(printed: &str) -> Option<SocketAddr> {
 
 /// Returns whether the node whose operations listener is at `address` reports ready.
 pub(crate) async fn is_ready(address: SocketAddr) -> Result<bool> {
-    Ok(get(address, "/readyz").await?.starts_with("HTTP/1.1 200"))
+    Ok(http_get(address, "/readyz").await?.starts_with("HTTP/1.1 200"))
 }
 
 /// Reads a metric from the operations listener at `address`. `name` includes the labels.
 pub(crate) async fn metric(address: SocketAddr, name: &str) -> Result<f64> {
-    let answer = get(address, "/metrics").await?;
+    let answer = http_get(address, "/metrics").await?;
     let value = answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
     value.with_context(|| format!("{address} has no metric {name}"))
 }
 
-async fn get(address: SocketAddr, path: &str) -> Result<String> {
+async fn http_get(address: SocketAddr, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;

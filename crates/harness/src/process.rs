@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-const LAST_LINES: usize = 20;
+const LOG_TAIL_LINES: usize = 20;
 /// The unit of time in `/proc`, which is a hundredth of a second on every Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -31,10 +31,10 @@ impl Process {
     /// The program does not exist, or its output files cannot be created.
     pub fn start(&mut self) -> Result<()> {
         let (program, arguments) = self.argv.split_first().context("no program")?;
-        let log = OpenOptions::new().create(true).append(true).open(self.log())?;
+        let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.folder);
-        command.stdin(Stdio::null()).stdout(File::create(self.output())?).stderr(log);
+        command.stdin(Stdio::null()).stdout(File::create(self.stdout_path())?).stderr(log);
         let started = command.spawn();
         self.child = Some(started.with_context(|| format!("start {}", program.display()))?);
         Ok(())
@@ -94,13 +94,13 @@ impl Process {
     }
 
     /// Returns the path of the standard error output, accumulated over all starts.
-    pub fn log(&self) -> PathBuf {
+    pub fn log_path(&self) -> PathBuf {
         self.folder.join("stderr")
     }
 
     /// Returns the standard output since the last start.
     pub fn read_stdout(&self) -> String {
-        fs::read_to_string(self.output()).unwrap_or_default()
+        fs::read_to_string(self.stdout_path()).unwrap_or_default()
     }
 
     /// Returns the log lines that report a panic.
@@ -108,32 +108,32 @@ impl Process {
     /// # Errors
     /// The log cannot be read.
     pub fn panics(&self) -> Result<Vec<String>> {
-        self.lines_with("panicked at")
+        self.grep_log("panicked at")
     }
 
     /// Returns the log lines that contain `text`.
     ///
     /// # Errors
     /// The log cannot be read.
-    pub fn lines_with(&self, text: &str) -> Result<Vec<String>> {
-        let log = fs::read(self.log())?;
+    pub fn grep_log(&self, text: &str) -> Result<Vec<String>> {
+        let log = fs::read(self.log_path())?;
         let log = String::from_utf8_lossy(&log);
         Ok(log.lines().filter(|line| line.contains(text)).map(str::to_owned).collect())
     }
 
     /// Returns the last lines of the log.
-    pub fn last_lines(&self) -> String {
-        let log = fs::read(self.log()).unwrap_or_default();
+    pub fn log_tail(&self) -> String {
+        let log = fs::read(self.log_path()).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
         let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(LAST_LINES)..].join("\n")
+        lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
     }
 
     fn child(&self) -> Result<&Child> {
         self.child.as_ref().context("the process does not run")
     }
 
-    fn output(&self) -> PathBuf {
+    fn stdout_path(&self) -> PathBuf {
         self.folder.join("stdout")
     }
 }
@@ -161,18 +161,18 @@ pub fn idle_seconds() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
     // The totals over all CPUs: user, nice, system, idle, I/O wait.
     let total = stat.strip_prefix("cpu ").context("no processors in /proc")?;
-    seconds(total, 3)
+    sum_tick_fields(total, 3)
 }
 
 fn cpu_seconds(process: &str) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // Field 2, in parentheses, may contain spaces. User and system time are fields 14 and 15.
     let (_, rest) = stat.rsplit_once(')').context("no name in /proc")?;
-    seconds(rest, 11)
+    sum_tick_fields(rest, 11)
 }
 
 /// Skips `skipped` fields and returns the sum of the next two, converted to seconds.
-fn seconds(fields: &str, skipped: usize) -> Result<f64> {
+fn sum_tick_fields(fields: &str, skipped: usize) -> Result<f64> {
     let ticks = fields.split_whitespace().skip(skipped).take(2).map(str::parse::<u64>);
     Ok(ticks.sum::<Result<u64, _>>()? as f64 / TICKS_PER_SECOND)
 }
@@ -194,14 +194,14 @@ mod tests {
             shell("echo told; echo logged >&2; kill -s STOP $$; exit 3", folder.path());
         for start in 1..=2 {
             process.start().unwrap();
-            while process.last_lines().lines().count() < start {}
+            while process.log_tail().lines().count() < start {}
             assert!(process.is_alive(), "it waits to be continued");
             assert_eq!(process.read_stdout(), "told\n");
             assert!(process.resident_bytes().unwrap() > 0);
             process.kill().unwrap();
             assert!(!process.is_alive());
         }
-        assert_eq!(process.last_lines(), "logged\nlogged");
+        assert_eq!(process.log_tail(), "logged\nlogged");
         assert!(process.signal("CONT").is_err(), "nobody is there");
     }
 

@@ -27,8 +27,8 @@ pub struct DropFirstReply {
 
 struct Shared {
     upstream: SocketAddr,
-    target: String,
-    seen: Mutex<HashSet<Bytes>>,
+    amz_target: String,
+    seen_ids: Mutex<HashSet<Bytes>>,
 }
 
 impl DropFirstReply {
@@ -39,8 +39,8 @@ impl DropFirstReply {
     pub async fn start(upstream: SocketAddr, operation: &str) -> Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let address = listener.local_addr()?;
-        let target = format!("TrentService.{operation}");
-        let shared = Arc::new(Shared { upstream, target, seen: Mutex::default() });
+        let amz_target = format!("TrentService.{operation}");
+        let shared = Arc::new(Shared { upstream, amz_target, seen_ids: Mutex::default() });
         tokio::spawn(accept(listener, shared.clone()));
         Ok(Self { address, shared })
     }
@@ -52,7 +52,7 @@ impl DropFirstReply {
 
     /// Returns the number of responses dropped.
     pub fn dropped(&self) -> usize {
-        self.shared.seen.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.shared.seen_ids.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 }
 
@@ -89,8 +89,10 @@ impl Shared {
 
     fn is_first_attempt(&self, headers: &http::HeaderMap) -> bool {
         let Some(id) = headers.get(INVOCATION_ID) else { return false };
-        let ours = headers.get("x-amz-target").is_some_and(|target| target == self.target.as_str());
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        ours && seen.insert(Bytes::copy_from_slice(id.as_bytes()))
+        let ours = headers
+            .get("x-amz-target")
+            .is_some_and(|amz_target| amz_target == self.amz_target.as_str());
+        let mut seen_ids = self.seen_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        ours && seen_ids.insert(Bytes::copy_from_slice(id.as_bytes()))
     }
 }

@@ -64,31 +64,31 @@ impl QueryClient {
         invocation: &str,
     ) -> Result<ApiResponse<String>> {
         let extra_headers = [(INVOCATION_ID, HeaderValue::from_str(invocation)?)];
-        let form = form(self.service, action, parameters);
+        let form = encode_form(self.service, action, parameters);
         let request =
             self.client.target().signed_form(self.service.name(), form, &extra_headers)?;
         let reply = self.client.send(request).await?;
-        Ok(ApiResponse { result: result(&reply), index: reply.index() })
+        Ok(ApiResponse { result: parse_reply(&reply), index: reply.index() })
     }
 }
 
 /// Returns the text of the first element called `name`. Such elements must not be nested.
-pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn xml_text<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     rest.split_once(&format!("</{name}>")).map(|(text, _)| text)
 }
 
-fn result(reply: &Reply) -> Result<String, ServiceError> {
+fn parse_reply(reply: &Reply) -> Result<String, ServiceError> {
     let body = String::from_utf8_lossy(&reply.body).into_owned();
     if reply.status == 200 {
         return Ok(body);
     }
-    let code = element(&body, "Code").map_or_else(|| format!("HTTP {}", reply.status), Into::into);
+    let code = xml_text(&body, "Code").map_or_else(|| format!("HTTP {}", reply.status), Into::into);
     let transient = reply.status >= 500 || code == "Throttling";
     Err(ServiceError { code, transient })
 }
 
-fn form(service: Service, action: &str, parameters: &[(&str, &str)]) -> Bytes {
+fn encode_form(service: Service, action: &str, parameters: &[(&str, &str)]) -> Bytes {
     let mut form = format!("Action={action}&Version={}", service.version());
     for (name, value) in parameters {
         let _ = write!(form, "&{name}={}", encode_document(value));
@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn form_parameters_are_percent_encoded() {
         let parameters = [("UserName", "a-b"), ("PolicyDocument", "{\"é\": 1}")];
-        let form = form(Service::Iam, "PutUserPolicy", &parameters);
+        let form = encode_form(Service::Iam, "PutUserPolicy", &parameters);
         let expected = "Action=PutUserPolicy&Version=2010-05-08&UserName=a-b\
                         &PolicyDocument=%7B%22%C3%A9%22%3A%201%7D";
         assert_eq!(form, expected);
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn xml_element_text_is_extracted_by_name() {
-        assert_eq!(element("<A><Arn>x</Arn></A>", "Arn"), Some("x"));
-        assert_eq!(element("<A></A>", "Arn"), None);
+        assert_eq!(xml_text("<A><Arn>x</Arn></A>", "Arn"), Some("x"));
+        assert_eq!(xml_text("<A></A>", "Arn"), None);
     }
 }

@@ -14,9 +14,9 @@ pub struct Call {
     /// The return value, or `None` if the process ended first.
     pub result: Option<i64>,
     /// The line of the trace at which the call began.
-    pub began: usize,
+    pub start_line: usize,
     /// The line of the trace at which the call returned.
-    pub ended: usize,
+    pub end_line: usize,
 }
 
 /// Returns all calls of a trace, in the order in which they began.
@@ -28,16 +28,16 @@ pub fn parse(trace: &str) -> Vec<Call> {
         let rest = rest.trim_start();
         if rest.starts_with("<...") {
             if let Some(at) = pending.remove(thread) {
-                calls[at].ended = number;
-                calls[at].result = result(rest);
+                calls[at].end_line = number;
+                calls[at].result = parse_result(rest);
             }
-        } else if let Some(mut call) = begin(rest) {
-            (call.began, call.ended) = (number, number);
+        } else if let Some(mut call) = parse_call_start(rest) {
+            (call.start_line, call.end_line) = (number, number);
             if rest.ends_with("<unfinished ...>") {
-                call.ended = usize::MAX;
+                call.end_line = usize::MAX;
                 pending.insert(thread, calls.len());
             } else {
-                call.result = result(rest);
+                call.result = parse_result(rest);
             }
             calls.push(call);
         }
@@ -46,25 +46,25 @@ pub fn parse(trace: &str) -> Vec<Call> {
 }
 
 /// Parses the start of a call, which has the form `name(fd<file>, …`.
-fn begin(line: &str) -> Option<Call> {
+fn parse_call_start(line: &str) -> Option<Call> {
     let (name, rest) = line.split_once('(')?;
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
         return None;
     }
     let rest = rest.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix('<')?;
     let (file, arguments) = rest.split_once('>')?;
-    let data = strings(arguments);
+    let data = unescape_strings(arguments);
     let (name, file) = (name.to_owned(), file.to_owned());
-    Some(Call { name, file, data, result: None, began: 0, ended: 0 })
+    Some(Call { name, file, data, result: None, start_line: 0, end_line: 0 })
 }
 
-fn result(line: &str) -> Option<i64> {
+fn parse_result(line: &str) -> Option<i64> {
     let (_, result) = line.rsplit_once(" = ")?;
     result.split(' ').next()?.parse().ok()
 }
 
 /// Returns the concatenated, unescaped contents of all quoted strings.
-fn strings(text: &str) -> Vec<u8> {
+fn unescape_strings(text: &str) -> Vec<u8> {
     let mut data = Vec::new();
     let mut bytes = text.bytes().peekable();
     let mut inside = false;
@@ -77,8 +77,8 @@ fn strings(text: &str) -> Vec<u8> {
                 Some(b't') => data.push(b'\t'),
                 Some(b'v') => data.push(0x0b),
                 Some(b'f') => data.push(0x0c),
-                Some(b'x') => data.push(number(&mut bytes, 0, 16, 2)),
-                Some(digit @ b'0'..=b'7') => data.push(number(&mut bytes, digit - b'0', 8, 2)),
+                Some(b'x') => data.push(read_digits(&mut bytes, 0, 16, 2)),
+                Some(digit @ b'0'..=b'7') => data.push(read_digits(&mut bytes, digit - b'0', 8, 2)),
                 Some(other) => data.push(other),
                 None => {}
             },
@@ -90,7 +90,7 @@ fn strings(text: &str) -> Vec<u8> {
 }
 
 /// Reads up to `digits` more digits of a number whose leading digits give `value`.
-fn number(
+fn read_digits(
     bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>,
     value: u8,
     radix: u32,
@@ -123,8 +123,10 @@ mod tests {
 11 fsync(9</d/f> <unfinished ...>
 ";
         let calls = parse(trace);
-        let told: Vec<_> =
-            calls.iter().map(|call| (&*call.name, &*call.file, call.began, call.ended)).collect();
+        let told: Vec<_> = calls
+            .iter()
+            .map(|call| (&*call.name, &*call.file, call.start_line, call.end_line))
+            .collect();
         assert_eq!(
             told,
             [

@@ -54,7 +54,7 @@ impl Authority {
     ///
     /// # Errors
     /// The key or the certificate cannot be generated.
-    pub fn server(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Result<Identity> {
+    pub fn issue_server(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Result<Identity> {
         let names = addresses.into_iter().map(SanType::IpAddress).collect();
         self.issue(names, &[ExtendedKeyUsagePurpose::ServerAuth])
     }
@@ -63,7 +63,7 @@ impl Authority {
     ///
     /// # Errors
     /// The key or the certificate cannot be generated.
-    pub fn peer(&self, address: IpAddr) -> Result<Identity> {
+    pub fn issue_peer(&self, address: IpAddr) -> Result<Identity> {
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(vec![SanType::IpAddress(address)], &usages)
     }
@@ -72,7 +72,7 @@ impl Authority {
     ///
     /// # Errors
     /// The key or the certificate cannot be generated.
-    pub fn client(&self, principal: &str) -> Result<Identity> {
+    pub fn issue_client(&self, principal: &str) -> Result<Identity> {
         let name = SanType::URI(principal.try_into()?);
         self.issue(vec![name], &[ExtendedKeyUsagePurpose::ClientAuth])
     }

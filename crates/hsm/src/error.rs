@@ -25,12 +25,12 @@ pub enum Pkcs11Error {
         cause: Error,
     },
     /// No token has the label.
-    #[error("token {token:?} not found among {present:?}: connect it, or correct the label")]
+    #[error("token {token:?} not found among {present_labels:?}: connect it, or correct the label")]
     NoToken {
         /// The requested label.
         token: String,
         /// The labels of the tokens that are present.
-        present: Vec<String>,
+        present_labels: Vec<String>,
     },
     /// Several tokens have the label.
     #[error("several tokens have the label {0:?}: give them different labels")]
@@ -82,7 +82,7 @@ pub enum Pkcs11Error {
     Unusable(String),
     /// The ciphertext has an unknown format.
     #[error("this is no ciphertext of a PKCS#11 token, or one of a later version of Keystead")]
-    Format,
+    UnknownFormat,
     /// The key does not decrypt the ciphertext.
     #[error(
         "key {key:?} does not decrypt this ({}): it was encrypted by another key or for another \

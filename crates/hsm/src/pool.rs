@@ -20,7 +20,7 @@ use crate::protocol::{Failure, OpenSession, Request, Response, Token, json_line}
 
 /// The subcommand of this program that calls [`serve`](crate::serve).
 pub const WORKER_COMMAND: &str = "hsm-worker";
-const WORKERS: usize = 4;
+const MAX_WORKERS: usize = 4;
 /// The minimum time between worker restarts while a token keeps failing.
 const MIN_RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -54,7 +54,7 @@ impl Pool {
             open_request,
             call_timeout,
             logins,
-            permits: Semaphore::new(WORKERS),
+            permits: Semaphore::new(MAX_WORKERS),
             idle: Arc::default(),
         }
     }
@@ -131,7 +131,7 @@ impl Pool {
             if let Err(Ok(late)) = done.send(started) {
                 let mut idle = idle.lock().await;
                 idle.push(late);
-                idle.truncate(WORKERS);
+                idle.truncate(MAX_WORKERS);
             }
         });
         started.await.unwrap_or(Err(Failure::TimedOut))

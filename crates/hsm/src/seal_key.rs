@@ -67,19 +67,15 @@ impl Pkcs11Key {
         })
     }
 
-    /// Encrypts a seal's key in the token. `binding` is the associated data (AAD).
+    /// Encrypts a seal's key in the token. `aad` is the associated data (AAD).
     ///
     /// # Errors
     /// See [`Pkcs11Error`].
-    pub fn encrypt(
-        &self,
-        plaintext: &[u8; KEY_LEN],
-        binding: &[u8],
-    ) -> Result<Vec<u8>, Pkcs11Error> {
+    pub fn encrypt(&self, plaintext: &[u8; KEY_LEN], aad: &[u8]) -> Result<Vec<u8>, Pkcs11Error> {
         self.with_session(Pkcs11::open_ro_session, |session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
             reject_weak_key(session, key, &self.key)?;
-            let encrypted = token::encrypt(session, &self.token, key, plaintext, binding)?;
+            let encrypted = token::encrypt(session, &self.token, key, plaintext, aad)?;
             Ok([&[VERSION], &encrypted[..]].concat())
         })
     }
@@ -91,19 +87,19 @@ impl Pkcs11Key {
     pub fn decrypt(
         &self,
         ciphertext: &[u8],
-        binding: &[u8],
+        aad: &[u8],
     ) -> Result<Zeroizing<[u8; KEY_LEN]>, Pkcs11Error> {
-        let (iv, encrypted) = parse(ciphertext).ok_or(Pkcs11Error::Format)?;
+        let (iv, encrypted) = parse(ciphertext).ok_or(Pkcs11Error::UnknownFormat)?;
         self.with_session(Pkcs11::open_ro_session, |session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
-            let decrypted = decrypt(session, key, iv, encrypted, binding).map_err(|cause| {
+            let decrypted = decrypt(session, key, iv, encrypted, aad).map_err(|cause| {
                 if is_decryption_failure(&cause) {
                     Pkcs11Error::DecryptionFailed { key: self.key.clone(), cause }
                 } else {
                     cause.into()
                 }
             })?;
-            let plaintext = decrypted.first_chunk().ok_or(Pkcs11Error::Format)?;
+            let plaintext = decrypted.first_chunk().ok_or(Pkcs11Error::UnknownFormat)?;
             Ok(Zeroizing::new(*plaintext))
         })
     }
@@ -163,7 +159,7 @@ struct Module {
 
 impl Module {
     fn load(path: &Path) -> Result<Self, Pkcs11Error> {
-        Ok(Self { library: token::load(path)?, rejected_pins: HashSet::new() })
+        Ok(Self { library: token::load_module(path)?, rejected_pins: HashSet::new() })
     }
 
     fn is_rejected_pin(&self, token: &str, pin: &[u8]) -> bool {

@@ -21,7 +21,7 @@ pub const IV_LEN: usize = 12;
 const NO_IV: [u8; IV_LEN] = [0; IV_LEN];
 pub(crate) const TAG_LEN: usize = 16;
 
-pub(crate) fn load(path: &Path) -> Result<Pkcs11, Pkcs11Error> {
+pub(crate) fn load_module(path: &Path) -> Result<Pkcs11, Pkcs11Error> {
     Pkcs11::new(path).map_err(|cause| Pkcs11Error::Module { path: path.to_owned(), cause })
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenIn
         Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
         Err(error) => return Err(error.into()),
     }
-    let mut present = Vec::new();
+    let mut present_labels = Vec::new();
     let mut found = Vec::new();
     for slot in library.get_slots_with_token()? {
         // A token that does not respond must not hide the others.
@@ -39,11 +39,11 @@ pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenIn
         if token.label() == label {
             found.push((slot, token));
         } else if token.token_initialized() {
-            present.push(token.label().to_owned());
+            present_labels.push(token.label().to_owned());
         }
     }
     match found.pop() {
-        None => Err(Pkcs11Error::NoToken { token: label.to_owned(), present }),
+        None => Err(Pkcs11Error::NoToken { token: label.to_owned(), present_labels }),
         Some(token) if found.is_empty() => Ok(token),
         Some(_) => Err(Pkcs11Error::SeveralTokens(label.to_owned())),
     }
@@ -136,20 +136,20 @@ pub(crate) fn encrypt(
     token: &str,
     key: ObjectHandle,
     plaintext: &[u8],
-    binding: &[u8],
+    aad: &[u8],
 ) -> Result<Vec<u8>, Pkcs11Error> {
     let mut iv = NO_IV;
     session.generate_random_slice(&mut iv)?;
-    let mut encrypted = session.encrypt(&aes_gcm(&mut iv, binding)?, key, plaintext);
+    let mut encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
     if let Err(Error::Pkcs11(RvError::MechanismParamInvalid | RvError::ArgumentsBad, _)) = encrypted
     {
         // Some tokens, such as AWS CloudHSM, reject a caller's IV. They replace zeros with their
         // own.
         iv = NO_IV;
-        encrypted = session.encrypt(&aes_gcm(&mut iv, binding)?, key, plaintext);
+        encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
     }
     let encrypted = encrypted?;
-    match decrypt(session, key, iv, &encrypted, binding) {
+    match decrypt(session, key, iv, &encrypted, aad) {
         Ok(decrypted) if *decrypted == plaintext && iv != NO_IV => {
             Ok([&iv, &encrypted[..]].concat())
         }
@@ -163,13 +163,13 @@ pub(crate) fn decrypt(
     key: ObjectHandle,
     mut iv: [u8; IV_LEN],
     encrypted: &[u8],
-    binding: &[u8],
+    aad: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, Error> {
-    session.decrypt(&aes_gcm(&mut iv, binding)?, key, encrypted).map(Zeroizing::new)
+    session.decrypt(&aes_gcm(&mut iv, aad)?, key, encrypted).map(Zeroizing::new)
 }
 
-fn aes_gcm<'a>(iv: &'a mut [u8; IV_LEN], binding: &'a [u8]) -> Result<Mechanism<'a>, Error> {
-    Ok(Mechanism::AesGcm(GcmParams::new(iv, binding, (TAG_LEN * 8).try_into()?)?))
+fn aes_gcm<'a>(iv: &'a mut [u8; IV_LEN], aad: &'a [u8]) -> Result<Mechanism<'a>, Error> {
+    Ok(Mechanism::AesGcm(GcmParams::new(iv, aad, (TAG_LEN * 8).try_into()?)?))
 }
 
 /// Whether an error means that the token cannot decrypt a ciphertext. This includes the generic

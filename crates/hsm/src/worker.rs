@@ -33,14 +33,14 @@ pub fn serve() -> io::Result<()> {
 struct Worker {
     token: String,
     session: Session,
-    counts_wrong_pins: bool,
+    has_failed_logins: bool,
     /// Key handles by label. They are cached because searches slow down with each key in the token.
     handles: HashMap<String, ObjectHandle>,
 }
 
 impl Worker {
     fn open(OpenSession { token, pin }: OpenSession) -> Result<Self, Failure> {
-        let library = token::load(&token.module)?;
+        let library = token::load_module(&token.module)?;
         let (slot, found) = token::find_token(&library, &token.label)?;
         let session = library.open_rw_session(slot)?;
         if let Some(pin) = pin
@@ -48,8 +48,8 @@ impl Worker {
         {
             return Err(Failure::WrongPin);
         }
-        let counts_wrong_pins = found.user_pin_count_low() || found.user_pin_final_try();
-        Ok(Self { token: token.label, session, counts_wrong_pins, handles: HashMap::new() })
+        let has_failed_logins = found.user_pin_count_low() || found.user_pin_final_try();
+        Ok(Self { token: token.label, session, has_failed_logins, handles: HashMap::new() })
     }
 
     fn answer(&mut self, request: Request) -> Response {
@@ -57,30 +57,30 @@ impl Worker {
             Request::Check => {
                 self.session.get_session_info()?;
             }
-            Request::CountsWrongPins => return Ok(vec![self.counts_wrong_pins.into()]),
+            Request::CountsWrongPins => return Ok(vec![self.has_failed_logins.into()]),
             Request::Find { key } => {
-                self.find(&key)?.ok_or(Failure::NoKey)?;
+                self.find_key(&key)?.ok_or(Failure::NoKey)?;
             }
             Request::Generate { key } => {
-                let handle = match self.find(&key)? {
+                let handle = match self.find_key(&key)? {
                     Some(handle) => handle,
                     None => token::generate_key(&self.session, &key)?,
                 };
                 token::reject_weak_key(&self.session, handle, &key)?;
             }
             Request::Destroy { key } => {
-                if let Some(handle) = self.find(&key)? {
+                if let Some(handle) = self.find_key(&key)? {
                     self.handles.remove(&key);
                     self.session.destroy_object(handle)?;
                 }
             }
             Request::Encrypt { key, plaintext, aad } => {
-                let handle = self.find(&key)?.ok_or(Failure::NoKey)?;
+                let handle = self.find_key(&key)?.ok_or(Failure::NoKey)?;
                 return Ok(token::encrypt(&self.session, &self.token, handle, &plaintext, &aad)?);
             }
             Request::Decrypt { key, encrypted, aad } => {
-                let handle = self.find(&key)?.ok_or(Failure::NoKey)?;
-                let (iv, rest) = encrypted.split_first_chunk().ok_or(Pkcs11Error::Format)?;
+                let handle = self.find_key(&key)?.ok_or(Failure::NoKey)?;
+                let (iv, rest) = encrypted.split_first_chunk().ok_or(Pkcs11Error::UnknownFormat)?;
                 return Ok(token::decrypt(&self.session, handle, *iv, rest, &aad)?.to_vec());
             }
             Request::Random { count } => return Ok(self.session.generate_random_vec(count)?),
@@ -88,7 +88,7 @@ impl Worker {
         Ok(Vec::new())
     }
 
-    fn find(&mut self, key: &str) -> Result<Option<ObjectHandle>, Pkcs11Error> {
+    fn find_key(&mut self, key: &str) -> Result<Option<ObjectHandle>, Pkcs11Error> {
         // Check the label of a cached handle, because a token may reuse a destroyed key's handle.
         let has_label = |handle: &ObjectHandle| {
             let label = self.session.get_attributes(*handle, &[AttributeType::Label]);

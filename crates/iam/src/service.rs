@@ -32,32 +32,32 @@ pub struct Service {
     /// The service name in SigV4 credential scopes.
     scope: &'static str,
     /// The `eventSource` of audit records.
-    source: &'static str,
+    event_source: &'static str,
     /// The XML namespace of responses.
     pub namespace: &'static str,
     /// The implemented actions that need a signature.
-    implemented: &'static [(&'static str, Handler)],
+    signed_actions: &'static [(&'static str, Handler)],
     /// The implemented actions that need no signature.
-    unsigned: &'static [(&'static str, UnsignedHandler)],
+    unsigned_actions: &'static [(&'static str, UnsignedHandler)],
     /// Finds the handler that rejects an AWS action that Keystead does not support.
     find_unsupported: fn(&str) -> Option<(&'static str, Handler)>,
 }
 
 pub static STS: Service = Service {
     scope: "sts",
-    source: "sts.amazonaws.com",
+    event_source: "sts.amazonaws.com",
     namespace: STS_NAMESPACE,
-    implemented: sts::OPERATIONS,
-    unsigned: sts::UNSIGNED_OPERATIONS,
+    signed_actions: sts::OPERATIONS,
+    unsigned_actions: sts::UNSIGNED_OPERATIONS,
     find_unsupported: unsupported::sts_handler,
 };
 
 static IAM: Service = Service {
     scope: "iam",
-    source: "iam.amazonaws.com",
+    event_source: "iam.amazonaws.com",
     namespace: IAM_NAMESPACE,
-    implemented: iam::OPERATIONS,
-    unsigned: &[],
+    signed_actions: iam::OPERATIONS,
+    unsigned_actions: &[],
     find_unsupported: unsupported::iam_handler,
 };
 
@@ -87,12 +87,19 @@ impl Service {
             let found = self.find(action).ok_or_else(|| messages::invalid_action(action));
             found.map(|(name, handler)| (form, name, handler))
         });
-        let event = |name| request.audit_event(self.source, name, region.name());
+        let event = |name| request.audit_event(self.event_source, name, region.name());
         match found {
             Ok((form, name, handler)) => {
                 let id = &request.request_id.to_string();
-                let query =
-                    Query { region, request, service: self, form: &form, id, format, handler };
+                let query = QueryHandler {
+                    region,
+                    request,
+                    service: self,
+                    form: &form,
+                    id,
+                    format,
+                    handler,
+                };
                 pipeline::run(&query, region, audit, request, event(name)).await.result
             }
             Err(fault) => Err(pipeline::reject(audit, request, event("Unknown"), fault).await),
@@ -116,17 +123,19 @@ impl Service {
     }
 
     fn find(&self, action: &str) -> Option<Action> {
-        if let Some((name, handler)) = self.unsigned.iter().find(|(name, _)| *name == action) {
+        if let Some((name, handler)) =
+            self.unsigned_actions.iter().find(|(name, _)| *name == action)
+        {
             return Some((name, ActionHandler::Unsigned(*handler)));
         }
-        let implemented = self.implemented.iter().find(|(name, _)| *name == action);
-        let implemented = implemented.copied().or_else(|| (self.find_unsupported)(action));
-        implemented.map(|(name, handler)| (name, ActionHandler::Signed(handler)))
+        let signed_actions = self.signed_actions.iter().find(|(name, _)| *name == action);
+        let signed_actions = signed_actions.copied().or_else(|| (self.find_unsupported)(action));
+        signed_actions.map(|(name, handler)| (name, ActionHandler::Signed(handler)))
     }
 }
 
 /// One IAM or STS request in the request pipeline.
-struct Query<'a> {
+struct QueryHandler<'a> {
     region: &'a RegionServer,
     request: &'a RequestContext,
     service: &'a Service,
@@ -136,7 +145,7 @@ struct Query<'a> {
     handler: ActionHandler,
 }
 
-impl RequestHandler for Query<'_> {
+impl RequestHandler for QueryHandler<'_> {
     type Response = String;
     type Fault = Fault;
 

@@ -18,18 +18,18 @@ pub struct Feature {
     /// The parameter that names the item. Empty if the item belongs to the account itself.
     name_parameter: &'static str,
     /// List actions: the action's name in policies, and the response member that holds the items.
-    lists: &'static [(&'static str, &'static str)],
+    list_actions: &'static [(&'static str, &'static str)],
     /// Actions on one existing item.
     item_actions: &'static [&'static str],
     /// Actions that create an item or that make sense only with the feature.
     create_actions: &'static [&'static str],
 }
 
-const NO_FEATURE: Feature = Feature {
+const EMPTY_FEATURE: Feature = Feature {
     label: "",
     item_label: "",
     name_parameter: "",
-    lists: &[],
+    list_actions: &[],
     item_actions: &[],
     create_actions: &[],
 };
@@ -46,19 +46,19 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:ChangePassword",
             "iam:UpdateAccountPasswordPolicy",
         ],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "passwords",
         item_label: "Password Policy",
         item_actions: &["iam:GetAccountPasswordPolicy", "iam:DeleteAccountPasswordPolicy"],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "devices for a second factor",
         item_label: "MFA Device",
         name_parameter: "SerialNumber",
-        lists: &[
+        list_actions: &[
             ("iam:ListMFADevices", "MFADevices"),
             ("iam:ListVirtualMFADevices", "VirtualMFADevices"),
         ],
@@ -77,7 +77,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "SSH keys",
         item_label: "Public Key",
         name_parameter: "SSHPublicKeyId",
-        lists: &[("iam:ListSSHPublicKeys", "SSHPublicKeys")],
+        list_actions: &[("iam:ListSSHPublicKeys", "SSHPublicKeys")],
         item_actions: &["iam:DeleteSSHPublicKey", "iam:GetSSHPublicKey", "iam:UpdateSSHPublicKey"],
         create_actions: &["iam:UploadSSHPublicKey"],
     },
@@ -85,7 +85,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "signing certificates",
         item_label: "Certificate",
         name_parameter: "CertificateId",
-        lists: &[("iam:ListSigningCertificates", "Certificates")],
+        list_actions: &[("iam:ListSigningCertificates", "Certificates")],
         item_actions: &["iam:DeleteSigningCertificate", "iam:UpdateSigningCertificate"],
         create_actions: &["iam:UploadSigningCertificate"],
     },
@@ -93,7 +93,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "service-specific credentials",
         item_label: "Service Specific Credential",
         name_parameter: "ServiceSpecificCredentialId",
-        lists: &[("iam:ListServiceSpecificCredentials", "ServiceSpecificCredentials")],
+        list_actions: &[("iam:ListServiceSpecificCredentials", "ServiceSpecificCredentials")],
         item_actions: &[
             "iam:DeleteServiceSpecificCredential",
             "iam:ResetServiceSpecificCredential",
@@ -105,7 +105,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "server certificates",
         item_label: "Server Certificate",
         name_parameter: "ServerCertificateName",
-        lists: &[("iam:ListServerCertificates", "ServerCertificateMetadataList")],
+        list_actions: &[("iam:ListServerCertificates", "ServerCertificateMetadataList")],
         item_actions: &[
             "iam:DeleteServerCertificate",
             "iam:GetServerCertificate",
@@ -120,7 +120,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "instance profiles",
         item_label: "Instance Profile",
         name_parameter: "InstanceProfileName",
-        lists: &[
+        list_actions: &[
             ("iam:ListInstanceProfiles", "InstanceProfiles"),
             ("iam:ListInstanceProfilesForRole", "InstanceProfiles"),
         ],
@@ -139,7 +139,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "SAML providers",
         item_label: "SAML Provider",
         name_parameter: "SAMLProviderArn",
-        lists: &[("iam:ListSAMLProviders", "SAMLProviderList")],
+        list_actions: &[("iam:ListSAMLProviders", "SAMLProviderList")],
         item_actions: &[
             "iam:DeleteSAMLProvider",
             "iam:GetSAMLProvider",
@@ -154,7 +154,7 @@ const IAM_FEATURES: &[Feature] = &[
         label: "names of accounts",
         item_label: "Account Alias",
         name_parameter: "AccountAlias",
-        lists: &[("iam:ListAccountAliases", "AccountAliases")],
+        list_actions: &[("iam:ListAccountAliases", "AccountAliases")],
         item_actions: &["iam:DeleteAccountAlias"],
         create_actions: &["iam:CreateAccountAlias"],
     },
@@ -164,20 +164,20 @@ const IAM_FEATURES: &[Feature] = &[
         name_parameter: "RoleName",
         item_actions: &["iam:DeleteServiceLinkedRole"],
         create_actions: &["iam:CreateServiceLinkedRole"],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "service-linked roles",
         item_label: "Deletion Task",
         name_parameter: "DeletionTaskId",
         item_actions: &["iam:GetServiceLinkedRoleDeletionStatus"],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "delegation requests",
         item_label: "Delegation Request",
         name_parameter: "DelegationRequestId",
-        lists: &[("iam:ListDelegationRequests", "DelegationRequests")],
+        list_actions: &[("iam:ListDelegationRequests", "DelegationRequests")],
         item_actions: &[
             "iam:AcceptDelegationRequest",
             "iam:AssociateDelegationRequest",
@@ -204,18 +204,18 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:GenerateServiceLastAccessedDetails",
             "iam:ListPoliciesGrantingServiceAccess",
         ],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "organisations",
-        lists: &[("iam:ListOrganizationsFeatures", "EnabledFeatures")],
+        list_actions: &[("iam:ListOrganizationsFeatures", "EnabledFeatures")],
         create_actions: &[
             "iam:DisableOrganizationsRootCredentialsManagement",
             "iam:DisableOrganizationsRootSessions",
             "iam:EnableOrganizationsRootCredentialsManagement",
             "iam:EnableOrganizationsRootSessions",
         ],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "role templates",
@@ -223,7 +223,7 @@ const IAM_FEATURES: &[Feature] = &[
         name_parameter: "TemplateArn",
         item_actions: &["iam:GetRoleTemplateVersion"],
         create_actions: &["iam:AcquireRole"],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "tokens that identify its principals to other services",
@@ -232,7 +232,7 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:EnableOutboundWebIdentityFederation",
             "iam:GetOutboundWebIdentityFederationInfo",
         ],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "such settings of accounts",
@@ -242,7 +242,7 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:PutAccountProperties",
             "iam:SetSecurityTokenServicePreferences",
         ],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
 ];
 
@@ -251,29 +251,29 @@ const STS_FEATURES: &[Feature] = &[
     Feature {
         label: "organisations",
         create_actions: &["sts:AssumeRoot", "sts:GetDelegatedAccessToken"],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
     Feature {
         label: "tokens that identify its principals to other services",
         create_actions: &["sts:GetWebIdentityToken"],
-        ..NO_FEATURE
+        ..EMPTY_FEATURE
     },
 ];
 
 /// The response to an unsupported action.
 enum StubResponse {
     /// An empty list in the named response member.
-    Empty(&'static str),
-    Missing,
+    EmptyList(&'static str),
+    NotFound,
     Unsupported,
 }
 
 impl Feature {
     fn stub_response(&self, action: &str) -> Option<(&'static str, StubResponse)> {
-        let list = self.lists.iter().find(|(listed, _)| name(listed) == action);
+        let list = self.list_actions.iter().find(|(listed, _)| name(listed) == action);
         let named = |all: &'static [&'static str]| all.iter().find(|one| name(one) == action);
-        let list = list.map(|(name, member)| (*name, StubResponse::Empty(member)));
-        let used = || named(self.item_actions).map(|name| (*name, StubResponse::Missing));
+        let list = list.map(|(name, member)| (*name, StubResponse::EmptyList(member)));
+        let used = || named(self.item_actions).map(|name| (*name, StubResponse::NotFound));
         let made = || named(self.create_actions).map(|name| (*name, StubResponse::Unsupported));
         list.or_else(used).or_else(made)
     }
@@ -282,8 +282,8 @@ impl Feature {
 /// Returns all unsupported actions, as policies name them.
 pub fn actions() -> impl Iterator<Item = &'static str> {
     IAM_FEATURES.iter().chain(STS_FEATURES).flat_map(|feature| {
-        let lists = feature.lists.iter().map(|(action, _)| *action);
-        lists
+        let list_actions = feature.list_actions.iter().map(|(action, _)| *action);
+        list_actions
             .chain(feature.item_actions.iter().copied())
             .chain(feature.create_actions.iter().copied())
     })
@@ -323,10 +323,10 @@ fn handle_iam<'a>(call: &'a QueryCall<'a>, event: &'a mut Event) -> BoxFuture<'a
         event.set_parameters(Parameters::new());
         authorise_by_parameters(call, action, event)?;
         match answer {
-            StubResponse::Empty(member) => {
+            StubResponse::EmptyList(member) => {
                 Ok(call.format.empty_list(name(action), IAM_NAMESPACE, call.id, member))
             }
-            StubResponse::Missing => Err(feature.not_found_error(call).into()),
+            StubResponse::NotFound => Err(feature.not_found_error(call).into()),
             StubResponse::Unsupported => Err(messages::unsupported(feature.label).into()),
         }
     })
@@ -370,8 +370,8 @@ mod tests {
         ] {
             let served = served.iter().map(|operation| operation.name);
             let absent = features.iter().flat_map(|feature| {
-                let lists = feature.lists.iter().map(|(action, _)| *action);
-                lists
+                let list_actions = feature.list_actions.iter().map(|(action, _)| *action);
+                list_actions
                     .chain(feature.item_actions.iter().copied())
                     .chain(feature.create_actions.iter().copied())
             });

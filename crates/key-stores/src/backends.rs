@@ -68,7 +68,7 @@ impl Backends {
             return allowed.find(has_host).ok_or(Fault::UnknownProxy);
         }
         let proxy = allowed.find(|proxy| proxy.vpc_service.as_ref() == Some(&wanted.vpc_service));
-        Some(proxy.ok_or(Fault::UnknownService)?)
+        Some(proxy.ok_or(Fault::UnknownVpcService)?)
             .filter(has_host)
             .ok_or(Fault::ServiceEndpointMismatch)
     }

@@ -19,11 +19,11 @@ use crate::proxy::ProxyClient;
 /// the account can still send requests for its other keys.
 const MAX_IN_FLIGHT: usize = 128;
 /// A failing store is logged at most once in this interval.
-const LOG_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns the HSM label for a new key. The label includes the cluster's incarnation, so that a
 /// restored cluster never destroys a key that the original cluster may still use.
-pub fn label(view: &View, store_id: &str, key: KeyId) -> String {
+pub fn hsm_key_label(view: &View, store_id: &str, key: KeyId) -> String {
     format!("keystead/{store_id}/{key}/{}", view.incarnation().0)
 }
 
@@ -31,12 +31,12 @@ pub struct KeyStoreClient {
     /// The revision of the store at the time this client was created.
     pub(crate) revision: u64,
     store_id: String,
-    kind: Kind,
+    kind: ClientKind,
     permits: Semaphore,
     last_logged: Mutex<Option<Instant>>,
 }
 
-enum Kind {
+enum ClientKind {
     Proxy(Box<ProxyClient>),
     Hsm(Box<Pool>),
 }
@@ -51,11 +51,16 @@ impl KeyStoreClient {
         let kind = match &store.backend {
             Backend::Proxy(backend) => {
                 let proxy = backends.proxy(store.account, backend)?.clone();
-                Kind::Proxy(Box::new(ProxyClient::new(proxy, backend.clone(), secret)))
+                ClientKind::Proxy(Box::new(ProxyClient::new(proxy, backend.clone(), secret)))
             }
             Backend::Hsm(backend) => {
                 let hsm = backends.hsm(store.account, backend)?;
-                Kind::Hsm(Box::new(Pool::new(hsm.token.clone(), Some(secret), logins, hsm.timeout)))
+                ClientKind::Hsm(Box::new(Pool::new(
+                    hsm.token.clone(),
+                    Some(secret),
+                    logins,
+                    hsm.timeout,
+                )))
             }
         };
         let (revision, store_id) = (store.revision, store.id.clone());
@@ -71,8 +76,10 @@ impl KeyStoreClient {
     /// Checks that the store accepts the credential, and is healthy.
     pub async fn check(&self, request_metadata: RequestMetadata) -> Result<(), Fault> {
         match &self.kind {
-            Kind::Proxy(proxy) => self.call("proxy", proxy.check_health(request_metadata)).await,
-            Kind::Hsm(_) => self.log_in().await,
+            ClientKind::Proxy(proxy) => {
+                self.call("proxy", proxy.check_health(request_metadata)).await
+            }
+            ClientKind::Hsm(_) => self.log_in().await,
         }
     }
 
@@ -87,7 +94,7 @@ impl KeyStoreClient {
 
     /// Returns whether the HSM has rejected the store's PIN.
     pub(crate) fn has_wrong_pin(&self) -> bool {
-        matches!(&self.kind, Kind::Hsm(pool) if pool.has_wrong_pin())
+        matches!(&self.kind, ClientKind::Hsm(pool) if pool.has_wrong_pin())
     }
 
     /// Checks an external key, or creates a key in the HSM.
@@ -97,16 +104,22 @@ impl KeyStoreClient {
         request_metadata: RequestMetadata,
     ) -> Result<(), Fault> {
         match &self.kind {
-            Kind::Proxy(proxy) => self.call("proxy", proxy.check_key(key, request_metadata)).await,
-            Kind::Hsm(_) => self.call_hsm(Request::Generate { key: key.into() }).await.map(drop),
+            ClientKind::Proxy(proxy) => {
+                self.call("proxy", proxy.check_key(key, request_metadata)).await
+            }
+            ClientKind::Hsm(_) => {
+                self.call_hsm(Request::Generate { key: key.into() }).await.map(drop)
+            }
         }
     }
 
     /// Destroys a key in the HSM. An external key is kept, because it belongs to its key manager.
     pub async fn release_key(&self, key: &str) -> Result<(), Fault> {
         match &self.kind {
-            Kind::Proxy(_) => Ok(()),
-            Kind::Hsm(_) => self.call_hsm(Request::Destroy { key: key.into() }).await.map(drop),
+            ClientKind::Proxy(_) => Ok(()),
+            ClientKind::Hsm(_) => {
+                self.call_hsm(Request::Destroy { key: key.into() }).await.map(drop)
+            }
         }
     }
 
@@ -117,7 +130,7 @@ impl KeyStoreClient {
         aad: &[u8],
         request_metadata: RequestMetadata,
     ) -> Result<OuterLayer, Fault> {
-        if let Kind::Proxy(proxy) = &self.kind {
+        if let ClientKind::Proxy(proxy) = &self.kind {
             return self.call("proxy", proxy.encrypt(key, plaintext, aad, request_metadata)).await;
         }
         let length = plaintext.len();
@@ -138,7 +151,7 @@ impl KeyStoreClient {
         aad: &[u8],
         request_metadata: RequestMetadata,
     ) -> Result<Vec<u8>, Fault> {
-        if let Kind::Proxy(proxy) = &self.kind {
+        if let ClientKind::Proxy(proxy) = &self.kind {
             return self.call("proxy", proxy.decrypt(key, outer, aad, request_metadata)).await;
         }
         let encrypted = [&outer.iv[..], &outer.ciphertext, &outer.tag].concat();
@@ -156,7 +169,7 @@ impl KeyStoreClient {
     }
 
     async fn call_hsm(&self, request: Request) -> Result<Vec<u8>, Fault> {
-        let Kind::Hsm(pool) = &self.kind else { return Err(Fault::UnknownHsm) };
+        let ClientKind::Hsm(pool) = &self.kind else { return Err(Fault::UnknownHsm) };
         self.call("hsm", async { Ok(pool.call(&request).await?) }).await
     }
 
@@ -166,14 +179,14 @@ impl KeyStoreClient {
         call: impl Future<Output = Result<T, Fault>>,
     ) -> Result<T, Fault> {
         let Ok(_permit) = self.permits.try_acquire() else {
-            metrics::throttled("key_store", "none");
+            metrics::count_throttled("key_store", "none");
             return Err(Fault::Busy);
         };
         let result = call.await;
-        metrics::key_store_call(kind, result.is_ok());
+        metrics::count_key_store_call(kind, result.is_ok());
         result.inspect_err(|fault| {
             let mut last_logged = self.last_logged.lock().unwrap_or_else(PoisonError::into_inner);
-            if last_logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
+            if last_logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
                 *last_logged = Some(Instant::now());
                 fault.log(&self.store_id);
             }

@@ -13,7 +13,7 @@ pub enum Fault {
     #[error("No [[xks_proxy]] in this node's configuration has this endpoint for your account.")]
     UnknownProxy,
     #[error("No [[xks_proxy]] in this node's configuration has this service for your account.")]
-    UnknownService,
+    UnknownVpcService,
     #[error("The [[xks_proxy]] with this VPC endpoint service has another endpoint.")]
     ServiceEndpointMismatch,
     #[error("The external key store proxy cannot be reached: {0}.")]
@@ -37,7 +37,7 @@ pub enum Fault {
     #[error(transparent)]
     Hsm(#[from] Failure),
     #[error("Your account has tried three wrong passwords on this HSM within an hour.")]
-    TooManyPins,
+    TooManyWrongPins,
     #[error("The HSM has counted a wrong password; try again after a successful login to it.")]
     FailedLoginReported,
     #[error("Too many requests are waiting for this custom key store.")]
@@ -64,7 +64,7 @@ impl Fault {
             InvalidStateException, InvalidUriPathException, ThrottlingException,
         };
         match self {
-            Self::UnknownService => Code::XksVpcEndpointServiceNotFound,
+            Self::UnknownVpcService => Code::XksVpcEndpointServiceNotFound,
             Self::ServiceEndpointMismatch => Code::XksVpcEndpointServiceInvalidConfiguration,
             Self::Tls(_) => Code::XksProxyInvalidTlsConfiguration,
             Self::TimedOut(_) | Self::Rejected(DependencyTimeoutException) => {
@@ -88,7 +88,7 @@ impl Fault {
             }
             Self::UnknownHsm => Code::ClusterNotFound,
             Self::Hsm(Failure::Absent(_)) => Code::InsufficientCloudhsmHsms,
-            Self::Hsm(Failure::Locked(_)) | Self::TooManyPins | Self::FailedLoginReported => {
+            Self::Hsm(Failure::Locked(_)) | Self::TooManyWrongPins | Self::FailedLoginReported => {
                 Code::UserLockedOut
             }
             Self::Hsm(Failure::TimedOut) => Code::NetworkErrors,
@@ -104,10 +104,10 @@ impl Fault {
             (Self::Hsm(Failure::Absent(_) | Failure::TimedOut), _) => {
                 ErrorCode::CloudHsmClusterNotActiveException
             }
-            (Self::Hsm(_) | Self::TooManyPins | Self::FailedLoginReported, _) => {
+            (Self::Hsm(_) | Self::TooManyWrongPins | Self::FailedLoginReported, _) => {
                 ErrorCode::CloudHsmClusterInvalidConfigurationException
             }
-            (Self::UnknownService, _) => ErrorCode::XksProxyVpcEndpointServiceNotFoundException,
+            (Self::UnknownVpcService, _) => ErrorCode::XksProxyVpcEndpointServiceNotFoundException,
             (Self::ServiceEndpointMismatch, _) => {
                 ErrorCode::XksProxyVpcEndpointServiceInvalidConfigurationException
             }

@@ -24,7 +24,7 @@ use keystead_types::AccountId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use backends::{Accounts, Backends, Hsm, Proxy};
-pub use client::{KeyStoreClient, label};
+pub use client::{KeyStoreClient, hsm_key_label};
 pub use fault::Fault;
 pub use keystead_xks::RequestMetadata;
 pub use pin_limiter::AttemptReason;
@@ -38,7 +38,7 @@ pub struct KeyStoreClients {
     logins: Mutex<HashMap<String, (KeyStoreSettings, LoginState)>>,
     pin_limiter: PinLimiter,
     test_permits: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
-    open: Mutex<HashMap<String, Arc<KeyStoreClient>>>,
+    clients: Mutex<HashMap<String, Arc<KeyStoreClient>>>,
 }
 
 impl KeyStoreClients {
@@ -52,14 +52,14 @@ impl KeyStoreClients {
         store: &KeyStore,
         keyring: &Keyring,
     ) -> Result<Arc<KeyStoreClient>, Fault> {
-        let mut open = lock(&self.open);
-        let known = open.get(&store.id);
+        let mut clients = lock(&self.clients);
+        let known = clients.get(&store.id);
         if let Some(client) = known.filter(|client| client.revision == store.revision) {
             return Ok(client.clone());
         }
         let client = Arc::new(self.new_client(store, keyring)?);
         if known.is_none_or(|known| known.revision < client.revision) {
-            open.insert(store.id.clone(), client.clone());
+            clients.insert(store.id.clone(), client.clone());
         }
         Ok(client)
     }
@@ -95,7 +95,7 @@ impl KeyStoreClients {
         let is_connected = |other: &KeyStore| other.connection == Connection::Connected;
         let is_shared = stores.all().filter(on_token).any(|other| {
             other.account != store.account
-                && (is_connected(other) || stores.any_key(&other.id).is_some())
+                && (is_connected(other) || stores.any_key_name(&other.id).is_some())
         });
         let reset_client = stores
             .all()
@@ -135,7 +135,7 @@ impl KeyStoreClients {
     /// Closes the clients of stores that were changed or deleted.
     pub fn close_outdated(&self, view: &View) {
         lock(&self.logins).retain(|id, _| view.key_stores().get(id).is_some());
-        lock(&self.open).retain(|id, client| {
+        lock(&self.clients).retain(|id, client| {
             view.key_stores().get(id).is_some_and(|store| store.revision <= client.revision)
         });
     }

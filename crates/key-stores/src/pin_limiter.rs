@@ -32,16 +32,16 @@ pub enum AttemptReason {
 
 /// This node's wrong PIN attempts, by token label: several `[[hsm]]` entries may name one token.
 #[derive(Default)]
-pub(crate) struct PinLimiter(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Accounts>>>>);
+pub(crate) struct PinLimiter(Mutex<HashMap<String, Arc<tokio::sync::Mutex<WrongPinsByAccount>>>>);
 
-type Accounts = HashMap<AccountId, WrongPins>;
+type WrongPinsByAccount = HashMap<AccountId, WrongPins>;
 
 #[derive(Default)]
 struct WrongPins {
     /// The times of the wrong PINs within `WINDOW_MS`.
     recent: Vec<UnixMillis>,
     /// The number of wrong PINs since this node last logged in to the token.
-    since_login: usize,
+    count_since_login: usize,
 }
 
 /// A login with a PIN that may be wrong.
@@ -71,7 +71,7 @@ impl PinLimiter {
 }
 
 impl PinAttempt {
-    async fn run(self, accounts: &mut Accounts) -> Result<KeyStoreClient, Fault> {
+    async fn run(self, accounts: &mut WrongPinsByAccount) -> Result<KeyStoreClient, Fault> {
         if self.client.has_wrong_pin() {
             return Err(Failure::WrongPin.into());
         }
@@ -79,9 +79,9 @@ impl PinAttempt {
         let now = clock::now();
         wrong.recent.retain(|at| at.0.abs_diff(now.0) < WINDOW_MS);
         if wrong.recent.len() >= MAX_WRONG_PINS {
-            return Err(self.log_rejection(Fault::TooManyPins));
+            return Err(self.log_rejection(Fault::TooManyWrongPins));
         }
-        if wrong.since_login >= self.max_unchecked_failures() {
+        if wrong.count_since_login >= self.max_unchecked_failures() {
             let counts = self.hsm.reports_failed_login().await;
             if counts.inspect_err(|fault| fault.log(self.client.store_id()))? {
                 return Err(self.log_rejection(Fault::FailedLoginReported));
@@ -91,11 +91,11 @@ impl PinAttempt {
         let mut logged_in = result.is_ok();
         if matches!(result, Err(Fault::Hsm(Failure::WrongPin))) {
             wrong.recent.push(now);
-            wrong.since_login += 1;
+            wrong.count_since_login += 1;
             logged_in = self.reset_failure_counter().await;
         }
         if logged_in {
-            accounts.values_mut().for_each(|wrong| wrong.since_login = 0);
+            accounts.values_mut().for_each(|wrong| wrong.count_since_login = 0);
         }
         result.map(|()| self.client)
     }

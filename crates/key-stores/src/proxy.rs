@@ -17,7 +17,7 @@ use crate::backends::Proxy;
 use crate::fault::Fault;
 
 /// The number of recent IVs that are remembered for each store.
-const RECENT_IVS: usize = 1024;
+const MAX_RECENT_IVS: usize = 1024;
 
 pub(crate) struct ProxyClient {
     proxy: Proxy,
@@ -29,7 +29,7 @@ pub(crate) struct ProxyClient {
 
 impl ProxyClient {
     pub(crate) fn new(proxy: Proxy, backend: ProxyBackend, secret: String) -> Self {
-        Self { proxy, backend, secret: secret.into(), recent_ivs: Cache::new(RECENT_IVS) }
+        Self { proxy, backend, secret: secret.into(), recent_ivs: Cache::new(MAX_RECENT_IVS) }
     }
 
     pub(crate) async fn check_health(&self, cause: RequestMetadata) -> Result<(), Fault> {
@@ -122,7 +122,7 @@ impl ProxyClient {
     fn send(&self, request: http::Request<Vec<u8>>) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
         Box::pin(async move {
             let Proxy { client, timeout, .. } = &self.proxy;
-            let sending = client.send(request.map(Into::into), xks::MAX_BODY);
+            let sending = client.send(request.map(Into::into), xks::MAX_BODY_BYTES);
             let sent = tokio::time::timeout(*timeout, sending).await;
             match sent.or(Err(Fault::TimedOut(timeout.as_millis())))?? {
                 (200, body) => Ok(body.into()),

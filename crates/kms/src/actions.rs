@@ -81,9 +81,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Names(Vec<&'static str>);
+    struct OperationNames(Vec<&'static str>);
 
-    impl OperationVisitor for Names {
+    impl OperationVisitor for OperationNames {
         fn visit<O: Operation>(&mut self) {
             self.0.push(O::NAME);
         }
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn operations_have_a_key_action_except_the_listed_ones() {
-        let mut names = Names::default();
+        let mut names = OperationNames::default();
         visit_all(&mut names);
         let others = names.0.into_iter().filter(|name| action(&format!("kms:{name}")).is_none());
         let others: Vec<_> = others.collect();

@@ -31,7 +31,7 @@ pub struct Call<'a> {
     /// The attested recipient that gets the secret in the response instead of the caller.
     pub recipient: Option<&'a Attestation>,
     /// The log index at which the request was evaluated or took effect.
-    pub index: AtomicU64,
+    pub log_index: AtomicU64,
 }
 
 impl Call<'_> {
@@ -147,7 +147,7 @@ impl Call<'_> {
     }
 
     /// Returns the node's time when the request arrived.
-    pub fn time(&self) -> UnixMillis {
+    pub fn arrival_time(&self) -> UnixMillis {
         self.request.time
     }
 
@@ -168,8 +168,8 @@ impl Call<'_> {
     }
 
     /// Records the log index at which a mutation took effect.
-    pub fn record_index(&self, index: u64) {
-        self.index.fetch_max(index, Ordering::Relaxed);
+    pub fn record_log_index(&self, log_index: u64) {
+        self.log_index.fetch_max(log_index, Ordering::Relaxed);
     }
 
     /// Returns a paginator whose markers are bound to the operation, account and arguments.

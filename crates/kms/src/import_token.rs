@@ -24,14 +24,14 @@ const HEADER_LEN: usize = 1 + 1 + 1 + 8;
 const VERSION: u8 = 1;
 
 /// The codes that stand for wrapping algorithms and specs in a token. Never change or reuse one.
-const ALGORITHMS: [(u8, WrappingAlgorithm); 4] = [
+const ALGORITHM_CODES: [(u8, WrappingAlgorithm); 4] = [
     (1, WrappingAlgorithm::OaepSha1),
     (2, WrappingAlgorithm::OaepSha256),
     (3, WrappingAlgorithm::AesSha1),
     (4, WrappingAlgorithm::AesSha256),
 ];
 
-const SPECS: [(u8, KeySpec); 3] =
+const SPEC_CODES: [(u8, KeySpec); 3] =
     [(1, KeySpec::Rsa2048), (2, KeySpec::Rsa3072), (3, KeySpec::Rsa4096)];
 
 /// The content of an import token.
@@ -45,9 +45,9 @@ pub struct ImportToken {
 
 impl ImportToken {
     /// Encrypts the token and binds it to a KMS key.
-    pub fn seal(&self, region: &RegionServer, key: &Key) -> Result<Vec<u8>, Error> {
-        let algorithm = ALGORITHMS.iter().find(|(_, algorithm)| *algorithm == self.algorithm);
-        let spec = SPECS.iter().find(|(_, spec)| *spec == self.spec);
+    pub fn encrypt(&self, region: &RegionServer, key: &Key) -> Result<Vec<u8>, Error> {
+        let algorithm = ALGORITHM_CODES.iter().find(|(_, algorithm)| *algorithm == self.algorithm);
+        let spec = SPEC_CODES.iter().find(|(_, spec)| *spec == self.spec);
         let ((algorithm, _), (spec, _)) = algorithm.zip(spec).ok_or_else(messages::internal)?;
         let secret = self.wrapping.secret();
         // Allocate the full size at once, so that reallocation leaves no copy of the key in memory.
@@ -66,7 +66,7 @@ impl ImportToken {
     /// # Errors
     /// `InvalidImportTokenException` if this Region did not issue the token for this key;
     /// `ExpiredImportTokenException` if the token has expired.
-    pub fn open(
+    pub fn decrypt(
         region: &RegionServer,
         key: &Key,
         token: &[u8],
@@ -77,8 +77,8 @@ impl ImportToken {
         let content = content.map_err(|_| invalid())?;
         let (header, secret) = content.split_at_checked(HEADER_LEN).ok_or_else(invalid)?;
         let [VERSION, algorithm, spec, expires @ ..] = header else { return Err(invalid()) };
-        let algorithm = ALGORITHMS.iter().find(|(number, _)| number == algorithm);
-        let spec = SPECS.iter().find(|(number, _)| number == spec);
+        let algorithm = ALGORITHM_CODES.iter().find(|(number, _)| number == algorithm);
+        let spec = SPEC_CODES.iter().find(|(number, _)| number == spec);
         let (&(_, algorithm), &(_, spec)) = algorithm.zip(spec).ok_or_else(invalid)?;
         let expires = expires.try_into().map_err(|_| invalid())?;
         let expires = UnixMillis(u64::from_be_bytes(expires));

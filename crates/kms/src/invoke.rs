@@ -89,7 +89,7 @@ where
     /// operation's type are in [`steps`].
     async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<O::Output, Failure> {
         let mut attestation = None;
-        let (mut call, is_charged) = steps::begin(self.kms, self.request, O::NAME, attempt)?;
+        let (mut call, is_charged) = steps::begin_call(self.kms, self.request, O::NAME, attempt)?;
         let input = self.input.as_ref().map_err(Clone::clone)?;
         let (operation, plan) = O::prepare(input);
         event.set_parameters(operation.audit_parameters(input));

@@ -18,7 +18,7 @@ pub async fn submit(
     operation: impl Into<Operation>,
 ) -> Result<outcome::Result, Failure> {
     match submit_raw(call, operation).await? {
-        outcome::Result::Rejected(rejected) => Err(rejection(call, rejected.reason()).into()),
+        outcome::Result::Rejected(rejected) => Err(rejection_error(call, rejected.reason()).into()),
         result => Ok(result),
     }
 }
@@ -31,9 +31,9 @@ pub async fn submit_raw(
     let author = Author { caller: &call.caller, view: &call.view };
     let mut command = author.command(call.idempotency_key()?, operation);
     call.region.settings.quotas.resources.add_to_command(&mut command);
-    let _step = call.request.trace.step("commit");
+    let _step = call.request.trace.child_span("commit");
     let applied = call.region.propose(command).await?;
-    call.record_index(applied.index);
+    call.record_log_index(applied.index);
     match applied.outcome.result {
         Some(outcome::Result::Stale(_)) => Err(Failure::Stale),
         Some(result) => Ok(result),
@@ -47,7 +47,7 @@ pub async fn commit(call: &Call<'_>, operation: impl Into<Operation>) -> Result<
 }
 
 /// Converts the state machine's reason for a rejection to an API error.
-pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
+pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
     use proto::Reason;
     let key = || call.last_key().map(|key| call.key_arn(key));
     let about_key = |error: fn(&keystead_types::KeyArn) -> Error| {
@@ -105,8 +105,8 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
         Reason::ReplicaExists => about_key(|arn| messages::replica_exists(arn)),
         Reason::ReplicaNotFound => about_key(|arn| messages::replica_not_found(arn)),
         Reason::RegionPeerNotFound => messages::region_not_connected(),
-        Reason::KeyCreating => about_key(|arn| messages::creating(arn)),
-        Reason::KeyUpdating => about_key(|arn| messages::updating(arn)),
+        Reason::KeyCreating => about_key(|arn| messages::key_creating(arn)),
+        Reason::KeyUpdating => about_key(|arn| messages::key_updating(arn)),
         Reason::MaterialSpreading => about_key(|arn| messages::material_not_replicated(arn)),
         Reason::RelativesUnknown => about_key(|arn| messages::related_keys_not_synced(arn)),
         Reason::KeyStoreLimit => {

@@ -17,21 +17,21 @@ use keystead_state::{Alias, View};
 use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
-const PREFIX: &str = "alias/well-known/jwks/";
-/// The maximum number of aliases under `PREFIX` that are read for one account.
+const ALIAS_PREFIX: &str = "alias/well-known/jwks/";
+/// The maximum number of aliases under `ALIAS_PREFIX` that are read for one account.
 const MAX_ALIASES: usize = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether an alias of this name publishes its key.
-pub fn publishes(name: &AliasName) -> bool {
-    name.as_str().starts_with(PREFIX)
+pub fn is_jwks_alias(name: &AliasName) -> bool {
+    name.as_str().starts_with(ALIAS_PREFIX)
 }
 
 /// Returns the aliases of an account that publish keys, sorted by name.
 pub fn aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> {
     static START: LazyLock<AliasName> =
-        LazyLock::new(|| PREFIX.parse().expect("invariant: the prefix is an alias name"));
-    view.aliases_of(account, Some(&START)).take_while(|alias| publishes(&alias.name))
+        LazyLock::new(|| ALIAS_PREFIX.parse().expect("invariant: the prefix is an alias name"));
+    view.aliases_of(account, Some(&START)).take_while(|alias| is_jwks_alias(&alias.name))
 }
 
 /// Returns the enabled signing keys that an account has published. An unknown account has none.
@@ -48,7 +48,7 @@ pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value,
     for key in ids.iter().filter_map(|id| view.key_as_of(id, now)) {
         let is_usable = matches!(key.state, KeyState::Enabled | KeyState::Updating);
         if is_usable && key.usage == KeyUsage::SignVerify {
-            let current = key.current().ok_or_else(messages::internal)?;
+            let current = key.current_material().ok_or_else(messages::internal)?;
             let material = region.material(&view, &key, current)?;
             keys.extend(material.public_key().and_then(Jwk::of).map(|jwk| to_json(key.id, jwk)));
         }

@@ -16,7 +16,7 @@ const ACTION: &str = "kms:PublishKey";
 
 /// The effect of an operation on the JWK Set, if its first target is a JWKS alias.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Publishing {
+pub enum JwksEffect {
     NoEffect,
     Publishes,
     Withdraws,
@@ -28,17 +28,17 @@ pub enum Publishing {
 /// # Errors
 /// The errors of [`Authoriser::check`].
 pub(crate) fn authorise(
-    publishing: Publishing,
+    publishing: JwksEffect,
     security: Security,
     authoriser: &Authoriser<'_>,
     resources: &mut [Resource<'_>],
     event: &mut Event,
 ) -> Result<Option<UnsafeUse>, Error> {
     match (publishing, resources.first().and_then(publish_key_resource)) {
-        (Publishing::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
+        (JwksEffect::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
             authoriser.check(&mut resources[..1], event)?;
         }
-        (Publishing::Publishes, Some(permission)) => {
+        (JwksEffect::Publishes, Some(permission)) => {
             authoriser.check(resources, event)?;
             if security.require_publish_permission {
                 authoriser.check(&mut [permission], event)?;
@@ -54,7 +54,7 @@ pub(crate) fn authorise(
 /// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
 fn publish_key_resource<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
     let ResolvedTarget::Alias(name) = &resource.resolved else { return None };
-    published::publishes(name).then(|| Resource {
+    published::is_jwks_alias(name).then(|| Resource {
         action: ACTION,
         resolved: ResolvedTarget::Alias(name.clone()),
         ..resource.as_not_found()

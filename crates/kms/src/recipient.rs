@@ -20,7 +20,7 @@ pub(crate) async fn verify(
     recipient: &kms::RecipientInfo,
     now: UnixMillis,
 ) -> Result<Attestation, Error> {
-    let Some(roots) = kms.attestation.clone() else {
+    let Some(roots) = kms.attestation_roots.clone() else {
         let text =
             "Recipient needs the setting attestation.ca_file, which this node does not have.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));

@@ -7,14 +7,14 @@ use keystead_key_stores::{Backends, KeyStoreClients};
 use keystead_nitro::Roots;
 use keystead_region::peer_queries::PeerQueries;
 use keystead_region::region::RegionServer;
-use keystead_region::slow_work::SlowWork;
+use keystead_region::slow_work::SlowWorkPool;
 
 #[derive(Default)]
 pub struct KmsOptions {
     /// The proxies and HSMs that custom key stores may use.
     pub backends: Backends,
     /// The CAs of attestation documents, if any are configured.
-    pub attestation: Option<Arc<Roots>>,
+    pub attestation_roots: Option<Arc<Roots>>,
 }
 
 /// The KMS of one Region. [`Kms::invoke`] calls an operation.
@@ -22,9 +22,9 @@ pub struct Kms {
     pub(crate) region: Arc<RegionServer>,
     pub(crate) audit: Arc<AuditTrail>,
     pub(crate) peers: Arc<dyn PeerQueries>,
-    pub(crate) attestation: Option<Arc<Roots>>,
+    pub(crate) attestation_roots: Option<Arc<Roots>>,
     /// Threads for slow private key operations, such as RSA.
-    pub(crate) private_key_pool: SlowWork,
+    pub(crate) private_key_pool: SlowWorkPool,
     pub key_stores: Arc<KeyStoreClients>,
 }
 
@@ -33,10 +33,10 @@ impl Kms {
         region: Arc<RegionServer>,
         audit: Arc<AuditTrail>,
         peers: Arc<dyn PeerQueries>,
-        KmsOptions { backends, attestation }: KmsOptions,
+        KmsOptions { backends, attestation_roots }: KmsOptions,
     ) -> Self {
         let key_stores = Arc::new(KeyStoreClients::new(backends));
-        let private_key_pool = SlowWork::on_all_cores();
-        Self { region, audit, peers, attestation, private_key_pool, key_stores }
+        let private_key_pool = SlowWorkPool::on_all_cores();
+        Self { region, audit, peers, attestation_roots, private_key_pool, key_stores }
     }
 }

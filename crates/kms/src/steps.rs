@@ -23,7 +23,7 @@ use crate::{managed_keys, publishing, recipient};
 
 /// Creates the call, still without resources. Also returns whether the request has been charged to
 /// its quota, which is not possible yet if its class depends on the keys.
-pub(crate) fn begin<'a>(
+pub(crate) fn begin_call<'a>(
     kms: &'a Kms,
     request: &'a RequestContext,
     operation: &'static str,
@@ -35,9 +35,18 @@ pub(crate) fn begin<'a>(
     if let Some(class) = class.filter(|_| is_first) {
         region.throttle.charge(caller.principal.account(), class)?;
     }
-    let (index, resources) = (AtomicU64::new(view.applied()), Vec::new());
-    let call =
-        Call { kms, region, index, view, caller, request, operation, resources, recipient: None };
+    let (log_index, resources) = (AtomicU64::new(view.applied()), Vec::new());
+    let call = Call {
+        kms,
+        region,
+        log_index,
+        view,
+        caller,
+        request,
+        operation,
+        resources,
+        recipient: None,
+    };
     Ok((call, !is_first || class.is_some()))
 }
 
@@ -121,7 +130,7 @@ fn record_resources(call: &Call<'_>, event: &mut Event) {
         match (&resource.resolved, &resource.requested) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
                 event.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
-                if let Some(stored) = &key.stored {
+                if let Some(stored) = &key.backing_key {
                     let data = event.additional_data();
                     data.custom_key_store_id = Some(stored.store_id.to_string());
                     data.xks_key_id = key.xks_key_id().map(str::to_owned);
@@ -158,12 +167,12 @@ async fn create_missing_managed_keys(
 
 /// Checks the state and then the usage of every key that the operation uses.
 pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
-    if rules.states != StateRule::Any {
+    if rules.state_rule != StateRule::Any {
         wait_for_related_keys(call, rules).await?;
     }
     for key in call.keys() {
         let arn = call.key_arn(key);
-        key_state::check(rules.states, key.origin, key.state, &arn)?;
+        key_state::check(rules.state_rule, key.origin, key.state, &arn)?;
         if rules.usage.is_some_and(|usage| usage != key.usage) {
             return Err(messages::usage_not_valid(&arn, key.usage.as_str(), call.operation).into());
         }
@@ -198,5 +207,5 @@ pub(crate) fn record_success(call: &Call<'_>, unsafe_use: Option<UnsafeUse>, eve
     if let Some(kind) = unsafe_use {
         pipeline::record_unsafe_use(kind, event);
     }
-    event.set_log_index(call.index.load(Ordering::Relaxed));
+    event.set_log_index(call.log_index.load(Ordering::Relaxed));
 }

@@ -8,14 +8,16 @@ use std::{fs, io};
 use crate::backup::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
 
-use crate::backup_owner::{Owner, Writer, file_names, head, remove, warn_about_foreign_backups};
+use crate::backup_owner::{
+    BackupOwner, Writer, file_names, read_head, remove, warn_about_foreign_backups,
+};
 
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The backup directory, and the identity of the node that uses it.
 pub(crate) struct BackupFolder {
     pub schedule: Schedule,
-    pub owner: Owner,
+    pub owner: BackupOwner,
 }
 
 /// The ages of the cluster's newest backups; `None` where there is none.
@@ -37,13 +39,13 @@ struct BackupFile {
 impl BackupFolder {
     /// Returns `None` if the node has no state yet.
     pub fn of(server: &RegionServer, schedule: &Schedule) -> Option<Self> {
-        let owner = Owner::of(&server.view(), server.node().id())?;
+        let owner = BackupOwner::of(&server.view(), server.node().id())?;
         Some(Self { schedule: schedule.clone(), owner })
     }
 
     /// Returns the backups from before `time` that may contain the cluster's keys. An unreadable
     /// directory may hold such backups, so its own path is returned in that case.
-    pub fn made_before(&self, time: SystemTime) -> Vec<PathBuf> {
+    pub fn backups_before(&self, time: SystemTime) -> Vec<PathBuf> {
         let Ok(found) = self.newest_first() else { return vec![self.schedule.folder.clone()] };
         let since = SystemTime::now().duration_since(time).unwrap_or_default();
         let old = found.into_iter().rev().filter(|file| file.age >= since);
@@ -80,7 +82,7 @@ impl BackupFolder {
     }
 
     fn writer(&self, file: &BackupFile) -> Writer {
-        self.owner.writer(&file.name, &head(&file.path))
+        self.owner.writer(&file.name, &read_head(&file.path))
     }
 
     fn newest_first(&self) -> io::Result<Vec<BackupFile>> {
@@ -112,7 +114,7 @@ impl BackupFolder {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub async fn ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {
+pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {
     let Some(folder) = BackupFolder::of(server, schedule) else { return Ok(BackupAges::default()) };
     // Use a blocking thread, because the directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
@@ -126,7 +128,7 @@ pub async fn ages(server: &RegionServer, schedule: &Schedule) -> io::Result<Back
 pub(crate) async fn newest_verified(
     server: &RegionServer,
     schedule: &Schedule,
-) -> Option<(Owner, String)> {
+) -> Option<(BackupOwner, String)> {
     let folder = BackupFolder::of(server, schedule)?;
     let looking = tokio::task::spawn_blocking(move || {
         let newest = folder.newest(true).ok()??;

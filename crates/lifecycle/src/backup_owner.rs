@@ -22,7 +22,7 @@ pub(crate) const HEAD_BYTES: u64 = 256 << 10;
 
 /// The identity under which this node writes backups.
 #[derive(Debug, Clone)]
-pub(crate) struct Owner {
+pub(crate) struct BackupOwner {
     pub cluster: ClusterId,
     pub incarnation: Incarnation,
     pub node: NodeId,
@@ -39,7 +39,7 @@ pub(crate) enum Writer {
     OtherCluster,
 }
 
-impl Owner {
+impl BackupOwner {
     /// Returns the identity of `node`, or `None` if its state is not initialised yet.
     pub fn of(view: &View, node: NodeId) -> Option<Self> {
         let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
@@ -47,11 +47,11 @@ impl Owner {
     }
 
     /// Returns the file name for a backup that this node makes at `time`.
-    pub fn name(&self, time: UnixMillis) -> String {
-        self.name_at(&time.to_string().replace(':', ""))
+    pub fn backup_name(&self, time: UnixMillis) -> String {
+        self.backup_name_at(&time.to_string().replace(':', ""))
     }
 
-    fn name_at(&self, time: &str) -> String {
+    fn backup_name_at(&self, time: &str) -> String {
         let Self { cluster, incarnation, node, region } = self;
         format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
     }
@@ -59,7 +59,7 @@ impl Owner {
     /// Returns the file name for a copy of a backup. Adds the ids if `name` has the old format.
     pub fn name_of_copy(&self, name: &str) -> String {
         match self.parse_name(name) {
-            Some((time, None)) => self.name_at(time),
+            Some((time, None)) => self.backup_name_at(time),
             _ => name.to_owned(),
         }
     }
@@ -77,17 +77,19 @@ impl Owner {
     /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
     pub fn writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
         let named = self.parse_name(name).and_then(|(_, ids)| ids);
-        let by_name = named.map(|ids| self.compare(ids.cluster, ids.incarnation));
+        let by_name = named.map(|ids| self.classify_writer(ids.cluster, ids.incarnation));
         match (by_name, head) {
             (None | Some(Writer::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
-                Ok(backup) => self.compare(backup.about().cluster, backup.about().incarnation),
+                Ok(backup) => {
+                    self.classify_writer(backup.about().cluster, backup.about().incarnation)
+                }
                 Err(_) => Writer::Unproven,
             },
             _ => by_name.unwrap_or(Writer::Unproven),
         }
     }
 
-    fn compare(&self, cluster: ClusterId, incarnation: Incarnation) -> Writer {
+    fn classify_writer(&self, cluster: ClusterId, incarnation: Incarnation) -> Writer {
         match (cluster == self.cluster, incarnation == self.incarnation) {
             (true, true) => Writer::ThisCluster,
             (true, false) => Writer::Unproven,
@@ -118,7 +120,7 @@ struct WriterIds {
 }
 
 /// Reads the first [`HEAD_BYTES`] bytes of a file.
-pub(crate) fn head(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_head(path: &Path) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     File::open(path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
     Ok(head)

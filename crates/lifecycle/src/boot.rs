@@ -8,7 +8,7 @@ use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
 use keystead_crypto::seal::{self, Seal, SealError, SealedRoot};
-use keystead_raft::seams::{NoPeers, Store, Transport};
+use keystead_raft::traits::{NoPeers, Store, Transport};
 use keystead_raft::{
     DiskGuard, Format, InitialiseError, MemStore, Member, MinFree, Node, NodeOptions, Reads,
     RocksStore, SnapshotStore,
@@ -34,9 +34,9 @@ pub enum DataLocation {
 }
 
 /// The subdirectory of the data directory that holds the store.
-pub const DATABASE: &str = "db";
+pub const DATABASE_DIR: &str = "db";
 /// The subdirectory of the data directory that holds the snapshots.
-pub const SNAPSHOTS: &str = "snapshots";
+pub const SNAPSHOTS_DIR: &str = "snapshots";
 
 /// A key with a fixed id and material.
 #[derive(Clone)]
@@ -76,9 +76,9 @@ impl<'a> Setup<'a> {
         Self { region, place, min_free, seals, received_root: None, member, transport, reads }
     }
 
-    fn disk(&self) -> DiskGuard {
+    fn disk_guard(&self) -> DiskGuard {
         match self.place {
-            DataLocation::Folder(folder) => DiskGuard::of_folder(folder, self.min_free),
+            DataLocation::Folder(folder) => DiskGuard::for_folder(folder, self.min_free),
             DataLocation::Memory => DiskGuard::disabled(),
         }
     }
@@ -92,7 +92,7 @@ impl<'a> Setup<'a> {
             if read_format(self.place)?.is_none() {
                 return Err(RegionError::NotInitialised);
             }
-            self.disk().release_reserve_if_full();
+            self.disk_guard().release_reserve_if_full();
             let store = open_store(self.place)?;
             let format = Format::read(&*store)?.ok_or(RegionError::NotInitialised)?;
             start(self, store, format).await
@@ -112,7 +112,7 @@ impl<'a> Setup<'a> {
             };
             let server = start(self, store, format.clone()).await?;
             // A member of a larger cluster receives its state from the leader instead.
-            let alone = server.node().is_new() || server.node().leads();
+            let alone = server.node().is_new() || server.node().is_leader();
             if alone && !server.view().is_initialised() {
                 initialise(&server, &format).await?;
             }
@@ -169,7 +169,7 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
 /// See [`RegionError`]. Another process may have the store open.
 pub fn read_format(place: &DataLocation) -> Result<Option<Format>, RegionError> {
     // Check first, because opening the store would create the directory.
-    if matches!(place, DataLocation::Folder(folder) if !folder.join(DATABASE).exists()) {
+    if matches!(place, DataLocation::Folder(folder) if !folder.join(DATABASE_DIR).exists()) {
         return Ok(None);
     }
     Ok(Format::read(&*open_store(place)?)?)
@@ -179,7 +179,7 @@ fn open_store(place: &DataLocation) -> Result<Arc<dyn Store>, RegionError> {
     Ok(match place {
         DataLocation::Folder(folder) => {
             std::fs::create_dir_all(folder)?;
-            Arc::new(RocksStore::open(&folder.join(DATABASE))?)
+            Arc::new(RocksStore::open(&folder.join(DATABASE_DIR))?)
         }
         DataLocation::Memory => Arc::new(MemStore::new()),
     })
@@ -188,7 +188,7 @@ fn open_store(place: &DataLocation) -> Result<Arc<dyn Store>, RegionError> {
 /// Generates and stores the identity of a new cluster, with a new root key wrapped by each seal.
 fn new_format(region: &Region, seals: &[Seal], store: &dyn Store) -> Result<Format, RegionError> {
     if seals.is_empty() {
-        return Err(SealError::None.into());
+        return Err(SealError::NoSeal.into());
     }
     let cluster_id = ClusterId::from_random(random::bytes()?);
     let root = RootKey::generate()?;
@@ -211,7 +211,7 @@ async fn start(
     store: Arc<dyn Store>,
     format: Format,
 ) -> Result<RegionServer, RegionError> {
-    let disk = setup.disk();
+    let disk = setup.disk_guard();
     let Setup { region, place, seals, received_root, member, transport, reads, .. } = setup;
     if format.region != *region {
         let (found, wanted) = (format.region, region.clone());
@@ -221,7 +221,7 @@ async fn start(
     let root = seal::unseal(seals, &roots, format.cluster_id)?;
     let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
     let snapshots = match place {
-        DataLocation::Folder(folder) => SnapshotStore::in_folder(&folder.join(SNAPSHOTS))?,
+        DataLocation::Folder(folder) => SnapshotStore::in_folder(&folder.join(SNAPSHOTS_DIR))?,
         DataLocation::Memory => SnapshotStore::in_memory(),
     };
     let mut options = NodeOptions::single_node(format, store, snapshots, keyring.clone());

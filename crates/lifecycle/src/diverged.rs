@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use keystead_crypto::keyring::Keyring;
-use keystead_raft::seams::Archive;
+use keystead_raft::traits::Archive;
 use keystead_state::View;
 
 use crate::backup;
 
 /// The file name prefix of the backups of diverged states.
-pub(crate) const PREFIX: &str = "diverged-";
+pub(crate) const FILE_PREFIX: &str = "diverged-";
 
 /// An archive that writes diverged states to the data directory.
 #[derive(Debug)]
@@ -30,9 +30,9 @@ impl DivergedStates {
 }
 
 impl Archive for DivergedStates {
-    fn keep(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf> {
+    fn save(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf> {
         let folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
-        let path = folder.join(format!("{PREFIX}{name}.backup"));
+        let path = folder.join(format!("{FILE_PREFIX}{name}.backup"));
         if path.exists() {
             return Ok(path);
         }

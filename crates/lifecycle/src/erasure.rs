@@ -38,7 +38,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
     loop {
         interval.tick().await;
         let view = server.view();
-        let latest = view.erasures().latest();
+        let latest = view.erasures().last_loss_index();
         if forgotten < latest {
             server.evict_deleted_material(&view);
             forgotten = latest;
@@ -60,7 +60,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
 /// node's clock and the replicated clock, because the replicated clock stops without a leader.
 fn must_erase(server: &RegionServer, view: &View, erase_within: Duration) -> bool {
     let recorded = view.erasures().erased_through(server.node().id());
-    let oldest = view.erasures().after(recorded).next().map(|lost| lost.at);
+    let oldest = view.erasures().lost_after(recorded).next().map(|lost| lost.at);
     let now = clock::now().max(view.clock());
     let age = oldest.map(|at| Duration::from_millis(now.0.saturating_sub(at.0)));
     metrics::gauge!("keystead_erasure_pending_seconds", "region" => server.name().to_string())
@@ -78,11 +78,11 @@ pub fn copies_from_before(
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time.0);
     let Maintenance { data_dir, backups: schedule, .. } = maintenance;
     let folder = schedule.as_ref().and_then(|schedule| BackupFolder::of(server, schedule));
-    let backups = folder.into_iter().flat_map(|folder| folder.made_before(time));
+    let backups = folder.into_iter().flat_map(|folder| folder.backups_before(time));
     let former = data_dir.iter().flat_map(|folder| leftover_data(folder).unwrap_or_default());
     let own = backups.chain(former).map(|path| path.display().to_string());
     let copies = schedule.iter().flat_map(|schedule| &schedule.copies);
-    own.chain(copies.flat_map(|place| place.made_before(time))).collect()
+    own.chain(copies.flat_map(|place| place.backups_before(time))).collect()
 }
 
 async fn erase(server: &RegionServer, through: u64) -> Result<(), ErasureError> {

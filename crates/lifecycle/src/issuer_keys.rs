@@ -11,7 +11,7 @@ use keystead_oidc::JwksStore;
 use keystead_types::{Issuer, lower_hex};
 
 /// The subdirectory of the data directory that holds the key sets.
-const FOLDER: &str = "issuers";
+const ISSUERS_DIR: &str = "issuers";
 
 /// The store for a Region's issuer key sets.
 pub struct IssuerKeys<'a> {
@@ -23,7 +23,7 @@ pub struct IssuerKeys<'a> {
 impl IssuerKeys<'_> {
     fn path(&self, issuer: &Issuer) -> Option<PathBuf> {
         let name = lower_hex(&digest::sha256(issuer.to_string().as_bytes()));
-        Some(self.data_dir?.join(FOLDER).join(name))
+        Some(self.data_dir?.join(ISSUERS_DIR).join(name))
     }
 
     fn put(&self, issuer: &Issuer, document: &[u8]) -> io::Result<()> {

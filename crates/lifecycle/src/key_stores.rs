@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_key_stores::{AttemptReason, Fault, KeyStoreClients, RequestMetadata, label};
+use keystead_key_stores::{AttemptReason, Fault, KeyStoreClients, RequestMetadata, hsm_key_label};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Connection, command};
 use keystead_state::{Backend, KeyStore};
@@ -33,7 +33,7 @@ pub async fn run(server: &Arc<RegionServer>, clients: &Arc<KeyStoreClients>) {
     let mut tasks = HashMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
-        let (view, leads) = (server.view(), server.node().leads());
+        let (view, leads) = (server.view(), server.node().is_leader());
         clients.close_outdated(&view);
         let mut former = std::mem::take(&mut tasks);
         for store in view.key_stores().all().filter(|_| leads) {
@@ -76,7 +76,7 @@ async fn connect(
     clients: &KeyStoreClients,
     store: &KeyStore,
 ) -> Result<(), Fault> {
-    let id = RequestId::from_random(server.entropy().or(Err(Fault::Internal))?);
+    let id = RequestId::from_random(server.random_id().or(Err(Fault::Internal))?);
     let cause = RequestMetadata {
         kms_operation: "ConnectCustomKeyStore".into(),
         kms_request_id: id.to_string(),
@@ -96,11 +96,11 @@ async fn destroy_deleted_keys(server: &RegionServer, clients: &KeyStoreClients, 
         let view = server.view();
         let deleted = view
             .erasures()
-            .after(seen)
+            .lost_after(seen)
             .filter(|lost| lost.account == store.account && lost.at >= store.created)
             .filter(|lost| view.key(&lost.key).is_none());
-        pending.extend(deleted.map(|lost| label(&view, &store.id, lost.key)));
-        seen = view.erasures().latest();
+        pending.extend(deleted.map(|lost| hsm_key_label(&view, &store.id, lost.key)));
+        seen = view.erasures().last_loss_index();
         // Release the View before waiting, because it would keep erased key material in memory.
         drop(view);
         while let Some(key) = pending.pop_front() {

@@ -20,8 +20,8 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{self, Seal, SealedRoot};
 use keystead_crypto::{CryptoError, random};
 use keystead_raft::peer::join;
-use keystead_raft::seams::Store;
-use keystead_raft::{Format, FormatError, Member, OpenError, RocksStore, SnapshotStore, at_rest};
+use keystead_raft::traits::Store;
+use keystead_raft::{Format, FormatError, Member, OpenError, RocksStore, SnapshotStore, offline};
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_state::proto::{self, Command, command, outcome};
@@ -31,7 +31,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
 use crate::backup::{Backup, BackupError};
-use crate::boot::{DATABASE, SNAPSHOTS};
+use crate::boot::{DATABASE_DIR, SNAPSHOTS_DIR};
 use crate::diverged;
 
 /// The name prefix of the directory in which recovery builds the new store, then keeps the old one.
@@ -84,7 +84,7 @@ pub struct Recovered {
     pub node: NodeId,
     pub incarnation: Incarnation,
     /// The directory that keeps the data from before the recovery, if there was any.
-    pub former: Option<PathBuf>,
+    pub old_data_dir: Option<PathBuf>,
 }
 
 impl RecoverySource {
@@ -99,16 +99,16 @@ impl RecoverySource {
     ) -> Result<Self, RecoveryError> {
         let root = seal::unseal(seals, &format.sealed_roots, format.cluster_id);
         let root = root.map_err(RegionError::from)?;
-        let store: Arc<dyn Store> = Arc::new(RocksStore::open(&folder.join(DATABASE))?);
-        let snapshots = SnapshotStore::in_folder(&folder.join(SNAPSHOTS))?;
+        let store: Arc<dyn Store> = Arc::new(RocksStore::open(&folder.join(DATABASE_DIR))?);
+        let snapshots = SnapshotStore::in_folder(&folder.join(SNAPSHOTS_DIR))?;
         let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
-        let found = at_rest::read(format, &store, snapshots, Arc::clone(&keyring))?;
+        let found = offline::read(format, &store, snapshots, Arc::clone(&keyring))?;
         store.close()?;
         if !found.view.is_initialised() {
             return Err(RecoveryError::Empty);
         }
         let (view, committed_index, term, others) =
-            (found.view, found.applied, found.term, found.others);
+            (found.view, found.applied, found.term, found.addresses);
         Ok(Self { view, committed_index, term, keyring, others })
     }
 
@@ -139,7 +139,7 @@ impl RecoverySource {
             let addresses: BTreeSet<&str> =
                 seeds.iter().chain(&self.others).map(String::as_str).collect();
             let asked = addresses.into_iter().map(|address| async move {
-                let asked = authority.trusted().into_iter();
+                let asked = authority.trusted_cas().into_iter();
                 let serves = asked.map(|one| join::serves_member(address, cluster, one));
                 join_all(serves).await.contains(&true).then_some(address)
             });
@@ -175,13 +175,13 @@ impl RecoverySource {
             incarnation,
         };
         let aside = folder.join(format!("{OLD_DATA_PREFIX}-{incarnation}"));
-        let draft = aside.join(DATABASE);
+        let draft = aside.join(DATABASE_DIR);
         let made = fs::create_dir_all(&draft).map_err(RecoveryError::from).and_then(|()| {
             let store = RocksStore::open(&draft)?;
-            at_rest::write(&format, member, &store, keyring, (&view, term + 1))?;
+            offline::write(&format, member, &store, keyring, (&view, term + 1))?;
             store.close()?;
             drop(store);
-            Ok(swap_stores(&draft, &folder.join(DATABASE))?)
+            Ok(swap_stores(&draft, &folder.join(DATABASE_DIR))?)
         });
         if let Err(error) = made {
             // `aside` contains only the incomplete new store, so it is safe to remove.
@@ -190,8 +190,8 @@ impl RecoverySource {
             }
             return Err(error);
         }
-        let former = move_snapshots_aside(folder, &aside)?;
-        Ok(Recovered { node: format.node_id, incarnation, former })
+        let old_data_dir = move_snapshots_aside(folder, &aside)?;
+        Ok(Recovered { node: format.node_id, incarnation, old_data_dir })
     }
 
     /// Applies the command that begins the new incarnation.
@@ -231,7 +231,7 @@ pub fn leftover_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
-        if [OLD_DATA_PREFIX, diverged::PREFIX]
+        if [OLD_DATA_PREFIX, diverged::FILE_PREFIX]
             .iter()
             .any(|start| name.to_string_lossy().starts_with(start))
         {
@@ -259,9 +259,9 @@ fn swap_stores(draft: &Path, database: &Path) -> io::Result<()> {
 /// Moves the old snapshots into `aside`, next to the old store. Until then, the new node ignores
 /// them because they end before its log begins. Returns `aside` unless that directory is empty.
 fn move_snapshots_aside(folder: &Path, aside: &Path) -> io::Result<Option<PathBuf>> {
-    let snapshots = folder.join(SNAPSHOTS);
+    let snapshots = folder.join(SNAPSHOTS_DIR);
     if snapshots.exists() {
-        fs::rename(&snapshots, aside.join(SNAPSHOTS))?;
+        fs::rename(&snapshots, aside.join(SNAPSHOTS_DIR))?;
     }
     File::open(folder)?.sync_all()?;
     if fs::read_dir(aside)?.next().is_some() {

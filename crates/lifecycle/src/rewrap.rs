@@ -14,9 +14,9 @@ use keystead_state::{Key, Material, View};
 use keystead_types::{AccountId, KeyId, UnixMillis};
 
 /// How long a domain key is used for wrapping.
-const PERIOD_MS: u64 = 30 * UnixMillis::DAY;
+const ROTATION_PERIOD_MS: u64 = 30 * UnixMillis::DAY;
 /// The domain key also rotates after this many log entries. Only rewrap entries wrap many keys.
-const MAX_ENTRIES: u64 = 1 << 28;
+const MAX_ENTRIES_PER_EPOCH: u64 = 1 << 28;
 /// Key materials rewrapped per second. The last key of a batch may add a few more.
 const REWRAP_BATCH: usize = 200;
 /// Keys scanned per second. A scan must not delay requests.
@@ -27,7 +27,7 @@ const MAX_IN_FLIGHT_MS: u64 = 60_000;
 /// The progress of rewrapping a Region's key material under its newest domain key.
 pub struct RewrapProgress {
     pub epoch: u32,
-    pub since: UnixMillis,
+    pub rotated_at: UnixMillis,
     pub materials: usize,
     /// How many of `materials` are still under an older domain key.
     pub outdated: usize,
@@ -39,7 +39,7 @@ pub struct RewrapScan {
     /// The epoch of the newest domain key.
     epoch: u32,
     /// The last key scanned; `None` at the start of a pass.
-    after: Option<(AccountId, KeyId)>,
+    cursor: Option<(AccountId, KeyId)>,
     /// Whether this pass has found no old material, and began after `MAX_IN_FLIGHT_MS` had passed.
     clean: bool,
     finished: bool,
@@ -52,8 +52,8 @@ pub fn due_domain_key(
     now: UnixMillis,
 ) -> Result<Option<command::Operation>, Error> {
     let Some(newest) = view.domain_keys().last() else { return Ok(None) };
-    let old = newest.created.plus(PERIOD_MS) <= now
-        || view.applied().saturating_sub(newest.index) >= MAX_ENTRIES;
+    let old = newest.created.plus(ROTATION_PERIOD_MS) <= now
+        || view.applied().saturating_sub(newest.index) >= MAX_ENTRIES_PER_EPOCH;
     old.then(|| next_domain_key(server, newest.epoch)).transpose()
 }
 
@@ -93,12 +93,12 @@ pub fn due_rewraps(
         return Ok(None);
     }
     server.load_domain_keys(view)?;
-    if scan.after.is_none() {
+    if scan.cursor.is_none() {
         scan.clean = newest.created.plus(MAX_IN_FLIGHT_MS) <= view.clock();
     }
     let materials = rewrap_next(server, view, scan);
     scan.clean &= materials.is_empty();
-    scan.finished = scan.clean && scan.after.is_none();
+    scan.finished = scan.clean && scan.cursor.is_none();
     let rewrap = proto::RewrapMaterials { materials };
     Ok((!rewrap.materials.is_empty()).then_some(command::Operation::RewrapMaterials(rewrap)))
 }
@@ -110,7 +110,7 @@ fn rewrap_next(
     scan: &mut RewrapScan,
 ) -> Vec<proto::RewrappedMaterial> {
     let mut materials = Vec::new();
-    for (looked, key) in (1..).zip(view.all_keys(scan.after.take())) {
+    for (looked, key) in (1..).zip(view.all_keys(scan.cursor.take())) {
         for material in present_materials(key).filter(|one| epoch(one) < scan.epoch) {
             match rewrap(server, key, material) {
                 Ok(rewrapped) => materials.push(rewrapped),
@@ -122,7 +122,7 @@ fn rewrap_next(
             }
         }
         if looked == SCAN_BATCH || materials.len() >= REWRAP_BATCH {
-            scan.after = Some((key.account, key.id));
+            scan.cursor = Some((key.account, key.id));
             break;
         }
     }
@@ -154,7 +154,7 @@ pub fn rewrap_progress(server: &RegionServer) -> Option<RewrapProgress> {
         materials += 1;
         outdated += usize::from(epoch(material) < newest.epoch);
     }
-    Some(RewrapProgress { epoch: newest.epoch, since: newest.created, materials, outdated })
+    Some(RewrapProgress { epoch: newest.epoch, rotated_at: newest.created, materials, outdated })
 }
 
 /// Returns the key materials that are present, skipping deleted ones.

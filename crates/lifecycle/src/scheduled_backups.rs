@@ -12,8 +12,8 @@ use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
-use super::rehearsal::samples;
-use crate::backup_folder::{BackupAges, BackupFolder, ages};
+use super::test_restore::encode_samples;
+use crate::backup_folder::{BackupAges, BackupFolder, backup_ages};
 
 const PARTIAL_EXTENSION: &str = "part";
 /// How often to check whether a backup is due.
@@ -27,7 +27,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run_backups(server: &Arc<RegionServer>, schedule: &Schedule) {
     let (retry_delay, mut tried) = (MAX_RETRY_DELAY.min(schedule.every), None::<Instant>);
     loop {
-        let created = ages(server, schedule).await.unwrap_or_default().created;
+        let created = backup_ages(server, schedule).await.unwrap_or_default().created;
         let due = created.is_none_or(|age| age >= schedule.every);
         if due && tried.is_none_or(|tried| tried.elapsed() >= retry_delay) {
             tried = Some(Instant::now());
@@ -54,11 +54,11 @@ async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<
     let making = tokio::task::spawn_blocking(move || {
         let BackupFolder { schedule, owner } = &folder;
         fs::create_dir_all(&schedule.folder)?;
-        let path = schedule.folder.join(owner.name(clock::now()));
+        let path = schedule.folder.join(owner.backup_name(clock::now()));
         if fs::symlink_metadata(&path).is_ok() {
             return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
         }
-        if let Err(error) = write_to(&path, &region, &view) {
+        if let Err(error) = write_backup(&path, &region, &view) {
             // Remove the partial files, so that they do not keep the disk full.
             drop(fs::remove_file(path.with_extension(PARTIAL_EXTENSION)));
             drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
@@ -76,10 +76,10 @@ async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<
 }
 
 /// Writes a backup and its samples file.
-fn write_to(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
+fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
     fs::write(
         path.with_extension(SAMPLES_EXTENSION),
-        samples(region, view).map_err(io::Error::other)?,
+        encode_samples(region, view).map_err(io::Error::other)?,
     )?;
     let draft = path.with_extension(PARTIAL_EXTENSION);
     let mut options = OpenOptions::new();
@@ -98,7 +98,7 @@ async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
                 .set(age.as_secs_f64());
         }
     }
-    let Ok(BackupAges { created, verified }) = ages(server, schedule).await else { return };
+    let Ok(BackupAges { created, verified }) = backup_ages(server, schedule).await else { return };
     if let Some(age) = created {
         metrics::gauge!("keystead_backup_age_seconds").set(age.as_secs_f64());
     }

@@ -6,12 +6,12 @@ use futures::future::BoxFuture;
 use keystead_api::Error;
 use keystead_audit::AuditTrail;
 use keystead_region::region::RegionServer;
-use keystead_state::limits::KEY_USES_AHEAD_MS;
+use keystead_state::limits::MAX_KEY_USE_SKEW_MS;
 use keystead_state::proto::{self, command};
 use keystead_state::{CLUSTER_VERSION, IdentityUse, KeyUse, View, required_version};
 use keystead_types::KeyId;
 
-use crate::cluster::advance_authority;
+use crate::cluster::advance_ca_rotation;
 use crate::rewrap::{self, RewrapScan};
 use crate::rotation;
 
@@ -19,29 +19,29 @@ use crate::rotation;
 const DELETE_BATCH: usize = 100;
 /// The maximum number of keys whose expired material one command deletes.
 const EXPIRE_BATCH: usize = 100;
-/// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK`.
-const DUE_INTERVAL: Duration = Duration::from_secs(1);
-const IDLE_TICK: Duration = Duration::from_secs(60);
+/// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK_INTERVAL`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(60);
 /// The timeout for the last usage report when a node stops.
 const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs scheduled work forever: deletes keys whose waiting period has ended and imported material
 /// that has expired, rotates keys, and advances an idle clock.
 pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
-    let mut interval = tokio::time::interval(DUE_INTERVAL);
+    let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut last_tick = Instant::now();
     let mut scan = RewrapScan::default();
     loop {
         interval.tick().await;
-        if !server.view().is_initialised() || !server.node().leads() {
+        if !server.view().is_initialised() || !server.node().is_leader() {
             continue;
         }
         raise_version(server).await;
-        advance_authority(server).await;
+        advance_ca_rotation(server).await;
         let view = server.view();
         let mut work = due_work(server, &view, &mut scan).await;
-        if work.is_empty() && last_tick.elapsed() >= IDLE_TICK {
+        if work.is_empty() && last_tick.elapsed() >= IDLE_TICK_INTERVAL {
             work.push(command::Operation::Tick(proto::Tick {}));
         }
         for operation in work {
@@ -170,7 +170,7 @@ async fn report_uses(server: &RegionServer, min_lag_ms: u64) -> Result<bool, Err
     let mut seen = server.identity_uses.unreported(&view, min_lag_ms);
     let identities = seen.iter().map(IdentityUse::record).collect();
     let uses = key_uses.iter().map(KeyUse::record).collect();
-    let mut command = proto::RecordKeyUses { uses, ahead_ms: KEY_USES_AHEAD_MS, identities };
+    let mut command = proto::RecordKeyUses { uses, ahead_ms: MAX_KEY_USE_SKEW_MS, identities };
     let version = required_version(&command::Operation::RecordKeyUses(command.clone()));
     if version > view.cluster_version() {
         // Older members do not support identity usage, so report it after the upgrade.
@@ -181,8 +181,8 @@ async fn report_uses(server: &RegionServer, min_lag_ms: u64) -> Result<bool, Err
         return Ok(false);
     }
     server.propose_system(command::Operation::RecordKeyUses(command)).await?;
-    server.uses.forget(&key_uses);
-    server.identity_uses.forget(&seen);
+    server.uses.remove_reported(&key_uses);
+    server.identity_uses.remove_reported(&seen);
     Ok(true)
 }
 

@@ -27,7 +27,7 @@ pub enum BodyError {
     #[error("the body did not arrive in time")]
     TimedOut,
     #[error("the body could not be read")]
-    Broken,
+    ReadFailed,
     #[error("the memory for large requests is used up")]
     NoMemory,
 }
@@ -106,7 +106,7 @@ async fn collect(
             }
         };
         let Some(frame) = frame else { return kept };
-        let Ok(data) = frame.map_err(|_| BodyError::Broken)?.into_data() else { continue };
+        let Ok(data) = frame.map_err(|_| BodyError::ReadFailed)?.into_data() else { continue };
         length += data.len();
         if length > limit {
             return Err(BodyError::TooLarge);

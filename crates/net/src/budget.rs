@@ -26,7 +26,7 @@ pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
 const MAX_SMALL_BYTES: usize = 80 << 10;
 
 /// After this time, a large waiter can be evicted for a new large request.
-const STALE_AFTER: Duration = Duration::from_secs(2);
+const EVICT_AFTER: Duration = Duration::from_secs(2);
 
 /// A memory limit, and the reservations against it.
 pub struct Budget {
@@ -38,7 +38,7 @@ pub struct Budget {
 
 struct Ledger {
     /// The total reserved bytes. `bytes_if_large` and `waiting` are the subtotals of large ones and waiters.
-    used: usize,
+    used_bytes: usize,
     large: usize,
     waiting: usize,
     waiters: BTreeMap<EvictionRank, Waiter>,
@@ -57,7 +57,7 @@ struct Waiter {
 impl Budget {
     const fn new(limit: usize) -> Self {
         let ledger =
-            Ledger { used: 0, large: 0, waiting: 0, waiters: BTreeMap::new(), sequence: 0 };
+            Ledger { used_bytes: 0, large: 0, waiting: 0, waiters: BTreeMap::new(), sequence: 0 };
         Self { limit, is_full: AtomicBool::new(false), ledger: Mutex::new(ledger) }
     }
 
@@ -67,8 +67,8 @@ impl Budget {
     }
 
     /// Returns the number of reserved bytes.
-    pub fn used(&self) -> usize {
-        lock(&self.ledger).used
+    pub fn used_bytes(&self) -> usize {
+        lock(&self.ledger).used_bytes
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -77,7 +77,7 @@ impl Budget {
 
     /// Creates an empty reservation for a connection, which must end when `close` is notified.
     pub(crate) fn reservation(&'static self, close: Arc<Notify>) -> Reservation {
-        Reservation { budget: self, close, held: Mutex::default() }
+        Reservation { budget: self, close, state: Mutex::default() }
     }
 }
 
@@ -90,12 +90,12 @@ impl Ledger {
     }
 
     /// Evicts stale large waiters to free `needed` bytes. If they hold less, evicts none and fails.
-    fn evict_stale(&mut self, mut needed: usize) -> bool {
+    fn evict_old(&mut self, mut needed: usize) -> bool {
         let candidates =
             self.waiters.iter().take_while(|((size, _), _)| size.0 >= MAX_SMALL_BYTES.ilog2());
         let mut stale = Vec::new();
         for (rank, waiter) in candidates {
-            if needed > 0 && waiter.bytes > MAX_SMALL_BYTES && waiter.since.elapsed() >= STALE_AFTER
+            if needed > 0 && waiter.bytes > MAX_SMALL_BYTES && waiter.since.elapsed() >= EVICT_AFTER
             {
                 needed = needed.saturating_sub(waiter.bytes);
                 stale.push(*rank);
@@ -112,7 +112,7 @@ impl Ledger {
 pub struct Reservation {
     budget: &'static Budget,
     close: Arc<Notify>,
-    held: Mutex<ReservationState>,
+    state: Mutex<ReservationState>,
 }
 
 #[derive(Default)]
@@ -128,48 +128,48 @@ pub(crate) struct Exhausted;
 
 impl Reservation {
     pub(crate) fn bytes(&self) -> usize {
-        lock(&self.held).bytes
+        lock(&self.state).bytes
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        lock(&self.held).rank.is_some()
+        lock(&self.state).rank.is_some()
     }
 
     /// Sets the size and the waiting state. This cannot fail: the memory is already in use.
     pub(crate) fn set(&self, bytes: usize, is_waiting: bool) {
-        let mut held = lock(&self.held);
-        self.update_ledger(&mut held, &mut lock(&self.budget.ledger), bytes, is_waiting);
+        let mut state = lock(&self.state);
+        self.update_ledger(&mut state, &mut lock(&self.budget.ledger), bytes, is_waiting);
     }
 
     /// Like [`Self::set`], but for memory that is not yet in use, so it can fail.
     pub(crate) fn grow_to(&self, bytes: usize, is_waiting: bool) -> Result<(), Exhausted> {
-        let mut held = lock(&self.held);
+        let mut state = lock(&self.state);
         let mut ledger = lock(&self.budget.ledger);
-        let more = bytes_if_large(bytes).saturating_sub(bytes_if_large(held.bytes));
-        if more > 0 && ledger.large + more > self.budget.limit / 4 && !ledger.evict_stale(more) {
+        let more = bytes_if_large(bytes).saturating_sub(bytes_if_large(state.bytes));
+        if more > 0 && ledger.large + more > self.budget.limit / 4 && !ledger.evict_old(more) {
             metrics::counter!("keystead_throttled_total", "reason" => "memory", "class" => "none")
                 .increment(1);
             return Err(Exhausted);
         }
-        self.update_ledger(&mut held, &mut ledger, bytes, is_waiting);
+        self.update_ledger(&mut state, &mut ledger, bytes, is_waiting);
         Ok(())
     }
 
     fn update_ledger(
         &self,
-        held: &mut ReservationState,
+        state: &mut ReservationState,
         ledger: &mut Ledger,
         bytes: usize,
         is_waiting: bool,
     ) {
         // An evicted reservation has left `waiters`, but its memory counts until it is dropped.
-        if let Some(waiter) = held.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
+        if let Some(waiter) = state.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
             ledger.waiting -= waiter.bytes;
         }
-        ledger.used = ledger.used - held.bytes + bytes;
-        ledger.large = ledger.large - bytes_if_large(held.bytes) + bytes_if_large(bytes);
-        held.bytes = bytes;
-        self.budget.is_full.store(ledger.used >= self.budget.limit, Ordering::Relaxed);
+        ledger.used_bytes = ledger.used_bytes - state.bytes + bytes;
+        ledger.large = ledger.large - bytes_if_large(state.bytes) + bytes_if_large(bytes);
+        state.bytes = bytes;
+        self.budget.is_full.store(ledger.used_bytes >= self.budget.limit, Ordering::Relaxed);
         if !is_waiting {
             return;
         }
@@ -178,7 +178,7 @@ impl Reservation {
         let waiter = Waiter { bytes, since: Instant::now(), close: self.close.clone() };
         ledger.waiters.insert(rank, waiter);
         ledger.waiting += bytes;
-        held.rank = Some(rank);
+        state.rank = Some(rank);
         while ledger.waiting > self.budget.limit / 2
             && let Some(first) = ledger.waiters.keys().next().copied()
         {
@@ -230,14 +230,14 @@ mod tests {
         drop(first);
         assert!(second.grow_to(MIB, false).is_ok());
         drop(second);
-        assert_eq!(BUDGET.used(), 0);
+        assert_eq!(BUDGET.used_bytes(), 0);
     }
 
     #[test]
-    fn stale_large_waiter_is_evicted_for_a_new_request() {
+    fn old_large_waiter_is_evicted_for_a_new_request() {
         static BUDGET: Budget = Budget::new(4 * MIB);
         let stale = reserve(&BUDGET, MIB, true);
-        lock(&BUDGET.ledger).waiters.values_mut().for_each(|waiter| waiter.since -= STALE_AFTER);
+        lock(&BUDGET.ledger).waiters.values_mut().for_each(|waiter| waiter.since -= EVICT_AFTER);
         let new = reserve(&BUDGET, 0, false);
         assert!(new.grow_to(MIB, true).is_ok());
         assert!(is_evicted(&stale) && !is_evicted(&new));

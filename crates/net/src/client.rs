@@ -52,7 +52,7 @@ impl PooledClient {
         }
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
-        Self(builder.build(connector.enable_http1().wrap_connector(tcp())))
+        Self(builder.build(connector.enable_http1().wrap_connector(tcp_connector())))
     }
 
     /// Sends an idempotent request, and returns the status and at most `limit` bytes of body. It
@@ -107,10 +107,10 @@ pub async fn connect(
 
 /// Returns a connector for `http` and `https` URLs.
 pub fn connector(tls: ClientConfig) -> HttpsConnector<HttpConnector> {
-    (tcp(), tls).into()
+    (tcp_connector(), tls).into()
 }
 
-fn tcp() -> HttpConnector {
+fn tcp_connector() -> HttpConnector {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);

@@ -50,11 +50,15 @@ struct Authority {
 impl Authority {
     /// Returns whether this CA may certify `named`. `all` holds the workloads of all CAs: a CA may
     /// not certify a workload for which another CA has a more specific entry.
-    fn may_certify<'w>(&self, named: &Certified, all: impl Iterator<Item = &'w Workload>) -> bool {
+    fn may_certify<'w>(
+        &self,
+        named: &CertIdentity,
+        all: impl Iterator<Item = &'w Workload>,
+    ) -> bool {
         match named {
-            Certified::Principal(principal) => self.accounts.contains(&principal.account()),
-            Certified::Role(named) => self.accounts.contains(&named.role.account),
-            Certified::Workload { id, .. } => {
+            CertIdentity::Principal(principal) => self.accounts.contains(&principal.account()),
+            CertIdentity::Role(named) => self.accounts.contains(&named.role.account),
+            CertIdentity::Workload { id, .. } => {
                 let role = workloads::role_of(&self.workloads, id);
                 role.is_some_and(|role| self.accounts.contains(&role.account))
                     && role == workloads::role_of(all, id)
@@ -109,7 +113,7 @@ pub fn read_roots(file: &Path) -> Result<RootCertStore, TlsError> {
 
 /// The identity in a client certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Certified {
+pub enum CertIdentity {
     /// A root user or an IAM user.
     Principal(PrincipalArn),
     /// A role, which the caller assumes if the trust policy allows it.
@@ -134,7 +138,7 @@ pub struct CertifiedRole {
 
 /// Returns the identity in a certificate: its only URI that is an ARN or, if there is no ARN, its
 /// only URI, which must be a SPIFFE id.
-pub fn certified(certificate: &CertificateDer<'_>) -> Option<Certified> {
+pub fn identity(certificate: &CertificateDer<'_>) -> Option<CertIdentity> {
     let (_, extensions) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let uris = uris(&extensions)?;
@@ -146,14 +150,14 @@ pub fn certified(certificate: &CertificateDer<'_>) -> Option<Certified> {
     match (arns.as_slice(), uris.as_slice()) {
         ([arn], _) => {
             if let Ok(principal) = arn.parse() {
-                return Some(Certified::Principal(principal));
+                return Some(CertIdentity::Principal(principal));
             }
             let role: IamArn = arn.parse().ok()?;
             role.role_name()?;
             let (session, uri) = (session()?, (*arn).to_owned());
-            Some(Certified::Role(CertifiedRole { role, session, uri }))
+            Some(CertIdentity::Role(CertifiedRole { role, session, uri }))
         }
-        ([], [uri]) => Some(Certified::Workload { id: uri.parse().ok()?, session: session()? }),
+        ([], [uri]) => Some(CertIdentity::Workload { id: uri.parse().ok()?, session: session()? }),
         _ => None,
     }
 }
@@ -201,7 +205,7 @@ impl ClientCertVerifier for ClientAuthorities {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let refused = Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure);
-        let named = certified(end_entity).ok_or_else(|| refused.clone())?;
+        let named = identity(end_entity).ok_or_else(|| refused.clone())?;
         let mut failure = refused;
         for authority in &self.authorities {
             let all = self.authorities.iter().flat_map(|authority| &authority.workloads);

@@ -44,11 +44,11 @@ const LINGER: Duration = Duration::from_millis(100);
 /// The maximum number of concurrent requests on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 connection windows in bytes: for clients, and for callers authenticated by TLS.
-pub const CLIENT_WINDOW: u32 = 256 * 1024;
+pub const CLIENT_WINDOW_BYTES: u32 = 256 * 1024;
 const TRUSTED_WINDOW: u32 = 1024 * 1024;
 /// The maximum size of the headers of one request.
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
-const MAX_HTTP1_BUFFER: usize = 64 * 1024;
+const MAX_HTTP1_BUFFER_BYTES: usize = 64 * 1024;
 const MAX_HTTP1_HEADERS: usize = 100;
 /// How long clients wait for automatic unsealing before they get the "sealed" error. The wait keeps
 /// a node from rejecting requests during a normal start.
@@ -130,7 +130,7 @@ struct Limits {
 struct ConnectionState {
     peer: IpAddr,
     limits: Limits,
-    progress: Arc<RequestCounts>,
+    requests: Arc<RequestCounts>,
     /// Notified when the budget evicts the connection.
     close: Arc<Notify>,
 }
@@ -145,7 +145,7 @@ impl Listener {
         tls: Option<TlsIdentity>,
     ) -> Result<Self, ListenerError> {
         let budget = &budget::CLIENTS;
-        let limits = Limits { connections: MAX_CONNECTIONS, window: CLIENT_WINDOW, budget };
+        let limits = Limits { connections: MAX_CONNECTIONS, window: CLIENT_WINDOW_BYTES, budget };
         Self::bind_with(address, tls, limits).await
     }
 
@@ -244,8 +244,8 @@ impl Listener {
                         return;
                     };
                     let close = Arc::new(Notify::new());
-                    let progress = Arc::default();
-                    let shared = ConnectionState { peer, limits, progress, close: close.clone() };
+                    let requests = Arc::default();
+                    let shared = ConnectionState { peer, limits, requests, close: close.clone() };
                     tokio::select! {
                         biased;
                         () = close.notified() => {
@@ -260,12 +260,12 @@ impl Listener {
     }
 }
 
-type Slot = tokio::sync::OwnedSemaphorePermit;
+type ConnectionPermit = tokio::sync::OwnedSemaphorePermit;
 
 async fn accept(
     listener: &TcpListener,
     slots: &Arc<Semaphore>,
-) -> Option<(TcpStream, SocketAddr, Slot)> {
+) -> Option<(TcpStream, SocketAddr, ConnectionPermit)> {
     let slot = slots.clone().acquire_owned().await.ok()?;
     match listener.accept().await {
         Ok((stream, peer)) => Some((stream, peer, slot)),
@@ -310,7 +310,7 @@ async fn connection(
 ) {
     let (peer, budget) = (shared.peer, shared.limits.budget);
     let buffer = budget.reservation(shared.close.clone());
-    let stream = MeteredStream::new(stream, budget, buffer, shared.progress.clone());
+    let stream = MeteredStream::new(stream, budget, buffer, shared.requests.clone());
     let Some(acceptor) = acceptor else {
         return http(stream, shared, service(peer, None), watcher).await;
     };
@@ -342,14 +342,14 @@ async fn http<S>(stream: S, shared: ConnectionState, handler: ConnectionHandler,
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let ConnectionState { peer, limits, progress, close } = shared;
-    let stream = ReadTimeout::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, progress.clone());
+    let ConnectionState { peer, limits, requests, close } = shared;
+    let stream = ReadTimeout::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, requests.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         let (version, closing) = (request.version(), closing.clone());
         let reservation = body::admit(&mut request, limits.budget.reservation(close.clone()));
-        let begun = progress.clone().begin(version);
+        let begun = requests.clone().begin(version);
         let answering = handler(request);
         async move {
             let mut response = answering.await;
@@ -367,7 +367,7 @@ where
         .header_read_timeout(IDLE_TIMEOUT)
         // Some clients match `Content-Length` case-sensitively.
         .title_case_headers(true)
-        .max_buf_size(MAX_HTTP1_BUFFER)
+        .max_buf_size(MAX_HTTP1_BUFFER_BYTES)
         .max_headers(MAX_HTTP1_HEADERS);
     builder
         .http2()

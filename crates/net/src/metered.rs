@@ -25,9 +25,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct MeteredStream {
     stream: TcpStream,
     budget: &'static Budget,
-    progress: Arc<RequestCounts>,
+    requests: Arc<RequestCounts>,
     /// The bytes read since the task last yielded.
-    burst: usize,
+    burst_bytes: usize,
     /// The header bytes read since the last request began, and that request's sequence number.
     header_bytes: (usize, u64),
     /// The reservation for a read buffer that long headers have enlarged. The buffer never shrinks.
@@ -40,9 +40,9 @@ impl MeteredStream {
         stream: TcpStream,
         budget: &'static Budget,
         buffer: Reservation,
-        progress: Arc<RequestCounts>,
+        requests: Arc<RequestCounts>,
     ) -> Self {
-        Self { stream, budget, progress, burst: 0, header_bytes: (0, 0), buffer, pause: None }
+        Self { stream, budget, requests, burst_bytes: 0, header_bytes: (0, 0), buffer, pause: None }
     }
 
     pub(crate) fn socket(&mut self) -> &mut TcpStream {
@@ -60,17 +60,17 @@ impl MeteredStream {
     }
 
     fn record_read(&mut self, bytes: usize) {
-        self.burst += bytes;
-        if self.progress.is_http2() {
+        self.burst_bytes += bytes;
+        if self.requests.is_http2() {
             // HTTP/2 frames are small, and each request is charged for its own headers.
             if self.buffer.is_waiting() {
                 self.buffer.set(0, false);
             }
-        } else if !self.progress.has_active_request() {
-            let begun = self.progress.begun();
+        } else if !self.requests.has_active_request() {
+            let started = self.requests.started();
             let header_bytes =
-                bytes + if self.header_bytes.1 == begun { self.header_bytes.0 } else { 0 };
-            self.header_bytes = (header_bytes, begun);
+                bytes + if self.header_bytes.1 == started { self.header_bytes.0 } else { 0 };
+            self.header_bytes = (header_bytes, started);
             // Reserve twice the size, because the buffer grows by doubling.
             if header_bytes > FREE_HEADER_BYTES && 2 * header_bytes > self.buffer.bytes() {
                 self.buffer.set(2 * header_bytes, true);
@@ -85,8 +85,8 @@ impl AsyncRead for MeteredStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.burst >= MAX_BURST_BYTES {
-            self.burst = 0;
+        if self.burst_bytes >= MAX_BURST_BYTES {
+            self.burst_bytes = 0;
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -94,7 +94,7 @@ impl AsyncRead for MeteredStream {
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         match read {
-            Poll::Pending => self.burst = 0,
+            Poll::Pending => self.burst_bytes = 0,
             Poll::Ready(_) => self.record_read(buffer.filled().len() - before),
         }
         read

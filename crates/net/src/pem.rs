@@ -15,12 +15,12 @@ pub fn describe_error(error: &Error) -> String {
 /// Removes a byte order mark, and inserts missing line breaks between sections.
 pub fn normalise(text: &[u8]) -> Vec<u8> {
     const JOINED: &[u8] = b"----------BEGIN ";
-    const END: usize = b"-----".len();
+    const DASHES_LEN: usize = b"-----".len();
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let mut normalise = Vec::with_capacity(text.len() + 8);
     let mut rest = text;
     while let Some(at) = rest.windows(JOINED.len()).position(|window| window == JOINED) {
-        let (part, next) = rest.split_at(at + END);
+        let (part, next) = rest.split_at(at + DASHES_LEN);
         normalise.extend_from_slice(part);
         normalise.push(b'\n');
         rest = next;

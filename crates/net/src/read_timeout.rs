@@ -22,13 +22,13 @@ const PREFACE_LEN: usize = 24;
 const HTTP2_PREFIX: &[u8] = b"PRI";
 
 /// The maximum size of one read. hyper doubles a connection's buffer whenever a read fills it.
-const MAX_READ: usize = 8 * 1024;
+const MAX_READ_BYTES: usize = 8 * 1024;
 
 /// Counts the started and the completed requests of a connection.
 #[derive(Default)]
 pub(super) struct RequestCounts {
-    begun: AtomicU64,
-    answered: AtomicU64,
+    started: AtomicU64,
+    completed: AtomicU64,
     is_http2: AtomicBool,
 }
 
@@ -39,7 +39,7 @@ impl RequestCounts {
     /// Records that the headers of a request have arrived.
     pub(super) fn begin(self: Arc<Self>, version: Version) -> ActiveRequest {
         self.is_http2.store(version == Version::HTTP_2, Ordering::Relaxed);
-        self.begun.fetch_add(1, Ordering::Relaxed);
+        self.started.fetch_add(1, Ordering::Relaxed);
         ActiveRequest(self)
     }
 
@@ -47,18 +47,18 @@ impl RequestCounts {
         self.is_http2.load(Ordering::Relaxed)
     }
 
-    pub(super) fn begun(&self) -> u64 {
-        self.begun.load(Ordering::Relaxed)
+    pub(super) fn started(&self) -> u64 {
+        self.started.load(Ordering::Relaxed)
     }
 
     pub(super) fn has_active_request(&self) -> bool {
-        self.begun() != self.answered.load(Ordering::Relaxed)
+        self.started() != self.completed.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for ActiveRequest {
     fn drop(&mut self) {
-        self.0.answered.fetch_add(1, Ordering::Relaxed);
+        self.0.completed.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -73,7 +73,7 @@ pub(super) struct ReadTimeout<S> {
     /// When the first byte of the current headers arrived, and the number of earlier requests.
     headers: Option<(Instant, u64)>,
     header_timeout: Duration,
-    progress: Arc<RequestCounts>,
+    requests: Arc<RequestCounts>,
 }
 
 impl<S> ReadTimeout<S> {
@@ -81,10 +81,10 @@ impl<S> ReadTimeout<S> {
         stream: S,
         opening: Duration,
         header_timeout: Duration,
-        progress: Arc<RequestCounts>,
+        requests: Arc<RequestCounts>,
     ) -> Self {
         let deadline = Some(Box::pin(tokio::time::sleep(opening)));
-        Self { stream, opening: Vec::new(), deadline, headers: None, header_timeout, progress }
+        Self { stream, opening: Vec::new(), deadline, headers: None, header_timeout, requests }
     }
 
     /// Updates the timeouts after a read.
@@ -96,16 +96,16 @@ impl<S> ReadTimeout<S> {
                 self.deadline = None;
             }
         }
-        if self.headers.is_none() && !bytes.is_empty() && !self.progress.has_active_request() {
-            self.headers = Some((Instant::now(), self.progress.begun()));
+        if self.headers.is_none() && !bytes.is_empty() && !self.requests.has_active_request() {
+            self.headers = Some((Instant::now(), self.requests.started()));
         }
     }
 
     /// Returns `Ready` if the current deadline has passed.
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.opening.len() == PREFACE_LEN {
-            let (progress, header_timeout) = (&self.progress, self.header_timeout);
-            let still = |(_, before): &(Instant, u64)| *before == progress.begun();
+            let (requests, header_timeout) = (&self.requests, self.header_timeout);
+            let still = |(_, before): &(Instant, u64)| *before == requests.started();
             self.headers = self.headers.filter(still);
             let Some((since, _)) = self.headers.filter(|_| !self.opening.starts_with(HTTP2_PREFIX))
             else {
@@ -130,10 +130,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeout<S> {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let stream = Pin::new(&mut self.stream);
-        let read = if buffer.remaining() <= MAX_READ {
+        let read = if buffer.remaining() <= MAX_READ_BYTES {
             stream.poll_read(context, buffer)
         } else {
-            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(MAX_READ));
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(MAX_READ_BYTES));
             let read = stream.poll_read(context, &mut part);
             let length = part.filled().len();
             buffer.advance(length);

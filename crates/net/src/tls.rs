@@ -308,25 +308,25 @@ mod tests {
     use rustls::{ClientConfig, NamedGroup, ProtocolVersion, RootCertStore};
     use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-    struct Pair {
+    struct CertAndKey {
         cert_pem: String,
         key_pem: String,
         cert: CertificateDer<'static>,
     }
 
-    fn pair() -> Pair {
+    fn pair() -> CertAndKey {
         let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
-        Pair {
+        CertAndKey {
             cert_pem: made.cert.pem(),
             key_pem: made.signing_key.serialize_pem(),
             cert: made.cert.der().clone(),
         }
     }
 
-    struct Folder(tempfile::TempDir);
+    struct CertDir(tempfile::TempDir);
 
-    impl Folder {
-        fn with(pair: &Pair) -> Self {
+    impl CertDir {
+        fn with(pair: &CertAndKey) -> Self {
             let folder = Self(tempfile::tempdir().unwrap());
             fs::write(folder.cert(), &pair.cert_pem).unwrap();
             fs::write(folder.key(), &pair.key_pem).unwrap();
@@ -346,7 +346,7 @@ mod tests {
     /// Connects over TLS inside the process, and trusts only `trusted`.
     async fn connect(
         identity: &TlsIdentity,
-        trusted: &Pair,
+        trusted: &CertAndKey,
         versions: &[&'static SupportedProtocolVersion],
     ) -> io::Result<(Option<ProtocolVersion>, Option<NamedGroup>, Option<Vec<u8>>)> {
         let mut roots = RootCertStore::empty();
@@ -376,7 +376,7 @@ mod tests {
     #[tokio::test]
     async fn serves_tls12_and_tls13_and_prefers_the_hybrid_key_exchange() {
         let pair = pair();
-        let identity = Folder::with(&pair).load().unwrap();
+        let identity = CertDir::with(&pair).load().unwrap();
         let (version, group, alpn) = connect(&identity, &pair, &[&version::TLS13]).await.unwrap();
         assert_eq!(version, Some(ProtocolVersion::TLSv1_3));
         assert_eq!(group, Some(NamedGroup::X25519MLKEM768));
@@ -388,7 +388,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn new_certificate_is_served_only_once_its_key_matches() {
         let (old, new) = (pair(), pair());
-        let folder = Folder::with(&old);
+        let folder = CertDir::with(&old);
         let identity = folder.load().unwrap();
         let watching = tokio::spawn(identity.watch());
         let tls13: &[_] = &[&version::TLS13];
@@ -414,7 +414,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn failed_reload_is_retried_even_if_file_metadata_is_unchanged() {
         let (old, new) = (pair(), pair());
-        let folder = Folder::with(&old);
+        let folder = CertDir::with(&old);
         let identity = folder.load().unwrap();
         let watching = tokio::spawn(identity.watch());
         fs::write(folder.cert(), &new.cert_pem).unwrap();
@@ -438,7 +438,7 @@ mod tests {
     #[test]
     fn invalid_certificate_or_key_files_are_rejected() {
         let (one, two) = (pair(), pair());
-        let folder = Folder::with(&one);
+        let folder = CertDir::with(&one);
         let failure = || folder.load().map(drop).unwrap_err();
 
         fs::write(folder.key(), &two.key_pem).unwrap();

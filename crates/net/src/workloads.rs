@@ -9,8 +9,8 @@ const SCHEME: &str = "spiffe://";
 /// The suffix of a pattern that matches all ids below a path.
 const WILDCARD_SUFFIX: &str = "/*";
 /// The maximum lengths of a SPIFFE id and of its trust domain, in bytes.
-const MAX_ID: usize = 2048;
-const MAX_TRUST_DOMAIN: usize = 255;
+const MAX_ID_LEN: usize = 2048;
+const MAX_TRUST_DOMAIN_LEN: usize = 255;
 
 /// A SPIFFE id such as `spiffe://example.org/ns/shop/sa/web`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,11 +45,11 @@ impl FromStr for SpiffeId {
         let well_formed = text.strip_prefix(SCHEME).is_some_and(|rest| {
             let mut parts = rest.split('/');
             let named = parts.next().unwrap_or_default();
-            (1..=MAX_TRUST_DOMAIN).contains(&named.len())
+            (1..=MAX_TRUST_DOMAIN_LEN).contains(&named.len())
                 && named.bytes().all(domain)
                 && parts.all(segment)
         });
-        if well_formed && text.len() <= MAX_ID {
+        if well_formed && text.len() <= MAX_ID_LEN {
             Ok(Self(text.to_owned()))
         } else {
             Err(InvalidSpiffeId(text.to_owned()))
@@ -139,7 +139,7 @@ mod tests {
         ] {
             assert!(text.parse::<SpiffeId>().is_err(), "{text}");
         }
-        assert!(format!("spiffe://a/{}", "b".repeat(MAX_ID)).parse::<SpiffeId>().is_err());
+        assert!(format!("spiffe://a/{}", "b".repeat(MAX_ID_LEN)).parse::<SpiffeId>().is_err());
     }
 
     #[test]

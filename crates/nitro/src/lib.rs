@@ -37,7 +37,7 @@ pub enum Rejection {
     #[error("its signature is wrong")]
     Signature,
     #[error("its timestamp is more than five minutes from the current time")]
-    Stale,
+    ClockSkew,
     #[error("its public_key is missing, or is not an RSA key of 2048, 3072 or 4096 bits in DER")]
     PublicKey,
 }
@@ -76,7 +76,7 @@ impl Roots {
             return Err(Rejection::Signature);
         }
         if document.timestamp.abs_diff(now.0) > MAX_TIMESTAMP_SKEW_MS {
-            return Err(Rejection::Stale);
+            return Err(Rejection::ClockSkew);
         }
         Ok(Attestation {
             key: RecipientKey::parse(document.public_key).ok_or(Rejection::PublicKey)?,

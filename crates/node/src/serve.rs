@@ -63,15 +63,15 @@ pub async fn stop_region(region: &RegionServer) -> Result<()> {
 }
 
 /// The Regions that are being served, and their background tasks.
-pub struct Running {
+pub struct RunningRegions {
     pub front: Arc<Front>,
     pub readiness: Arc<Readiness>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-impl Running {
+impl RunningRegions {
     pub fn start(front: Front, readiness: Arc<Readiness>) -> Self {
-        let mut tasks = vec![tokio::spawn(readiness.clone().report())];
+        let mut tasks = vec![tokio::spawn(readiness.clone().log_changes())];
         for region in front.regions() {
             tasks.push(tokio::spawn(region.clone().run_background_tasks()));
         }
@@ -87,7 +87,9 @@ impl Running {
 }
 
 /// Waits until a Region's node stops, and returns the reason. Ignores nodes replaced by a reset.
-async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> String {
+async fn wait_for_failure<R: Borrow<RunningRegions>>(
+    mut running: watch::Receiver<Arc<R>>,
+) -> String {
     loop {
         let watched = running.borrow_and_update().clone();
         let regions = R::borrow(&watched).front.regions().iter();
@@ -105,7 +107,7 @@ async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R
 
 /// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then drops `stopping`, so
 /// that the other listeners stop accepting connections too.
-pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
+pub async fn until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
     listener: Listener,
     service: Arc<impl Service>,
     running: watch::Receiver<Arc<R>>,
@@ -122,12 +124,12 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
         }
         tracing::info!("stopping");
         let last = current();
-        let Running { front, readiness, .. } = R::borrow(&last);
+        let RunningRegions { front, readiness, .. } = R::borrow(&last);
         readiness.drain();
         // Requests are still accepted, so that load balancers have time to react to the readiness
         // change, and a new leader is in place before this node stops.
         for region in front.regions() {
-            region.server.node().hand_over().await;
+            region.server.node().transfer_leadership().await;
         }
         tokio::time::sleep(DRAIN_DELAY).await;
         drop(stopping);

@@ -19,8 +19,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin_listeners::AdminListeners;
-use crate::serve::{self, Running};
-use crate::setup::{open_audit, operator_tls, tls};
+use crate::serve::{self, RunningRegions};
+use crate::setup::{load_tls, open_audit, operator_tls};
 use crate::signals::{Signals, reopen_on_sighup};
 use crate::start::{StartedNode, StartingNode};
 
@@ -51,8 +51,9 @@ async fn run_node(
     (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
     exporters: Option<&Exporters>,
 ) -> Result<()> {
-    let clients =
-        Listener::bind(config.clients, tls(config)?).await?.with_proxies(config.proxies.clone());
+    let clients = Listener::bind(config.clients, load_tls(config)?)
+        .await?
+        .with_proxies(config.proxies.clone());
     let peers = match config.peers {
         Some(address) => Some(bind_peers(address).await?),
         None => None,
@@ -80,7 +81,7 @@ async fn run_node(
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
     let StartedNode { region, peers, region_listener } = started;
     let regions = vec![region.clone()];
-    readiness.started(regions.clone());
+    readiness.mark_started(regions.clone());
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),
@@ -98,7 +99,7 @@ async fn run_node(
     let options = FrontOptions { jwks_account: config.jwks_account, ..FrontOptions::default() };
     let front = Front::new(regions.clone(), readiness.clone(), options)
         .with_proxies(config.proxies.clone());
-    let running = Running::start(front, readiness);
+    let running = RunningRegions::start(front, readiness);
     let outcome = serve_all(config, running, (clients, admin, region_listener), signals).await;
     serve::shut_down(&regions, outcome).await?;
     tracing::info!("stopped");
@@ -108,7 +109,7 @@ async fn run_node(
 /// Serves clients, operators and other Regions until the node stops.
 async fn serve_all(
     config: &Config,
-    running: Running,
+    running: RunningRegions,
     (clients, admin, regions): (Listener, AdminListeners, Option<RegionListener>),
     signals: Signals,
 ) -> Result<()> {

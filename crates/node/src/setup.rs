@@ -17,7 +17,7 @@ use keystead_crypto::seal::Seal;
 use keystead_kms::KmsOptions;
 use keystead_lifecycle::backup::Schedule;
 use keystead_lifecycle::boot::{DataLocation, Setup};
-use keystead_lifecycle::cluster::{Enrolment, Ticket};
+use keystead_lifecycle::cluster::{Enrolment, JoinCredential};
 use keystead_lifecycle::maintenance::Maintenance;
 use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
@@ -44,7 +44,7 @@ pub fn operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
     Ok(Some(loaded.context("set up the listener for operators")?))
 }
 
-pub fn tls(config: &Config) -> Result<Option<TlsIdentity>> {
+pub fn load_tls(config: &Config) -> Result<Option<TlsIdentity>> {
     let Some((chain, key)) = &config.tls else { return Ok(None) };
     Ok(Some(TlsIdentity::load(chain, key, &config.client_authorities)?))
 }
@@ -63,14 +63,14 @@ pub fn ensure_join_secret(config: &Config) -> Result<()> {
 }
 
 /// Reads a join secret or a join token from a file.
-pub fn ticket(path: &Path) -> Result<Ticket> {
+pub fn ticket(path: &Path) -> Result<JoinCredential> {
     let read = || format!("read the join secret {}", path.display());
     let bytes = std::fs::read(path).with_context(read)?;
-    Ticket::read(&bytes).with_context(read)
+    JoinCredential::read(&bytes).with_context(read)
 }
 
 /// Returns this node's name and the address at which other members reach it.
-pub fn member(config: &Config, listening: Option<&PeerListener>) -> Member {
+pub fn local_member(config: &Config, listening: Option<&PeerListener>) -> Member {
     let address = config.cluster.advertise.clone();
     let listening = listening.map(|listener| listener.address().to_string());
     Member { name: config.name.clone(), address: address.or(listening).unwrap_or_default() }
@@ -86,7 +86,7 @@ pub fn setup<'a>(
 ) -> Setup<'a> {
     Setup {
         min_free: config.min_free.map_or_else(MinFree::default, MinFree::Bytes),
-        member: member(config, listening),
+        member: local_member(config, listening),
         transport,
         reads: config.reads,
         ..Setup::alone(&config.region, place, seals)
@@ -100,7 +100,7 @@ pub(crate) fn request_settings(config: &Config) -> Result<RequestSettings> {
         security: config.security,
         issuers: Issuers::new(&config.issuers)?,
         workloads: authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect(),
-        development: None,
+        dev_faults: None,
     })
 }
 
@@ -116,13 +116,16 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
 }
 
 pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<KmsOptions> {
-    Ok(KmsOptions { backends: external.backends(region)?, attestation: external.attestation()? })
+    Ok(KmsOptions {
+        backends: external.backends(region)?,
+        attestation_roots: external.attestation()?,
+    })
 }
 
 /// Builds the backup schedule. `keystead backup rehearse` tests each backup.
 fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
     let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
     let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
-    let rehearsal = arguments.chain([file.into()]).collect();
-    Some(Schedule { folder, every, keep, copies, rehearsal, last_failure: Arc::default() })
+    let test_restore_args = arguments.chain([file.into()]).collect();
+    Some(Schedule { folder, every, keep, copies, test_restore_args, last_failure: Arc::default() })
 }

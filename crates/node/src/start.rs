@@ -8,7 +8,7 @@ use keystead_audit::AuditTrail;
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, SealedRoot, file};
 use keystead_lifecycle::boot::{self, DataLocation, Setup};
-use keystead_lifecycle::cluster::{self, ClusterDiscovery, MemberHost, Ticket};
+use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, MemberHost};
 use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, run_seals};
 use keystead_net::listener::Listener;
 use keystead_peers::{GrpcRegionTransport, RegionListener};
@@ -23,11 +23,11 @@ pub(crate) struct StartingNode<'a> {
     config: &'a Config,
     audit: Arc<AuditTrail>,
     config_file: &'a Path,
-    place: DataLocation,
+    location: DataLocation,
     transport: Arc<GrpcTransport>,
     peers: Option<PeerListener>,
     /// The join secret or token, with which this node joins or admits new nodes.
-    ticket: Option<Ticket>,
+    ticket: Option<JoinCredential>,
 }
 
 pub(crate) struct StartedNode {
@@ -43,10 +43,10 @@ impl<'a> StartingNode<'a> {
         audit: Arc<AuditTrail>,
         peers: Option<PeerListener>,
     ) -> Result<Self> {
-        let place = DataLocation::Folder(config.data_dir.clone());
+        let location = DataLocation::Folder(config.data_dir.clone());
         let ticket = config.cluster.join_secret.as_deref().map(ticket).transpose()?;
         let transport = Arc::new(GrpcTransport::new(&config.cluster.seeds));
-        Ok(Self { config, audit, config_file, place, transport, peers, ticket })
+        Ok(Self { config, audit, config_file, location, transport, peers, ticket })
     }
 
     /// Ensures that the data directory belongs to a cluster. Returns whether this node must
@@ -56,7 +56,7 @@ impl<'a> StartingNode<'a> {
         // After a crash during bootstrap, the data directory is already formatted. Resume then.
         let bootstraps =
             config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
-        if boot::read_format(&self.place)?.is_some() {
+        if boot::read_format(&self.location)?.is_some() {
             return Ok(bootstraps);
         }
         let Some(ticket) = self.ticket.as_ref().filter(|_| !config.cluster.seeds.is_empty()) else {
@@ -97,7 +97,7 @@ impl<'a> StartingNode<'a> {
         clients: Listener,
         gate: &UnsealGate,
     ) -> Result<(Listener, Vec<Seal>, Option<SealedRoot>)> {
-        match boot::read_format(&self.place)? {
+        match boot::read_format(&self.location)? {
             Some(format) => {
                 let (clients, opened) =
                     serve_sealed_until(clients, gate.wait_until_unsealed(&format)).await;
@@ -119,9 +119,9 @@ impl<'a> StartingNode<'a> {
         (seals, received_root): (&[Seal], Option<SealedRoot>),
         bootstraps: bool,
     ) -> Result<StartedNode> {
-        let Self { config, audit, config_file, place, transport, peers, ticket } = self;
+        let Self { config, audit, config_file, location, transport, peers, ticket } = self;
         let (settings, options) = (request_settings(config)?, region_options(config, config_file)?);
-        let setup = setup(config, &place, seals, transport.clone(), peers.as_ref());
+        let setup = setup(config, &location, seals, transport.clone(), peers.as_ref());
         let setup = Setup { received_root, ..setup };
         let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
         let served = ServedRegion::new(opened?.with_settings(settings), audit.clone(), options);

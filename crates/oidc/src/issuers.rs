@@ -95,9 +95,9 @@ pub enum IssuerConfigError {
 pub struct Issuers {
     configured: BTreeMap<Issuer, FetchConfig>,
     /// The TLS settings for issuers that are not configured. Loading the system's CAs takes 10 ms.
-    system: OnceLock<Option<Arc<ClientConfig>>>,
+    system_tls: OnceLock<Option<Arc<ClientConfig>>>,
     known: Mutex<BTreeMap<Issuer, IssuerState>>,
-    wanted: Notify,
+    fetch_requested: Notify,
     /// Changes whenever a fetch ends.
     fetch_finished: watch::Sender<()>,
 }
@@ -133,9 +133,9 @@ struct IssuerState {
     /// When the last fetch began.
     last_attempt: Option<Instant>,
     /// Whether a request is waiting for a missing key.
-    wanted: bool,
+    fetch_requested: bool,
     /// Key ids that a fetch failed to find since the last periodic refresh.
-    missed: BTreeSet<String>,
+    missing_ids: BTreeSet<String>,
     in_flight: bool,
     /// Whether the last fetch failed.
     failing: bool,
@@ -149,10 +149,10 @@ impl Issuers {
     /// # Errors
     /// See [`IssuerConfigError`].
     pub fn new(configured: &[IssuerConfig]) -> Result<Self, IssuerConfigError> {
-        let system = Arc::new(roots::client_config(roots::from_system())?);
+        let system_tls = Arc::new(roots::client_config(roots::from_system())?);
         let fetch_config = |config: &IssuerConfig| {
             let tls = match &config.ca_file {
-                None => system.clone(),
+                None => system_tls.clone(),
                 Some(path) => {
                     let roots = roots::from_file(path);
                     let failed =
@@ -173,7 +173,7 @@ impl Issuers {
         };
         let configured =
             configured.iter().map(fetch_config).collect::<Result<_, IssuerConfigError>>()?;
-        Ok(Self { configured, system: Some(system).into(), ..Self::default() })
+        Ok(Self { configured, system_tls: Some(system_tls).into(), ..Self::default() })
     }
 
     /// Returns an issuer's keys, as last fetched.
@@ -188,7 +188,7 @@ impl Issuers {
         let (issuer, key, begun) = (token.issuer(), token.key_id(), Instant::now());
         let mut fetch_finished = self.fetch_finished.subscribe();
         let coming = async {
-            while !self.has(issuer, key) && self.request_fetch(issuer, key, begun) {
+            while !self.has_key(issuer, key) && self.request_fetch(issuer, key, begun) {
                 if fetch_finished.changed().await.is_err() {
                     break;
                 }
@@ -198,36 +198,36 @@ impl Issuers {
         let _ = tokio::time::timeout(KEY_WAIT_TIMEOUT, coming).await;
     }
 
-    fn has(&self, issuer: &Issuer, key: Option<&str>) -> bool {
+    fn has_key(&self, issuer: &Issuer, key: Option<&str>) -> bool {
         self.keys(issuer).is_some_and(|keys| key.is_none_or(|id| keys.has(id)))
     }
 
     /// Schedules a fetch because a request needs a missing key. Returns whether the request should
     /// wait. Returns `false` if the issuer is unknown, a fetch that began after `since` has ended,
-    /// or `missed` contains this key or is full.
+    /// or `missing_ids` contains this key or is full.
     fn request_fetch(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
         let key = key.unwrap_or_default();
-        if known.missed.contains(key) || known.missed.len() >= MAX_UNKNOWN_KEY_IDS {
+        if known.missing_ids.contains(key) || known.missing_ids.len() >= MAX_UNKNOWN_KEY_IDS {
             return false;
         }
         if !known.in_flight {
             if known.last_attempt.is_some_and(|last_attempt| last_attempt >= since) {
-                known.missed.insert(key.to_owned());
+                known.missing_ids.insert(key.to_owned());
                 return false;
             }
-            known.wanted = true;
-            self.wanted.notify_one();
+            known.fetch_requested = true;
+            self.fetch_requested.notify_one();
         }
         true
     }
 
     /// Whether the issuer's newest keys may be missing from the cache.
-    pub fn may_be_stale(&self, issuer: &Issuer) -> bool {
+    pub fn may_be_outdated(&self, issuer: &Issuer) -> bool {
         self.lock()
             .get(issuer)
-            .is_some_and(|known| known.failing || known.in_flight || known.wanted)
+            .is_some_and(|known| known.failing || known.in_flight || known.fetch_requested)
     }
 
     /// Returns up to `most` issuers that are due for a fetch, and marks them as in flight. Forgets
@@ -252,8 +252,8 @@ impl Issuers {
         for issuer in all {
             let entry = known.entry(issuer.clone()).or_default();
             let fetch_config = self.configured.get(&issuer).cloned().or_else(|| {
-                let system = || roots::client_config(roots::from_system()).ok().map(Arc::new);
-                let tls = self.system.get_or_init(system).clone()?;
+                let system_tls = || roots::client_config(roots::from_system()).ok().map(Arc::new);
+                let tls = self.system_tls.get_or_init(system_tls).clone()?;
                 Some(FetchConfig { location: KeyLocation::Discovery, tls, token: None })
             });
             if let Some(fetch_config) =
@@ -268,10 +268,10 @@ impl Issuers {
         for (_, issuer, _) in &due {
             let entry = known.entry(issuer.clone()).or_default();
             entry.last_attempt = Some(Instant::now());
-            if !entry.wanted {
-                entry.missed.clear();
+            if !entry.fetch_requested {
+                entry.missing_ids.clear();
             }
-            (entry.wanted, entry.in_flight) = (false, true);
+            (entry.fetch_requested, entry.in_flight) = (false, true);
         }
         due.into_iter().map(|(_, issuer, fetch_config)| (issuer, fetch_config)).collect()
     }
@@ -321,7 +321,7 @@ impl IssuerState {
         let pause = match (&fetch_config.location, &self.keys) {
             // Checking whether a file has changed is cheap.
             (KeyLocation::File(_), _) => TICK / 2,
-            _ if self.wanted => MIN_FETCH_INTERVAL,
+            _ if self.fetch_requested => MIN_FETCH_INTERVAL,
             (_, None) => RETRY_DELAY,
             (_, Some(_)) => REFRESH_INTERVAL,
         };
@@ -349,14 +349,14 @@ impl Issuers {
         loop {
             tokio::select! {
                 _ = interval.tick() => {}
-                () = self.wanted.notified() => {}
+                () = self.fetch_requested.notified() => {}
                 Some(()) = in_flight.next() => {}
             }
             let room = MAX_CONCURRENT_FETCHES.saturating_sub(in_flight.len());
             for (issuer, fetch_config) in self.start_due_fetches(&view(), room, store) {
                 in_flight.push(async move {
                     self.load_stored_keys(&issuer, &fetch_config, store);
-                    let result = self.get(&issuer, &fetch_config, store).await;
+                    let result = self.fetch_keys(&issuer, &fetch_config, store).await;
                     self.record_result(&issuer, region, result);
                     self.fetch_finished.send_replace(());
                 });
@@ -376,7 +376,7 @@ impl Issuers {
     }
 
     /// Fetches an issuer's keys. Returns `None` if they are in a file that has not changed.
-    async fn get(
+    async fn fetch_keys(
         &self,
         issuer: &Issuer,
         fetch_config: &FetchConfig,
@@ -384,7 +384,7 @@ impl Issuers {
     ) -> Result<Option<FetchedKeys>, String> {
         let (tls, failed) = (&fetch_config.tls, |error: fetch::FetchError| error.to_string());
         let (document, stamp) = match &fetch_config.location {
-            KeyLocation::File(path) => match self.read(issuer, path).await? {
+            KeyLocation::File(path) => match self.read_key_file(issuer, path).await? {
                 Some((document, stamp)) => (document, Some(stamp)),
                 None => return Ok(None),
             },
@@ -411,7 +411,7 @@ impl Issuers {
     }
 
     /// Reads a key file, with its modification time and size. Returns `None` if it is unchanged.
-    async fn read(
+    async fn read_key_file(
         &self,
         issuer: &Issuer,
         path: &Path,

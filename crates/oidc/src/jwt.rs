@@ -15,7 +15,7 @@ use super::jwks::KeySet;
 /// The maximum length of a token.
 const MAX_TOKEN_LEN: usize = 20_000;
 /// How far an issuer's clock may be ahead, in seconds.
-const LEEWAY: f64 = 60.0;
+const LEEWAY_SECONDS: f64 = 60.0;
 /// The maximum length of `sub`, in bytes (OpenID Connect Core, section 2).
 const MAX_SUBJECT_LEN: usize = 255;
 /// How long a session of a role may last, in seconds.
@@ -33,7 +33,7 @@ pub enum TokenError {
     #[error("The token's alg is none of RS256, RS384, RS512, PS256, ES256, ES384 and ES512.")]
     Algorithm,
     #[error("The token has critical header parameters, of which none are known.")]
-    Critical,
+    CriticalHeader,
     #[error("The token's iss is no issuer's URL.")]
     Issuer,
     /// The issuer has no such key, as far as this node knows.
@@ -42,9 +42,9 @@ pub enum TokenError {
     #[error("The token's signature is not valid.")]
     Signature,
     #[error("Missing a required claim: {0}")]
-    Missing(&'static str),
+    MissingClaim(&'static str),
     #[error("The claim {0} has no value that it can have.")]
-    Claim(&'static str),
+    InvalidClaim(&'static str),
     #[error("The token has expired.")]
     Expired,
     #[error("The token is not valid yet.")]
@@ -57,7 +57,7 @@ pub struct Token<'a> {
     algorithm: JwsAlgorithm,
     key_id: Option<String>,
     /// The signing input: the encoded header and payload, exactly as received.
-    signed: &'a [u8],
+    signing_input: &'a [u8],
     signature: Vec<u8>,
     issuer: Issuer,
     claims: Members,
@@ -84,24 +84,24 @@ impl<'a> Token<'a> {
         if text.len() > MAX_TOKEN_LEN {
             return Err(TokenError::Malformed);
         }
-        let (signed, signature) = text.rsplit_once('.').ok_or(TokenError::Malformed)?;
-        let (header, payload) = signed.split_once('.').ok_or(TokenError::Malformed)?;
+        let (signing_input, signature) = text.rsplit_once('.').ok_or(TokenError::Malformed)?;
+        let (header, payload) = signing_input.split_once('.').ok_or(TokenError::Malformed)?;
         let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Malformed);
         let object = |part| Json::object(&decode(part)?).ok_or(TokenError::Malformed);
         let (header, claims) = (object(header)?, object(payload)?);
         let name = header.get("alg").and_then(Json::text).ok_or(TokenError::Algorithm)?;
         let algorithm = JwsAlgorithm::from_name(name).ok_or(TokenError::Algorithm)?;
         if header.contains_key("crit") {
-            return Err(TokenError::Critical);
+            return Err(TokenError::CriticalHeader);
         }
         let key_id = match header.get("kid") {
             None => None,
             Some(id) => Some(id.text().ok_or(TokenError::Malformed)?.to_owned()),
         };
-        let issuer = claims.get("iss").ok_or(TokenError::Missing("iss"))?.text();
+        let issuer = claims.get("iss").ok_or(TokenError::MissingClaim("iss"))?.text();
         let issuer = issuer.and_then(|url| Issuer::from_url(url).ok()).ok_or(TokenError::Issuer)?;
-        let (signed, signature) = (signed.as_bytes(), decode(signature)?);
-        Ok(Self { algorithm, key_id, signed, signature, issuer, claims })
+        let (signing_input, signature) = (signing_input.as_bytes(), decode(signature)?);
+        Ok(Self { algorithm, key_id, signing_input, signature, issuer, claims })
     }
 
     /// Returns the id of the signing key, if the token names one.
@@ -130,7 +130,7 @@ impl<'a> Token<'a> {
         let mut known = id.is_some_and(|id| keys.has(id));
         let genuine = tried.any(|key| {
             known = true;
-            key.verifies(self.algorithm, self.signed, &self.signature)
+            key.verifies(self.algorithm, self.signing_input, &self.signature)
         });
         if !genuine {
             return Err(if known { TokenError::Signature } else { TokenError::UnknownKey });
@@ -141,8 +141,8 @@ impl<'a> Token<'a> {
             None => Ok(None),
             Some(value) => value.text().map(Some).ok_or(TokenError::Malformed),
         };
-        let subject = text("sub")?.ok_or(TokenError::Missing("sub"))?.to_owned();
-        let audiences = all.get("aud").ok_or(TokenError::Missing("aud"))?;
+        let subject = text("sub")?.ok_or(TokenError::MissingClaim("sub"))?.to_owned();
+        let audiences = all.get("aud").ok_or(TokenError::MissingClaim("aud"))?;
         let audiences = audiences.texts().ok_or(TokenError::Malformed)?;
         let audiences: Vec<String> = audiences.into_iter().map(str::to_owned).collect();
         let authorised_party = text("azp")?.map(str::to_owned);
@@ -158,11 +158,11 @@ impl<'a> Token<'a> {
             Some(Json::Number(seconds)) => Ok(Some(*seconds)),
             Some(_) => Err(TokenError::Malformed),
         };
-        if time("exp")?.ok_or(TokenError::Missing("exp"))? <= seconds(latest) {
+        if time("exp")?.ok_or(TokenError::MissingClaim("exp"))? <= seconds(latest) {
             return Err(TokenError::Expired);
         }
         for name in ["nbf", "iat"] {
-            if time(name)?.is_some_and(|from| from > seconds(node) + LEEWAY) {
+            if time(name)?.is_some_and(|from| from > seconds(node) + LEEWAY_SECONDS) {
                 return Err(TokenError::TooEarly);
             }
         }
@@ -178,7 +178,7 @@ pub struct SessionClaims {
     /// The maximum duration of a session, in seconds.
     pub seconds: Option<i32>,
     pub tags: Vec<(String, String)>,
-    pub transitive: Vec<String>,
+    pub transitive_tag_keys: Vec<String>,
     pub source_identity: Option<String>,
     /// The session name to use if the request has none.
     pub session_name: Option<String>,
@@ -224,14 +224,14 @@ impl Claims {
     fn roles(&self) -> Result<Option<Vec<String>>, TokenError> {
         const ROLES: &str = "https://aws.amazon.com/roles";
         let Some(value) = self.all.get(ROLES) else { return Ok(None) };
-        let roles = value.texts().ok_or(TokenError::Claim(ROLES))?;
+        let roles = value.texts().ok_or(TokenError::InvalidClaim(ROLES))?;
         Ok(Some(roles.into_iter().map(str::to_owned).collect()))
     }
 
     /// Reads the session duration, which may be a number or a numeric string.
     fn seconds(&self) -> Result<Option<i32>, TokenError> {
         const DURATION: &str = "https://aws.amazon.com/session_duration";
-        let refused = || TokenError::Claim(DURATION);
+        let refused = || TokenError::InvalidClaim(DURATION);
         let text = match self.all.get(DURATION) {
             None => return Ok(None),
             Some(Json::Number(seconds)) => seconds.to_string(),
@@ -259,7 +259,7 @@ impl Claims {
         };
         if let Some(keys) = tags.get("transitive_tag_keys") {
             let keys = keys.texts().ok_or(TokenError::Malformed)?;
-            session.transitive = keys.into_iter().map(str::to_owned).collect();
+            session.transitive_tag_keys = keys.into_iter().map(str::to_owned).collect();
         }
         let principal = match tags.get("principal_tags") {
             None => return Ok(session),

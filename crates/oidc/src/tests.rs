@@ -126,7 +126,7 @@ fn header_algorithm_and_key_id_must_match_the_signing_key() {
     assert!(verify_token(&unnamed, &keys).is_ok());
     let critical = with_member(header(&signer), "crit", json!(["exp"]));
     let token = signer.token(&critical, &claims());
-    assert_eq!(verify_token(&token, &keys).unwrap_err(), TokenError::Critical);
+    assert_eq!(verify_token(&token, &keys).unwrap_err(), TokenError::CriticalHeader);
     // A key embedded in the token is ignored.
     let brought = with_member(json!({"alg": "ES256"}), "jwk", signer.jwk());
     let token = signer.token(&brought, &claims());
@@ -175,7 +175,7 @@ fn missing_mistyped_and_out_of_range_claims_are_rejected() {
         let mut claims = claims();
         claims.as_object_mut().unwrap().remove(name);
         let refused = verify_token(&signer.token(&header(&signer), &claims), &keys).unwrap_err();
-        assert_eq!(refused, TokenError::Missing(name));
+        assert_eq!(refused, TokenError::MissingClaim(name));
     }
     let seconds = NOW_SECONDS;
     for (name, member, refused) in [

@@ -24,7 +24,7 @@ use super::{ExchangeError, RegionTransport};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-const KEEP_ALIVE: Duration = Duration::from_secs(2);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A gRPC transport that uses one endpoint per peer, and switches to the next after a failure.
 pub struct GrpcRegionTransport {
@@ -51,7 +51,7 @@ impl GrpcRegionTransport {
         if let Some(link) = found {
             return Ok(link.client.clone());
         }
-        let link = self.link(peer, 0)?;
+        let link = self.new_link(peer, 0)?;
         let client = link.client.clone();
         links.insert(peer.region.clone(), link);
         Ok(client)
@@ -61,12 +61,12 @@ impl GrpcRegionTransport {
     fn switch_endpoint(&self, peer: &RegionPeer) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(old) = links.remove(&peer.region) else { return };
-        if let Ok(link) = self.link(peer, old.endpoint_index.wrapping_add(1)) {
+        if let Ok(link) = self.new_link(peer, old.endpoint_index.wrapping_add(1)) {
             links.insert(peer.region.clone(), link);
         }
     }
 
-    fn link(&self, peer: &RegionPeer, endpoint_index: usize) -> Result<Link, ExchangeError> {
+    fn new_link(&self, peer: &RegionPeer, endpoint_index: usize) -> Result<Link, ExchangeError> {
         let failed = |error: &dyn std::fmt::Display| ExchangeError::Peer(error.to_string());
         let none = || failed(&"it has no endpoints");
         let count = peer.endpoints.len();
@@ -80,8 +80,8 @@ impl GrpcRegionTransport {
             .map_err(|error| failed(&error))?
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(CALL_TIMEOUT)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE);
+            .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
+            .keep_alive_timeout(KEEP_ALIVE_INTERVAL);
         let config = self
             .identity
             .cross_region_client_config(&peer.authority)

@@ -8,9 +8,9 @@
 
 mod grpc;
 mod listener;
+mod material_wrapping;
 mod question;
 mod receive;
-mod sealed_message;
 mod send;
 mod session;
 mod signed_message;
@@ -36,7 +36,7 @@ use session::Sessions;
 pub use grpc::GrpcRegionTransport;
 pub use keystead_region::peer_queries::ReplicaDetails;
 pub use listener::{RegionListener, RegionListenerError};
-pub use send::lag;
+pub use send::replication_lag;
 pub use transport::{LocalRegionTransport, RegionTransport};
 
 /// The messages, the server and the client of `proto/keystead/region/v1`.
@@ -46,7 +46,7 @@ pub mod wire {
 }
 
 /// The associated data of the encrypted Region identity. It cannot collide with an access key id.
-const IDENTITY_BINDING: &[u8] = b"region identity";
+const IDENTITY_AAD: &[u8] = b"region identity";
 
 /// Why an exchange between two Regions failed.
 #[derive(Debug, thiserror::Error)]
@@ -106,7 +106,7 @@ pub fn ensure_identity(server: &RegionServer) -> BoxFuture<'_, Result<Vec<u8>, R
         let identity = RegionIdentity::generate()?;
         let (public, private) = (identity.public()?, identity.encode()?);
         let sealed_private =
-            server.keyring().seal_value(Purpose::Credential, IDENTITY_BINDING, &private)?;
+            server.keyring().seal_value(Purpose::Credential, IDENTITY_AAD, &private)?;
         let create = proto::CreateRegionIdentity { public, sealed_private };
         // If another node created an identity first, that one is kept.
         server.propose_system(command::Operation::CreateRegionIdentity(create)).await?;
@@ -181,7 +181,7 @@ impl Exchange {
         let private = self
             .region
             .keyring()
-            .open_value(Purpose::Credential, IDENTITY_BINDING, &stored.sealed_private)
+            .open_value(Purpose::Credential, IDENTITY_AAD, &stored.sealed_private)
             .map_err(|_| ExchangeError::Crypto)?;
         let identity = RegionIdentity::decode(&private).map_err(|_| ExchangeError::Crypto)?;
         Ok(Arc::clone(self.identity.get_or_init(|| Arc::new(identity))))

@@ -81,11 +81,11 @@ impl RegionListener {
     /// Serves requests from the nodes of peer Regions until `stop` resolves.
     pub fn serve(self, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let calls = RpcHandlers { exchange: Arc::clone(&self.exchange) };
-            let calls = RegionPeersServer::new(calls)
+            let rpc_server = RpcHandlers { exchange: Arc::clone(&self.exchange) };
+            let rpc_server = RegionPeersServer::new(rpc_server)
                 .max_decoding_message_size(MAX_MESSAGE_BYTES)
                 .max_encoding_message_size(MAX_MESSAGE_BYTES);
-            let nodes = PeerService { region: Arc::clone(self.exchange.region()), calls };
+            let nodes = PeerService { region: Arc::clone(self.exchange.region()), rpc_server };
             self.listener.serve(Arc::new(nodes), stop, SHUTDOWN_GRACE).await;
         })
     }
@@ -151,7 +151,7 @@ impl ClientCertVerifier for PeerCertVerifier {
 /// The HTTP service for connections from the nodes of peer Regions.
 struct PeerService {
     region: Arc<RegionServer>,
-    calls: RegionPeersServer<RpcHandlers>,
+    rpc_server: RegionPeersServer<RpcHandlers>,
 }
 
 impl Service for PeerService {
@@ -175,7 +175,8 @@ impl Service for PeerService {
             if let Some(region) = caller {
                 request.extensions_mut().insert(region);
             }
-            match tokio::time::timeout(CALL_TIMEOUT, self.calls.clone().oneshot(request)).await {
+            match tokio::time::timeout(CALL_TIMEOUT, self.rpc_server.clone().oneshot(request)).await
+            {
                 Ok(answer) => answer.unwrap_or_else(|never| match never {}),
                 Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),
             }

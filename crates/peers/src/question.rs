@@ -4,8 +4,8 @@ use keystead_state::proto::Reason;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::region::{Receiver, seal_message};
-use keystead_region::naming;
 use keystead_region::peer_queries::PeerQueries;
+use keystead_region::policy_text;
 use keystead_state::{RegionPeer, View};
 use keystead_types::{AliasName, KeyId, KeyState};
 use prost::Message;
@@ -35,7 +35,7 @@ impl Exchange {
             let mut left = peer.endpoints.len().clamp(1, MAX_NODES_TRIED);
             loop {
                 left -= 1;
-                match self.ask_once(view, peer, key).await {
+                match self.query_once(view, peer, key).await {
                     // Try the peer's next node.
                     Err(ExchangeError::Peer(_)) if left > 0 => {}
                     answer => return answer,
@@ -46,7 +46,7 @@ impl Exchange {
         tokio::time::timeout(QUERY_TIMEOUT, asking).await.map_err(|_| silent())?
     }
 
-    async fn ask_once(
+    async fn query_once(
         &self,
         view: &View,
         peer: &RegionPeer,
@@ -97,7 +97,7 @@ impl Exchange {
         let key = key.ok_or(ExchangeError::Rejected(Reason::ReplicaNotFound))?;
         let standing = wire::ReplicaStanding {
             state: key.as_of(self.region.node().time()).state.code().into(),
-            policy: naming::policy_with_current_names(&view, &key.policy),
+            policy: policy_text::policy_with_current_names(&view, &key.policy),
             tags: key.tags.clone().into_iter().collect(),
             aliases: view.aliases_to(id).map(AliasName::to_string).collect(),
         };

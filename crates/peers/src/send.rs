@@ -20,9 +20,9 @@ use super::{ExchangeError, RegionTransport};
 use crate::Exchange;
 
 /// How often a leader with an empty outbox sends a heartbeat (a `Greeting`) to a peer.
-const HEARTBEAT: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a non-leader sends a heartbeat, so that it can report whether the peer is up.
-const FOLLOWER_HEARTBEAT: Duration = Duration::from_secs(10);
+const FOLLOWER_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the outbox is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The delay after a failure. It is short in tests, which cause many failures.
@@ -45,16 +45,16 @@ impl Exchange {
                 if !stays {
                     sender.abort();
                     // Reset the metrics, so that alerts about a lost peer end when it is removed.
-                    metrics::region_lag(region, 0, 0);
-                    metrics::region_unreachable(region, 0);
+                    metrics::set_region_lag(region, 0, 0);
+                    metrics::set_region_unreachable(region, 0);
                 }
                 stays
             });
             for peer in view.region_peers() {
-                let (entries, age_ms) = lag(&self.region, &view, &peer.region);
-                metrics::region_lag(&peer.region, entries, age_ms);
+                let (entries, age_ms) = replication_lag(&self.region, &view, &peer.region);
+                metrics::set_region_lag(&peer.region, entries, age_ms);
                 let silent_ms = self.region.peer_tracker.unreachable_for_ms(&peer.region);
-                metrics::region_unreachable(&peer.region, silent_ms);
+                metrics::set_region_unreachable(&peer.region, silent_ms);
                 senders.entry(peer.region.clone()).or_insert_with(|| {
                     tasks.spawn(Arc::clone(&self).send_to_peer(peer.region.clone()))
                 });
@@ -71,8 +71,8 @@ impl Exchange {
             let view = self.region.view();
             let Some(peer) = view.region_peer(&region).cloned() else { return };
             // Only the leader sends messages. Other nodes only check that the peer is up.
-            let leads = self.region.node().leads();
-            let pause = if leads { HEARTBEAT } else { FOLLOWER_HEARTBEAT };
+            let leads = self.region.node().is_leader();
+            let pause = if leads { HEARTBEAT_INTERVAL } else { FOLLOWER_HEARTBEAT_INTERVAL };
             let waits = leads && view.outbox(&region).next().is_some();
             let idle = !waits && greeted.is_some_and(|greeted| greeted.elapsed() < pause);
             if idle {
@@ -92,7 +92,7 @@ impl Exchange {
     }
 
     fn record_failure(&self, peer: &Region, error: &str) {
-        metrics::region_failure(peer);
+        metrics::count_region_failure(peer);
         if self.region.peer_tracker.record_failure(peer, error) {
             let region = self.region.name();
             tracing::warn!(%region, %peer, error, "cannot reach a peer Region");
@@ -112,7 +112,7 @@ impl Exchange {
             tracing::info!(region = %self.region.name(), peer = %peer.region, %since,
                 "reached a peer Region again");
         }
-        if out_of_step || !self.region.node().leads() {
+        if out_of_step || !self.region.node().is_leader() {
             return Ok(());
         }
         let Some(telling) = self.next_batch(&view, &peer.region)? else { return Ok(()) };
@@ -126,7 +126,7 @@ impl Exchange {
         if receipt.session != welcome.session {
             return Err(ExchangeError::InvalidMessage);
         }
-        metrics::region_messages(&peer.region, count);
+        metrics::count_region_messages(&peer.region, count);
         let (region, through) = (peer.region.to_string(), receipt.through);
         let confirm = proto::ConfirmMessages { region, stream, through };
         self.propose_checked(command::Operation::ConfirmMessages(confirm)).await
@@ -189,7 +189,7 @@ impl Exchange {
         };
         self.propose_checked(command::Operation::Resynchronise(command)).await?;
         let asks = self.region.view().region_stream(region).is_some_and(|stream| {
-            stream.wanted.as_ref().is_some_and(|asked| asked[..] == wanted[..])
+            stream.sync_request.as_ref().is_some_and(|asked| asked[..] == wanted[..])
         });
         if asks {
             tracing::warn!(region = %self.region.name(), peer = %region,
@@ -227,7 +227,7 @@ impl Exchange {
 }
 
 /// Returns the number of messages queued for a peer, and the age of the oldest in milliseconds.
-pub fn lag(server: &RegionServer, view: &View, peer: &Region) -> (u64, u64) {
+pub fn replication_lag(server: &RegionServer, view: &View, peer: &Region) -> (u64, u64) {
     let oldest = view.outbox(peer).next().map(|(_, message)| message.told_ms);
     let age = oldest.map_or(0, |told| server.node().time().0.saturating_sub(told));
     (view.outbox_len(peer), age)

@@ -141,7 +141,7 @@ pub(crate) enum PrincipalMatch {
     /// Matches through the caller's account, whose identity policies must also allow the request.
     ByAccount,
     /// Matches through `*`, or through the caller's role.
-    Directly,
+    Direct,
     /// Matches this exact user or session. Boundaries and session policies do not limit the allow.
     Exact,
 }
@@ -207,31 +207,30 @@ impl NamedPrincipal {
         match self {
             // `*` alone does not allow a caller without an account: a service must be named.
             Self::Wildcard if caller.account.is_none() => Some(PrincipalMatch::ByAccount),
-            Self::Wildcard => Some(PrincipalMatch::Directly),
+            Self::Wildcard => Some(PrincipalMatch::Direct),
             Self::Account(account) => {
                 let whole = caller.is_root();
-                let named =
-                    if whole { PrincipalMatch::Directly } else { PrincipalMatch::ByAccount };
+                let named = if whole { PrincipalMatch::Direct } else { PrincipalMatch::ByAccount };
                 (caller.account == Some(*account)).then_some(named)
             }
             Self::Arn(arn) if *arn == caller.name => Some(match caller.kind {
-                Kind::Role => PrincipalMatch::Directly,
+                Kind::Role => PrincipalMatch::Direct,
                 _ => PrincipalMatch::Exact,
             }),
-            Self::Arn(arn) => (caller.role_arn() == Some(arn)).then_some(PrincipalMatch::Directly),
+            Self::Arn(arn) => (caller.role_arn() == Some(arn)).then_some(PrincipalMatch::Direct),
             Self::UniqueId(id) => {
                 let named = if caller.kind == Kind::User {
                     PrincipalMatch::Exact
                 } else {
-                    PrincipalMatch::Directly
+                    PrincipalMatch::Direct
                 };
                 (caller.unique_id.as_ref() == Some(id)).then_some(named)
             }
             Self::Service(name) => (caller.kind == Kind::Service && *name == caller.name)
-                .then_some(PrincipalMatch::Directly),
+                .then_some(PrincipalMatch::Direct),
             Self::Federated(name) => {
                 let same = *name == caller.name;
-                (caller.kind == Kind::FederatedProvider && same).then_some(PrincipalMatch::Directly)
+                (caller.kind == Kind::FederatedProvider && same).then_some(PrincipalMatch::Direct)
             }
             Self::CanonicalUser(_) => None,
         }
@@ -324,13 +323,13 @@ impl Principals {
         let itself = || {
             let exact = match caller.kind {
                 Kind::Session { .. } | Kind::User | Kind::FederatedUser => PrincipalMatch::Exact,
-                _ => PrincipalMatch::Directly,
+                _ => PrincipalMatch::Direct,
             };
             listed >= Some(exact)
         };
         let exempt =
             any(&|named| *named == NamedPrincipal::Wildcard) || (account() && role() && itself());
-        (!exempt).then_some(PrincipalMatch::Directly)
+        (!exempt).then_some(PrincipalMatch::Direct)
     }
 }
 

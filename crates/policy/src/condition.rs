@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use keystead_types::Network;
 
+use crate::condition_keys;
 use crate::context::Context;
 use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
-use crate::keys;
 use crate::pattern::{Pattern, Syntax};
 use crate::rules::{Language, Rules};
 use crate::value::{self, Decimal};
@@ -21,7 +21,7 @@ pub(crate) struct Condition {
     lowercase_key: String,
     quantifier: Quantifier,
     if_exists: bool,
-    test: Test,
+    predicate: Predicate,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ enum Quantifier {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Test {
+enum Predicate {
     /// The accepted values: `true` matches an absent key, and `false` a present one.
     Null(Vec<bool>),
     Match {
@@ -46,8 +46,8 @@ enum Test {
 enum Values {
     Text(Vec<Pattern>),
     TextIgnoringCase(Vec<Pattern>),
-    Number(Order, Vec<Decimal>),
-    Date(Order, Vec<Decimal>),
+    Number(Relation, Vec<Decimal>),
+    Date(Relation, Vec<Decimal>),
     Bool(Vec<bool>),
     Binary(Vec<String>),
     Ip(Vec<Network>),
@@ -55,7 +55,7 @@ enum Values {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Order {
+enum Relation {
     Equal,
     Less,
     LessOrEqual,
@@ -71,8 +71,8 @@ struct ArnPattern(Vec<Pattern>);
 #[derive(Debug, Clone, Copy)]
 enum Comparison {
     Text { like: bool, ignore_case: bool },
-    Number(Order),
-    Date(Order),
+    Number(Relation),
+    Date(Relation),
     Bool,
     Binary,
     Ip,
@@ -80,15 +80,15 @@ enum Comparison {
 }
 
 fn parse_operator(name: &str) -> Option<(Comparison, bool)> {
-    use Order::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
+    use Relation::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
     const EXACT: Comparison = Comparison::Text { like: false, ignore_case: false };
-    const FOLDED: Comparison = Comparison::Text { like: false, ignore_case: true };
+    const IGNORE_CASE: Comparison = Comparison::Text { like: false, ignore_case: true };
     const LIKE: Comparison = Comparison::Text { like: true, ignore_case: false };
     let (family, negated) = match name {
         "StringEquals" => (EXACT, false),
         "StringNotEquals" => (EXACT, true),
-        "StringEqualsIgnoreCase" => (FOLDED, false),
-        "StringNotEqualsIgnoreCase" => (FOLDED, true),
+        "StringEqualsIgnoreCase" => (IGNORE_CASE, false),
+        "StringNotEqualsIgnoreCase" => (IGNORE_CASE, true),
         "StringLike" => (LIKE, false),
         "StringNotLike" => (LIKE, true),
         "NumericEquals" => (Comparison::Number(Equal), false),
@@ -126,7 +126,7 @@ impl Condition {
             let at = at.field(operator);
             for (key, values) in block.object(&at)? {
                 let at = at.field(key);
-                keys::check(language, key).map_err(|reason| at.error(reason))?;
+                condition_keys::check_name(language, key).map_err(|reason| at.error(reason))?;
                 conditions.push(Self::parse(operator, key, values, &at, language)?);
             }
         }
@@ -151,31 +151,32 @@ impl Condition {
             Some(name) => (name, true),
             None => (rest, false),
         };
-        if quantifier == Quantifier::ForAll && keys::rejects_for_all_values(key) {
+        if quantifier == Quantifier::ForAll && condition_keys::rejects_for_all_values(key) {
             return at.reject(Reason::OverlyPermissive);
         }
-        let test = if operator == "Null" {
-            Test::Null(values.one_or_many(at, boolean)?)
+        let predicate = if operator == "Null" {
+            Predicate::Null(values.one_or_many(at, boolean)?)
         } else {
             let (family, negated) = parse_operator(name).ok_or_else(unknown)?;
-            Test::Match { negated, values: Values::parse(family, values, at, language)? }
+            Predicate::Match { negated, values: Values::parse(family, values, at, language)? }
         };
         let lowercase_key = key.to_lowercase();
         let (operator, key) = (operator.to_owned(), key.to_owned());
-        Ok(Self { operator, key, lowercase_key, quantifier, if_exists, test })
+        Ok(Self { operator, key, lowercase_key, quantifier, if_exists, predicate })
     }
 
     /// Evaluates the condition. A value with an unresolved variable matches nothing, so a negated
     /// operator holds for it.
     pub(crate) fn holds(&self, context: &Context, rules: Rules) -> bool {
         let entry = context.entry(&self.lowercase_key);
-        let (negated, values) = match &self.test {
-            Test::Null(wanted) => {
-                let absent = entry
-                    .is_none_or(|entry| entry.defaulted && keys::null_ignores_default(&self.key));
+        let (negated, values) = match &self.predicate {
+            Predicate::Null(wanted) => {
+                let absent = entry.is_none_or(|entry| {
+                    entry.defaulted && condition_keys::null_ignores_default(&self.key)
+                });
                 return wanted.contains(&absent);
             }
-            Test::Match { negated, values } => (*negated, values),
+            Predicate::Match { negated, values } => (*negated, values),
         };
         if rules == Rules::Version8 && values.is_unresolved(negated, context) {
             return false;
@@ -195,22 +196,22 @@ impl Condition {
 
     /// Returns an upper bound for the steps of [`Self::holds`].
     pub(crate) fn steps(&self, context: &Context) -> u64 {
-        let (Test::Match { values, .. }, Some(entry)) =
-            (&self.test, context.entry(&self.lowercase_key))
+        let (Predicate::Match { values, .. }, Some(entry)) =
+            (&self.predicate, context.entry(&self.lowercase_key))
         else {
             return LOOKUP_STEPS;
         };
         let bytes = entry.values.iter().map(String::len).sum();
-        values.cost(context).of(entry.values.len(), bytes).saturating_add(LOOKUP_STEPS)
+        values.cost(context).steps_for(entry.values.len(), bytes).saturating_add(LOOKUP_STEPS)
     }
 
     /// Returns the context keys that the condition uses, in lower case.
     pub(crate) fn context_keys(&self) -> Vec<String> {
-        let patterns: Vec<&Pattern> = match &self.test {
-            Test::Match { values: Values::Text(all) | Values::TextIgnoringCase(all), .. } => {
-                all.iter().collect()
-            }
-            Test::Match { values: Values::Arn(all), .. } => {
+        let patterns: Vec<&Pattern> = match &self.predicate {
+            Predicate::Match {
+                values: Values::Text(all) | Values::TextIgnoringCase(all), ..
+            } => all.iter().collect(),
+            Predicate::Match { values: Values::Arn(all), .. } => {
                 all.iter().flat_map(|pattern| &pattern.0).collect()
             }
             _ => Vec::new(),
@@ -221,15 +222,15 @@ impl Condition {
 
     /// Whether the condition restricts the caller to the principals listed for `aws:PrincipalArn`.
     pub(crate) fn restricts_principal_arn(&self) -> bool {
-        let by_name = matches!(&self.test, Test::Match { negated: false, .. });
+        let by_name = matches!(&self.predicate, Predicate::Match { negated: false, .. });
         self.lowercase_key == "aws:principalarn" && by_name && !self.if_exists
     }
 
     /// Whether the condition may hold in this context, but never does under [`Rules::Version8`].
     pub(crate) fn has_changed_meaning(&self, known: &Context) -> bool {
-        match &self.test {
-            Test::Null(_) => false,
-            Test::Match { negated, values } => {
+        match &self.predicate {
+            Predicate::Null(_) => false,
+            Predicate::Match { negated, values } => {
                 (*negated || self.if_exists) && values.is_unresolved(*negated, known)
             }
         }
@@ -263,25 +264,26 @@ impl Values {
             Comparison::Text { ignore_case: true, .. } => {
                 Self::TextIgnoringCase(parse_values(json, at, pattern(syntax(false)))?)
             }
-            Comparison::Number(order) => {
-                Self::Number(order, parse_values(json, at, typed("a number", value::decimal))?)
-            }
+            Comparison::Number(order) => Self::Number(
+                order,
+                parse_values(json, at, typed_parser("a number", value::decimal))?,
+            ),
             Comparison::Date(order) => {
                 let instant = match language.rules {
                     Rules::Current => value::instant,
                     Rules::Version8 => value::zoned_instant,
                 };
-                Self::Date(order, parse_values(json, at, typed("a date", instant))?)
+                Self::Date(order, parse_values(json, at, typed_parser("a date", instant))?)
             }
             Comparison::Bool => Self::Bool(json.one_or_many(at, boolean)?),
             Comparison::Binary => {
                 let read = |text: &str| value::is_base64(text).then(|| text.to_owned());
-                Self::Binary(parse_values(json, at, typed("base64", read))?)
+                Self::Binary(parse_values(json, at, typed_parser("base64", read))?)
             }
             Comparison::Ip => Self::Ip(parse_values(
                 json,
                 at,
-                typed("an address range", |text| text.parse().ok()),
+                typed_parser("an address range", |text| text.parse().ok()),
             )?),
             Comparison::Arn => {
                 Self::Arn(parse_values(json, at, |text| ArnPattern::parse(text, syntax(true)))?)
@@ -361,7 +363,7 @@ fn parse_values<T>(
     })
 }
 
-fn typed<T>(
+fn typed_parser<T>(
     what: &'static str,
     read: impl Fn(&str) -> Option<T>,
 ) -> impl Fn(&str) -> Result<T, Reason> {
@@ -378,7 +380,7 @@ fn boolean(json: &Json, at: &JsonPath<'_>) -> Result<bool, PolicyError> {
     }
 }
 
-impl Order {
+impl Relation {
     fn holds(self, given: Decimal, value: Decimal) -> bool {
         match self {
             Self::Equal => given == value,

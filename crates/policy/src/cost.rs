@@ -17,7 +17,7 @@ impl Cost {
     /// The cost of one pass over the string.
     pub(crate) const SCAN: Self = Self { per_text: 1, per_byte: 1 };
 
-    pub(crate) fn of(self, texts: usize, bytes: usize) -> u64 {
+    pub(crate) fn steps_for(self, texts: usize, bytes: usize) -> u64 {
         let fixed = self.per_text.saturating_mul(texts as u64);
         fixed.saturating_add(self.per_byte.saturating_mul(bytes as u64))
     }

@@ -40,16 +40,16 @@ struct Matches<'a> {
     deny: Option<StatementRef<'a>>,
     /// The first allow for each level of [`PrincipalMatch`], in this field and the next two.
     by_account: Option<By<'a>>,
-    directly: Option<By<'a>>,
-    itself: Option<By<'a>>,
+    direct: Option<By<'a>>,
+    exact: Option<By<'a>>,
 }
 
 impl<'a> Matches<'a> {
-    fn allow(&mut self, named: PrincipalMatch, by: By<'a>) {
+    fn record_allow(&mut self, named: PrincipalMatch, by: By<'a>) {
         let slot = match named {
             PrincipalMatch::ByAccount => &mut self.by_account,
-            PrincipalMatch::Directly => &mut self.directly,
-            PrincipalMatch::Exact => &mut self.itself,
+            PrincipalMatch::Direct => &mut self.direct,
+            PrincipalMatch::Exact => &mut self.exact,
         };
         slot.get_or_insert(by);
     }
@@ -66,8 +66,8 @@ struct Evaluation<'q, 'w, W> {
 pub(crate) fn blocking_limit(query: &Query<'_>, policies: &Policies<'_>) -> Option<Missing> {
     let mut unwatched = |_: Step<'_>| {};
     let mut run = Evaluation::new(query, &mut unwatched);
-    let boundary = run.scan(Source::Boundary, policies.boundary.as_slice());
-    let session = run.scan(Source::Session, policies.session);
+    let boundary = run.match_policies(Source::Boundary, policies.boundary.as_slice());
+    let session = run.match_policies(Source::Session, policies.session);
     let limits = Limits::of(policies, boundary, session);
     let (boundary, session) = (limits.boundary, limits.session);
     (!boundary).then_some(Missing::Boundary).or((!session).then_some(Missing::Session))
@@ -79,14 +79,14 @@ fn evaluate<'a>(
     mut on_step: impl FnMut(Step<'a>),
 ) -> Verdict<'a> {
     let mut run = Evaluation::new(query, &mut on_step);
-    let identity = run.scan(Source::Identity, policies.identity);
-    let boundary = run.scan(Source::Boundary, policies.boundary.as_slice());
-    let session = run.scan(Source::Session, policies.session);
+    let identity = run.match_policies(Source::Identity, policies.identity);
+    let boundary = run.match_policies(Source::Boundary, policies.boundary.as_slice());
+    let session = run.match_policies(Source::Session, policies.session);
     let key = policies.key.map(|document| Attached { name: "", document });
     let kind = policies.key.map(Document::kind);
     let source = if kind == Some(Kind::Trust) { Source::Trust } else { Source::Key };
-    let key = run.scan(source, key.as_slice());
-    let grants = run.grants(policies.grants);
+    let key = run.match_policies(source, key.as_slice());
+    let grants = run.match_grants(policies.grants);
 
     let denials = [identity.deny, boundary.deny, session.deny, key.deny];
     if let Some(statement) = denials.into_iter().flatten().next() {
@@ -100,7 +100,7 @@ fn evaluate<'a>(
         return Verdict::ImplicitDeny(Missing::Account);
     }
     let limits = Limits::of(policies, boundary, session);
-    let own = if query.caller.is_root() { Some(By::Root) } else { identity.directly };
+    let own = if query.caller.is_root() { Some(By::Root) } else { identity.direct };
     let allow_paths = allow_paths(query, kind.map(|kind| (kind, key)), grants, own);
     match first_allowed(&allow_paths, own, limits) {
         Verdict::ImplicitDeny(Missing::Key) if kind == Some(Kind::Trust) => {
@@ -120,8 +120,8 @@ struct Limits {
 impl Limits {
     fn of(policies: &Policies<'_>, boundary: Matches<'_>, session: Matches<'_>) -> Self {
         Self {
-            boundary: policies.boundary.is_none() || boundary.directly.is_some(),
-            session: policies.session.is_empty() || session.directly.is_some(),
+            boundary: policies.boundary.is_none() || boundary.direct.is_some(),
+            session: policies.session.is_empty() || session.direct.is_some(),
         }
     }
 }
@@ -150,11 +150,11 @@ fn allow_paths<'a>(
         query.caller.is_service() || (kind == Kind::Trust && query.caller.is_provider());
     let foreign = !at_home && !of_no_account;
     vec![
-        AllowPath { by: key.itself, needs_identity_policy: foreign, limited: foreign },
-        AllowPath { by: key.directly, needs_identity_policy: foreign, limited: true },
+        AllowPath { by: key.exact, needs_identity_policy: foreign, limited: foreign },
+        AllowPath { by: key.direct, needs_identity_policy: foreign, limited: true },
         AllowPath { by: key.by_account, needs_identity_policy: true, limited: true },
         AllowPath {
-            by: grants.itself.or(grants.directly),
+            by: grants.exact.or(grants.direct),
             needs_identity_policy: false,
             limited: true,
         },
@@ -181,7 +181,7 @@ fn first_allowed<'a>(
         } else if path.limited && !limits.session {
             missing = Missing::Session;
         } else {
-            return Verdict::Allow { by, and: own.filter(|_| path.needs_identity_policy) };
+            return Verdict::Allow { by, also_by: own.filter(|_| path.needs_identity_policy) };
         }
     }
     Verdict::ImplicitDeny(missing)
@@ -195,7 +195,7 @@ impl<'q, 'w, W> Evaluation<'q, 'w, W> {
 }
 
 impl<W> Evaluation<'_, '_, W> {
-    fn scan<'a>(&mut self, source: Source, documents: &[Attached<'a>]) -> Matches<'a>
+    fn match_policies<'a>(&mut self, source: Source, documents: &[Attached<'a>]) -> Matches<'a>
     where
         W: FnMut(Step<'a>),
     {
@@ -212,7 +212,7 @@ impl<W> Evaluation<'_, '_, W> {
                     (Ok(_), Effect::Deny) => {
                         found.deny.get_or_insert(place);
                     }
-                    (Ok(named), Effect::Allow) => found.allow(named, by),
+                    (Ok(named), Effect::Allow) => found.record_allow(named, by),
                     (Err(_), _) => {}
                 }
             }
@@ -220,7 +220,7 @@ impl<W> Evaluation<'_, '_, W> {
         found
     }
 
-    fn grants<'a>(&mut self, grants: &[Grant<'a>]) -> Matches<'a>
+    fn match_grants<'a>(&mut self, grants: &[Grant<'a>]) -> Matches<'a>
     where
         W: FnMut(Step<'a>),
     {
@@ -230,7 +230,7 @@ impl<W> Evaluation<'_, '_, W> {
             let covers = grant.covers(self.query);
             (self.on_step)(Step { by, effect: Effect::Allow, miss: covers.err() });
             if let Ok(named) = covers {
-                found.allow(named, by);
+                found.record_allow(named, by);
             }
         }
         found
@@ -241,7 +241,7 @@ impl<W> Evaluation<'_, '_, W> {
         let context = self.query.context;
         let inert = statement.actions.is_none() || statement.resources.is_none();
         if inert {
-            return Err(Mismatch::Inert);
+            return Err(Mismatch::Incomplete);
         }
         let rules = self.query.rules;
         let actions = statement.actions.as_ref();
@@ -250,7 +250,7 @@ impl<W> Evaluation<'_, '_, W> {
         }
         // An identity policy applies to the caller to which it is attached.
         let named = match &statement.principals {
-            None => PrincipalMatch::Directly,
+            None => PrincipalMatch::Direct,
             Some(principals) => {
                 principals.match_caller(self.query.caller).ok_or(Mismatch::Principal)?
             }
@@ -274,10 +274,7 @@ impl Statement {
     fn effective_match(&self, named: PrincipalMatch, rules: Rules) -> PrincipalMatch {
         let everybody = self.principals.as_ref().is_some_and(Principals::is_wildcard);
         let by_condition = || self.conditions.iter().any(Condition::restricts_principal_arn);
-        if rules == Rules::Current
-            && named == PrincipalMatch::Directly
-            && everybody
-            && by_condition()
+        if rules == Rules::Current && named == PrincipalMatch::Direct && everybody && by_condition()
         {
             PrincipalMatch::Exact
         } else {

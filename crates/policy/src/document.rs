@@ -240,7 +240,7 @@ impl Statement {
             Json::Text(text) if text == "Deny" => Effect::Deny,
             _ => return effect.reject(Reason::Type("Allow or Deny")),
         };
-        let principals = principals(kind, effect, elements.principal, at)?;
+        let principals = parse_principals(kind, effect, elements.principal, at)?;
         let needed = kind != Kind::Key;
         let actions = choose_element(elements.action, at, ["Action", "NotAction"], needed)?;
         let conditions = match elements.condition {
@@ -248,7 +248,7 @@ impl Statement {
             None => Vec::new(),
         };
         let (actions, resources) = if kind == Kind::Trust {
-            trust::check(actions, elements.resource, at)?;
+            trust::check_elements(actions, elements.resource, at)?;
             let read = |text: &str| trust::action(text, rules);
             (Patterns::parse(actions, at, read)?, Some(Patterns::any()))
         } else {
@@ -258,12 +258,16 @@ impl Statement {
             let resources = Patterns::parse(resources, at, |text| resource(text, variables))?;
             (Patterns::parse(actions, at, action)?, resources)
         };
-        let sid = sid(kind, elements.sid, at)?;
+        let sid = parse_sid(kind, elements.sid, at)?;
         Ok(Self { sid, effect, principals, actions, resources, conditions })
     }
 }
 
-fn sid(kind: Kind, json: Option<&Json>, at: &JsonPath<'_>) -> Result<Option<String>, PolicyError> {
+fn parse_sid(
+    kind: Kind,
+    json: Option<&Json>,
+    at: &JsonPath<'_>,
+) -> Result<Option<String>, PolicyError> {
     let at = at.field("Sid");
     let Some(json) = json else { return Ok(None) };
     let text = json.text(&at)?;
@@ -274,7 +278,7 @@ fn sid(kind: Kind, json: Option<&Json>, at: &JsonPath<'_>) -> Result<Option<Stri
     Ok((!text.is_empty()).then(|| text.to_owned()))
 }
 
-fn principals(
+fn parse_principals(
     kind: Kind,
     effect: Effect,
     pair: [Option<&Json>; 2],

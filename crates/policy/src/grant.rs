@@ -5,7 +5,7 @@ use crate::document::Effect;
 use crate::query::{By, Grant, Mismatch, Query, Step};
 
 /// Operations that have no encryption context of their own.
-const WITHOUT_ENCRYPTION_CONTEXT: [&str; 2] = ["DescribeKey", "RetireGrant"];
+const CONTEXT_FREE_OPERATIONS: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
     pub(crate) fn covers(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {
@@ -15,8 +15,8 @@ impl<'a> Grant<'a> {
         if service != "kms" || !granted {
             return Err(Mismatch::Action);
         }
-        let context_free = WITHOUT_ENCRYPTION_CONTEXT.contains(&operation);
-        if !context_free && !self.context_fits(query.encryption_context) {
+        let context_free = CONTEXT_FREE_OPERATIONS.contains(&operation);
+        if !context_free && !self.context_matches(query.encryption_context) {
             return Err(Mismatch::EncryptionContext);
         }
         let source = self.source_arn.is_none_or(|arn| {
@@ -49,7 +49,7 @@ impl<'a> Grant<'a> {
         operations && equals && subset && source
     }
 
-    fn context_fits(&self, given: &[(&str, &str)]) -> bool {
+    fn context_matches(&self, given: &[(&str, &str)]) -> bool {
         // Check both directions and the length: grants ignore case, so two keys may match one pair.
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
             contains(given, wanted) && contains(wanted, given) && given.len() == wanted.len()

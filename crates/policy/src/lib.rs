@@ -8,16 +8,16 @@
 mod caller;
 mod changed_semantics;
 mod condition;
+mod condition_keys;
 mod context;
 mod cost;
 mod decide;
-mod describe;
+mod display;
 mod document;
 mod elements;
 mod error;
 mod grant;
 mod json;
-mod keys;
 mod kind;
 mod pattern;
 mod public_access;
@@ -30,6 +30,7 @@ mod trust;
 mod value;
 
 pub use caller::{Caller, NamedPrincipal};
+pub use condition_keys::{ConditionKey, KeyType, condition_key};
 pub use context::Context;
 pub use decide::{can_put_key_policy, decide, explain};
 pub use document::{
@@ -37,7 +38,6 @@ pub use document::{
 };
 pub use elements::matches_action;
 pub use error::{PolicyError, Reason};
-pub use keys::{ConditionKey, KeyType, condition_key};
 pub use kind::Kind;
 pub use query::{
     Attached, By, Grant, Mismatch, Missing, Policies, Query, Source, StatementRef, Step, Verdict,

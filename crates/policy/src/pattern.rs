@@ -11,9 +11,9 @@ use crate::error::Reason;
 enum Atom {
     Text(String),
     /// `?`, which matches one character.
-    One,
+    AnyChar,
     /// `*`, which matches any sequence of characters.
-    Any,
+    AnyString,
     /// `${key, 'default'}`, the key in lower case.
     Variable(String, Option<String>),
 }
@@ -33,14 +33,14 @@ impl Pattern {
         let mut pattern = Self::default();
         while let Some(c) = text.chars().next() {
             if syntax.variables && text.starts_with("${") {
-                let (inside, rest) = variable(text)?;
+                let (inside, rest) = split_variable(text)?;
                 pattern.push_variable(inside)?;
                 text = rest;
                 continue;
             }
             match c {
-                '*' if syntax.wildcards => pattern.0.push(Atom::Any),
-                '?' if syntax.wildcards => pattern.0.push(Atom::One),
+                '*' if syntax.wildcards => pattern.0.push(Atom::AnyString),
+                '?' if syntax.wildcards => pattern.0.push(Atom::AnyChar),
                 _ => pattern.push_text(&text[..c.len_utf8()]),
             }
             text = &text[c.len_utf8()..];
@@ -78,12 +78,12 @@ impl Pattern {
 
     /// Returns the pattern `*`, which matches every text.
     pub(crate) fn any() -> Self {
-        Self(vec![Atom::Any])
+        Self(vec![Atom::AnyString])
     }
 
     /// Whether the pattern is exactly `*`.
     pub(crate) fn is_any(&self) -> bool {
-        self.0 == [Atom::Any]
+        self.0 == [Atom::AnyString]
     }
 
     /// Whether all variables in the pattern have a value.
@@ -113,7 +113,7 @@ impl Pattern {
     /// Returns the cost of [`Self::matches`]. The atoms between two `*` may be tried at every byte.
     pub(crate) fn cost(&self, context: &Context) -> Cost {
         let steps = |run: &[Atom]| run.iter().map(|atom| atom.steps(context)).sum::<u64>();
-        let mut searched = self.0.split(|atom| *atom == Atom::Any);
+        let mut searched = self.0.split(|atom| *atom == Atom::AnyString);
         searched.next();
         searched.next_back();
         let per_byte = searched.map(|run| if run.len() > 1 { steps(run) } else { 1 }).max();
@@ -164,7 +164,7 @@ impl Pattern {
     pub(crate) fn pad_sections(mut self, missing: usize) -> Self {
         for _ in 0..missing {
             self.push_text(":");
-            self.0.push(Atom::Any);
+            self.0.push(Atom::AnyString);
         }
         self
     }
@@ -179,7 +179,7 @@ impl Pattern {
 }
 
 /// Splits `${inside}rest`. A quoted default may contain a brace.
-fn variable(text: &str) -> Result<(&str, &str), Reason> {
+fn split_variable(text: &str) -> Result<(&str, &str), Reason> {
     let body = text.strip_prefix("${").unwrap_or(text);
     let mut quoted = false;
     for (at, c) in body.char_indices() {
@@ -206,13 +206,13 @@ impl Atom {
         match self {
             Self::Text(text) => Some(text),
             Self::Variable(key, default) => context.variable(key).or(default.as_deref()),
-            Self::One | Self::Any => None,
+            Self::AnyChar | Self::AnyString => None,
         }
     }
 
     fn strip_front<'t>(&self, text: &'t str, context: &Context) -> Option<&'t str> {
         match self {
-            Self::One => {
+            Self::AnyChar => {
                 let mut chars = text.chars();
                 chars.next().map(|_| chars.as_str())
             }
@@ -222,7 +222,7 @@ impl Atom {
 
     fn strip_back<'t>(&self, text: &'t str, context: &Context) -> Option<&'t str> {
         match self {
-            Self::One => {
+            Self::AnyChar => {
                 let mut chars = text.chars();
                 chars.next_back().map(|_| chars.as_str())
             }
@@ -234,7 +234,7 @@ impl Atom {
 /// Matches without backtracking. The atoms between two `*` match a fixed length, so it suffices to
 /// take their leftmost match.
 fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
-    let mut runs = atoms.split(|atom| *atom == Atom::Any).peekable();
+    let mut runs = atoms.split(|atom| *atom == Atom::AnyString).peekable();
     let front = |run: &[Atom], text| {
         run.iter().try_fold(text, |rest, atom| atom.strip_front(rest, context))
     };
@@ -248,7 +248,7 @@ fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
             let back = run.iter().rev().try_fold(rest, |rest, atom| atom.strip_back(rest, context));
             return back.is_some();
         }
-        match find(run, rest, context, front) {
+        match skip_past_run(run, rest, context, front) {
             Some(after) => rest = after,
             None => return false,
         }
@@ -257,7 +257,7 @@ fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
 }
 
 /// Returns the text after the first match of a run of atoms.
-fn find<'t>(
+fn skip_past_run<'t>(
     run: &[Atom],
     text: &'t str,
     context: &Context,

@@ -98,7 +98,7 @@ pub enum Verdict<'a> {
         /// The allow in the resource policy or grant; without a resource policy, the caller's.
         by: By<'a>,
         /// The caller's identity-based allow, if the request needed that too.
-        and: Option<By<'a>>,
+        also_by: Option<By<'a>>,
     },
     /// Denied by a statement. A deny in the caller's own policies is reported first.
     ExplicitDeny(StatementRef<'a>),
@@ -129,7 +129,7 @@ pub enum Missing {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mismatch<'a> {
     /// The statement has no actions or no resources.
-    Inert,
+    Incomplete,
     /// The principal does not match.
     Principal,
     /// The action does not match.

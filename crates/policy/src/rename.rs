@@ -4,7 +4,7 @@
 /// all other strings are preserved. Text that is not a policy is returned unchanged.
 pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) -> String {
     let mut scan = Rewriter { rest: text, out: String::with_capacity(text.len()), rename };
-    match scan.value(JsonPosition::Top) {
+    match scan.copy_value(JsonPosition::Top) {
         Some(()) => scan.out + scan.rest,
         None => text.to_owned(),
     }
@@ -19,7 +19,7 @@ enum JsonPosition {
     /// A `Principal` or `NotPrincipal` element.
     Principal,
     /// One principal, or a list of them.
-    Named,
+    AwsPrincipal,
     Other,
 }
 
@@ -28,13 +28,13 @@ impl JsonPosition {
         match (self, name) {
             (Self::Top, "Statement") => Self::Statement,
             (Self::Statement, "Principal" | "NotPrincipal") => Self::Principal,
-            (Self::Principal, "AWS") => Self::Named,
+            (Self::Principal, "AWS") => Self::AwsPrincipal,
             _ => Self::Other,
         }
     }
 
     fn item(self) -> Self {
-        if matches!(self, Self::Statement | Self::Named) { self } else { Self::Other }
+        if matches!(self, Self::Statement | Self::AwsPrincipal) { self } else { Self::Other }
     }
 }
 
@@ -46,18 +46,18 @@ struct Rewriter<'a, R> {
 }
 
 impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
-    fn value(&mut self, place: JsonPosition) -> Option<()> {
+    fn copy_value(&mut self, place: JsonPosition) -> Option<()> {
         match self.peek()? {
-            '{' => self.members('}', |scan| {
-                let name = scan.string()?;
+            '{' => self.copy_members('}', |scan| {
+                let name = scan.read_string()?;
                 scan.out.push_str(name.0);
                 scan.expect(':')?;
-                scan.value(place.field(&name.1))
+                scan.copy_value(place.field(&name.1))
             }),
-            '[' => self.members(']', |scan| scan.value(place.item())),
+            '[' => self.copy_members(']', |scan| scan.copy_value(place.item())),
             '"' => {
-                let (raw, text) = self.string()?;
-                match (self.rename)(&text).filter(|_| place == JsonPosition::Named) {
+                let (raw, text) = self.read_string()?;
+                match (self.rename)(&text).filter(|_| place == JsonPosition::AwsPrincipal) {
                     Some(name) => self.out.push_str(&serde_json::to_string(&name).ok()?),
                     None => self.out.push_str(raw),
                 }
@@ -72,7 +72,11 @@ impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
     }
 
     /// Reads an object or an array, starting at its opening bracket.
-    fn members(&mut self, end: char, mut one: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
+    fn copy_members(
+        &mut self,
+        end: char,
+        mut one: impl FnMut(&mut Self) -> Option<()>,
+    ) -> Option<()> {
         self.copy(1);
         if self.peek()? == end {
             self.copy(1);
@@ -93,7 +97,7 @@ impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
     }
 
     /// Reads a string. Returns its raw text and its decoded value.
-    fn string(&mut self) -> Option<(&'a str, String)> {
+    fn read_string(&mut self) -> Option<(&'a str, String)> {
         let mut escaped = false;
         let inside = self.rest.strip_prefix('"')?;
         let end = inside.find(|c| {

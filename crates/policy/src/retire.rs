@@ -34,7 +34,7 @@ pub fn may_retire<'a>(
     if let Some(missing) = limit {
         Verdict::ImplicitDeny(missing)
     } else if directly || (through_account && own.is_allow()) {
-        Verdict::Allow { by: By::Grant(grant.id), and: None }
+        Verdict::Allow { by: By::Grant(grant.id), also_by: None }
     } else {
         Verdict::ImplicitDeny(if through_account { Missing::Identity } else { Missing::Key })
     }

@@ -19,11 +19,11 @@ pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64>
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
     for document in attached.map(|attached| attached.document).chain(policies.key) {
         for statement in &document.statements {
-            meter.statement(statement, &action, query)?;
+            meter.count_statement(statement, &action, query)?;
         }
     }
     for grant in policies.grants {
-        meter.grant(grant, query.encryption_context)?;
+        meter.count_grant(grant, query.encryption_context)?;
     }
     Some(meter.0)
 }
@@ -37,30 +37,35 @@ impl StepCounter {
         (self.0 <= MAX_DECISION_STEPS).then_some(())
     }
 
-    fn patterns(&mut self, all: &Patterns, text: &str, context: &Context) -> Option<()> {
+    fn count_patterns(&mut self, all: &Patterns, text: &str, context: &Context) -> Option<()> {
         let cost: Cost = all.patterns.iter().map(|pattern| pattern.cost(context)).sum();
-        self.count(cost.of(1, text.len()))
+        self.count(cost.steps_for(1, text.len()))
     }
 
     /// Counts a statement's steps. If its actions do not match, only their comparison is counted.
-    fn statement(&mut self, statement: &Statement, action: &str, query: &Query<'_>) -> Option<()> {
+    fn count_statement(
+        &mut self,
+        statement: &Statement,
+        action: &str,
+        query: &Query<'_>,
+    ) -> Option<()> {
         self.count(LOOKUP_STEPS)?;
         let (Some(actions), Some(resources)) = (&statement.actions, &statement.resources) else {
             return Some(());
         };
-        self.patterns(actions, action, query.context)?;
+        self.count_patterns(actions, action, query.context)?;
         if !actions.applies_to(action, query.context, query.rules) {
             return Some(());
         }
         let principals = statement.principals.as_ref();
         self.count(principals.map_or(0, |principals| principals.named.len() as u64))?;
-        self.patterns(resources, query.resource, query.context)?;
+        self.count_patterns(resources, query.resource, query.context)?;
         let mut conditions = statement.conditions.iter();
         conditions.try_for_each(|condition| self.count(condition.steps(query.context)))
     }
 
-    /// Counts a grant's steps. Encryption context keys are compared only if their values are equal.
-    fn grant(&mut self, grant: &Grant<'_>, given: &[(&str, &str)]) -> Option<()> {
+    /// Counts a grant's steps. The evaluator compares a context key only after its value matches.
+    fn count_grant(&mut self, grant: &Grant<'_>, given: &[(&str, &str)]) -> Option<()> {
         let wanted = [grant.encryption_context_equals, grant.encryption_context_subset];
         for (key, value) in wanted.into_iter().flatten().flatten() {
             let same = given.iter().filter(|(_, other)| other == value);

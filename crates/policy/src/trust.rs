@@ -26,10 +26,10 @@ const TRUST_ACTIONS: [&str; 6] = [
 ];
 
 /// How many of [`TRUST_ACTIONS`] are known under [`Rules::Version8`].
-const KNOWN_TO_VERSION8: usize = 4;
+const VERSION8_ACTION_COUNT: usize = 4;
 
 /// Rejects the elements that only other kinds of policies may have.
-pub(crate) fn check(
+pub(crate) fn check_elements(
     actions: ChosenElement<'_>,
     resources: [Option<&Json>; 2],
     at: &JsonPath<'_>,
@@ -53,7 +53,7 @@ pub(crate) fn action(text: &str, rules: Rules) -> Result<Pattern, Reason> {
     let context = crate::Context::new();
     let known = match rules {
         Rules::Current => &TRUST_ACTIONS[..],
-        Rules::Version8 => &TRUST_ACTIONS[..KNOWN_TO_VERSION8],
+        Rules::Version8 => &TRUST_ACTIONS[..VERSION8_ACTION_COUNT],
     };
     if known.iter().any(|action| folded.matches(&action.to_ascii_lowercase(), &context)) {
         Ok(pattern)

@@ -48,9 +48,9 @@ pub(crate) fn zoned_instant(text: &str) -> Option<Decimal> {
         None => (text, None),
     };
     let mut parts = date.split('-');
-    let year = number(parts.next()?, 4)?;
-    let month = number(parts.next()?, 2)?;
-    let day = number(parts.next()?, 2)?;
+    let year = parse_digits(parts.next()?, 4)?;
+    let month = parse_digits(parts.next()?, 2)?;
+    let day = parse_digits(parts.next()?, 2)?;
     if parts.next().is_some() || !(1..=12).contains(&month) {
         return None;
     }
@@ -70,16 +70,16 @@ fn time_of_day(text: &str) -> Option<Decimal> {
             let at = text.rfind(['+', '-'])?;
             let (clock, offset) = (text.get(..at)?, text.get(at + 1..)?);
             let (hours, minutes) = offset.split_once(':')?;
-            let minutes = hours_minutes(hours, minutes)?;
+            let minutes = total_minutes(hours, minutes)?;
             (clock, if text.as_bytes().get(at) == Some(&b'-') { -minutes } else { minutes })
         }
     };
     let mut parts = clock.splitn(3, ':');
-    let minutes = hours_minutes(parts.next()?, parts.next()?)?;
+    let minutes = total_minutes(parts.next()?, parts.next()?)?;
     let seconds = match parts.next() {
         None => 0,
         Some(seconds) => {
-            number(seconds.get(..2)?, 2)?;
+            parse_digits(seconds.get(..2)?, 2)?;
             decimal(seconds)?
         }
     };
@@ -90,12 +90,12 @@ fn time_of_day(text: &str) -> Option<Decimal> {
     Some(i128::from(minutes - offset_minutes) * 60_000_000_000 + seconds)
 }
 
-fn hours_minutes(hours: &str, minutes: &str) -> Option<i64> {
-    let (hours, minutes) = (number(hours, 2)?, number(minutes, 2)?);
+fn total_minutes(hours: &str, minutes: &str) -> Option<i64> {
+    let (hours, minutes) = (parse_digits(hours, 2)?, parse_digits(minutes, 2)?);
     (hours < 24 && minutes < 60).then_some(hours * 60 + minutes)
 }
 
-fn number(text: &str, digits: usize) -> Option<i64> {
+fn parse_digits(text: &str, digits: usize) -> Option<i64> {
     let well_formed = text.len() == digits && text.bytes().all(|b| b.is_ascii_digit());
     well_formed.then(|| text.parse().ok()).flatten()
 }

@@ -13,8 +13,8 @@ use keystead_types::AccountId;
 const OWN_ACCOUNT: &str = "111122223333";
 const OTHER_ACCOUNT: &str = "444455556666";
 const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
-const DEPTH: usize = 5;
-const QUERIES: usize = 20;
+const CHAIN_LEN: usize = 5;
+const QUERY_COUNT: usize = 20;
 
 const OPERATIONS: [&str; 7] =
     ["CreateGrant", "Encrypt", "Decrypt", "ReEncryptFrom", "Sign", "DescribeKey", "RetireGrant"];
@@ -107,7 +107,7 @@ struct ChainFixture {
 
 impl ChainFixture {
     fn new() -> Self {
-        let names = 0..=DEPTH;
+        let names = 0..=CHAIN_LEN;
         let arn = |index| format!("arn:aws:iam::{OWN_ACCOUNT}:user/{index}");
         let policy = keystead_policy::default_key_policy(account(OTHER_ACCOUNT));
         Self {
@@ -172,22 +172,22 @@ fn child_grants_allow_no_more_than_their_ancestors() {
     for seed in first..first + count {
         let rng = &mut Rng::with_seed(seed);
         let mut line = vec![TestGrant::random(rng)];
-        for attempt in 0..3 * DEPTH {
+        for attempt in 0..3 * CHAIN_LEN {
             let (parent, place) = (&line[line.len() - 1], line.len());
             let child = parent.child(rng);
             let names = &world.names;
             let may = parent.operations.contains(&"CreateGrant")
-                && parent.grant(&names[0]).includes(&child.grant(&names[attempt % DEPTH]));
-            if may && place <= DEPTH {
+                && parent.grant(&names[0]).includes(&child.grant(&names[attempt % CHAIN_LEN]));
+            if may && place <= CHAIN_LEN {
                 line.push(child);
                 made += 1;
             } else {
                 refused += 1;
             }
         }
-        deepest += u64::from(line.len() > DEPTH);
+        deepest += u64::from(line.len() > CHAIN_LEN);
         let leaf = line.len() - 1;
-        for _ in 0..QUERIES {
+        for _ in 0..QUERY_COUNT {
             let asked = TestRequest::random(rng, &line[leaf]);
             if !world.allows(leaf, &line[leaf], &asked) {
                 continue;
@@ -199,14 +199,16 @@ fn child_grants_allow_no_more_than_their_ancestors() {
             }
         }
     }
-    println!("{made} made, {refused} refused, {deepest} lines of {DEPTH}, {allowed} uses allowed");
+    println!(
+        "{made} made, {refused} refused, {deepest} lines of {CHAIN_LEN}, {allowed} uses allowed"
+    );
     // The test would prove little if chains were short or their last grants allowed nothing.
     assert!(made > count && refused > count && deepest * 5 > count && allowed > count);
 }
 
 /// One test case: the caller, the grant and policies, and the expected result.
 struct RetireCase {
-    who: Caller,
+    caller: Caller,
     retiring: Option<String>,
     operations: &'static [&'static str],
     issuer: &'static str,
@@ -229,8 +231,8 @@ fn only_authorised_principals_may_retire_a_grant() {
     let (plain, retires) = (&["Decrypt"][..], &["Decrypt", "RetireGrant"][..]);
     let (allow, deny) = (Some("Allow"), Some("Deny"));
     let no = |missing| Err(Some(missing));
-    let row = |who, retiring, operations, issuer, policy, expected| RetireCase {
-        who,
+    let row = |caller, retiring, operations, issuer, policy, expected| RetireCase {
+        caller,
         retiring,
         operations,
         issuer,
@@ -342,7 +344,7 @@ fn retire(row: &RetireCase) -> Result<(), Option<Missing>> {
         ..Policies::default()
     };
     let query = Query {
-        caller: &row.who,
+        caller: &row.caller,
         action: "kms:RetireGrant",
         resource: KEY,
         owner: account(OWN_ACCOUNT),

@@ -10,17 +10,17 @@ use keystead_types::NodeId;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::seams::{Batch, Column, NoAnswer, Store};
+use crate::traits::{Batch, Column, NoAnswer, Store};
 use crate::types::{LogId, Vote};
 
 /// The key of the table in the column `raft_meta`.
-const KEY: [u8; 1] = [0x07];
+const META_KEY: [u8; 1] = [0x07];
 
 /// The highest log index that each member has acknowledged, as far as this node knows. All these
 /// entries are committed, so no election can lose them.
 pub(crate) struct AckTable {
     store: Arc<dyn Store>,
-    known: Mutex<BTreeMap<u64, u64>>,
+    indexes: Mutex<BTreeMap<u64, u64>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -31,18 +31,18 @@ struct Form {
 
 impl AckTable {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
-        let found = store.get(Column::RaftMeta, &KEY)?.unwrap_or_default();
+        let found = store.get(Column::RaftMeta, &META_KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-        let known = Mutex::new(Form::decode(&found[..]).map_err(invalid)?.indexes);
-        Ok(Self { store, known })
+        let indexes = Mutex::new(Form::decode(&found[..]).map_err(invalid)?.indexes);
+        Ok(Self { store, indexes })
     }
 
     /// Merges indexes into the table and stores it. An index never decreases.
     pub(crate) fn record(&self, more: &BTreeMap<u64, u64>) -> io::Result<()> {
-        let mut known = self.lock();
+        let mut indexes = self.lock();
         let mut changed = false;
         for (node, index) in more {
-            let entry = known.entry(*node).or_default();
+            let entry = indexes.entry(*node).or_default();
             changed |= *entry < *index;
             *entry = (*entry).max(*index);
         }
@@ -50,7 +50,7 @@ impl AckTable {
             return Ok(());
         }
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, KEY, Form { indexes: known.clone() }.encode_to_vec());
+        batch.put(Column::RaftMeta, META_KEY, Form { indexes: indexes.clone() }.encode_to_vec());
         self.store.write(batch)
     }
 
@@ -60,12 +60,12 @@ impl AckTable {
 
     /// Returns the known indexes of these nodes.
     pub(crate) fn indexes_of(&self, nodes: impl Iterator<Item = u64>) -> BTreeMap<u64, u64> {
-        let known = self.lock();
-        nodes.filter_map(|node| Some((node, *known.get(&node)?))).collect()
+        let indexes = self.lock();
+        nodes.filter_map(|node| Some((node, *indexes.get(&node)?))).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.indexes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::task::JoinHandle;
 
-use crate::barrier::{ConfirmLeader, ConfirmView};
+use crate::barrier::{ReadIndexRound, ViewRound};
 use crate::node_core::Core;
 use crate::options::Timings;
-use crate::rounds::Rounds;
+use crate::rounds::RoundRunner;
 
 /// How long requests wait for a leader. After that long without one, they fail immediately.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
@@ -20,17 +20,18 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const UNFIT_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// How far the Region's time may be ahead of all clocks before an error is logged. The Region's
 /// time never goes back, even when the clocks are corrected.
-const MAX_AHEAD_MS: u64 = 60_000;
+const MAX_TIME_AHEAD_MS: u64 = 60_000;
 /// How often a node checks its free disk space.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
-    let view_rounds = ConfirmView::new(Arc::clone(core));
-    let view_rounds = Rounds::new(Arc::clone(&core.view_rounds), view_rounds, clock(), LEADER_WAIT);
+    let view_rounds = ViewRound::new(Arc::clone(core));
+    let view_rounds =
+        RoundRunner::new(Arc::clone(&core.view_rounds), view_rounds, clock(), LEADER_WAIT);
     // These rounds do not wait for a leader, because the requesting node does that.
-    let read_index_rounds = ConfirmLeader::new(Arc::clone(core));
-    let read_index_rounds = Rounds::new(
+    let read_index_rounds = ReadIndexRound::new(Arc::clone(core));
+    let read_index_rounds = RoundRunner::new(
         Arc::clone(&core.read_index_rounds),
         read_index_rounds,
         clock(),
@@ -53,7 +54,7 @@ async fn compare_clocks(core: Arc<Core>) {
     loop {
         tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
         let ahead_ms = core.compare_clocks().await;
-        let is_ahead = ahead_ms > MAX_AHEAD_MS;
+        let is_ahead = ahead_ms > MAX_TIME_AHEAD_MS;
         if is_ahead && !was_ahead {
             tracing::error!(
                 ahead_ms,
@@ -72,10 +73,11 @@ async fn avoid_leading_if_unfit(core: Arc<Core>) {
     loop {
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
-        let may_lead = !unfit || core.leads() || core.leader_silent_for(UNFIT_ELECTION_DELAY).await;
+        let may_lead =
+            !unfit || core.is_leader() || core.leader_silent_for(UNFIT_ELECTION_DELAY).await;
         core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_cleared());
         if unfit {
-            core.hand_over_to_healthier_member().await;
+            core.transfer_to_healthier_member().await;
         }
     }
 }
@@ -111,10 +113,10 @@ async fn run_rollback_detection(core: Arc<Core>) {
 async fn make_snapshots(core: Arc<Core>, timings: Timings) {
     let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
     loop {
-        let view = core.published.wait_for(last + timings.snapshot_every).await;
+        let view = core.publisher.wait_for(last + timings.snapshot_every).await;
         let rows = view.row_count() as u64;
         let enough = timings.snapshot_every.max(rows / timings.snapshot_rows_per_entry);
-        let view = core.published.wait_for(last + enough).await;
+        let view = core.publisher.wait_for(last + enough).await;
         last = view.applied();
         // A snapshot that cannot be written would stop the node.
         while core.disk.is_full(core.clock.monotonic()) {

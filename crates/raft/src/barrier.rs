@@ -24,20 +24,20 @@ use openraft::type_config::alias::WatchReceiverOf;
 use tokio::time::{Instant, timeout_at};
 
 use crate::node_core::Core;
-use crate::requests::{NotLeading, Unavailable};
-use crate::rounds::Confirm;
-use crate::seams::Link;
+use crate::requests::{NotLeader, Unavailable};
+use crate::rounds::Round;
+use crate::traits::Traffic;
 use crate::types::{LogId, StoredMembership, TypeConfig, Vote};
 
 type ServerMetricsWatch = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
 /// The barrier round of any node: gets a read index, and waits until the View includes it.
-pub(crate) struct ConfirmView {
+pub(crate) struct ViewRound {
     core: Arc<Core>,
     server_metrics: ServerMetricsWatch,
 }
 
-impl ConfirmView {
+impl ViewRound {
     pub(crate) fn new(core: Arc<Core>) -> Self {
         Self { server_metrics: core.raft.server_metrics(), core }
     }
@@ -53,7 +53,7 @@ impl ConfirmView {
                 error => error,
             });
         }
-        let peer = self.core.peers.get(leader, &member, Link::Heartbeat);
+        let peer = self.core.peers.get(leader, &member, Traffic::Heartbeat);
         let limit = attempt.saturating_duration_since(self.core.clock.monotonic());
         let began = self.core.clock.monotonic();
         match peer.read_index(limit).await {
@@ -62,7 +62,7 @@ impl ConfirmView {
                 metrics::histogram!("keystead_raft_read_index_seconds").record(took);
                 Ok(index)
             }
-            Ok(Err(NotLeading { .. })) => Err(Unavailable::NoLeader),
+            Ok(Err(NotLeader { .. })) => Err(Unavailable::NoLeader),
             Err(error) => {
                 tracing::debug!(%error, %leader, "the leader confirmed nothing");
                 Err(Unavailable::NoLeader)
@@ -72,12 +72,12 @@ impl ConfirmView {
 }
 
 #[async_trait::async_trait]
-impl Confirm for ConfirmView {
-    type Proof = Arc<View>;
+impl Round for ViewRound {
+    type Output = Arc<View>;
 
     async fn confirm(&self, attempt: Instant, latest: Instant) -> Result<Arc<View>, Unavailable> {
         let index = self.read_index(attempt).await?;
-        let applied = self.core.published.wait_for(index);
+        let applied = self.core.publisher.wait_for(index);
         timeout_at(latest, applied).await.map_err(|_| Unavailable::Timeout)
     }
 
@@ -87,7 +87,7 @@ impl Confirm for ConfirmView {
 }
 
 /// The barrier round of the leader: confirms its leadership, and returns the read index.
-pub(crate) struct ConfirmLeader {
+pub(crate) struct ReadIndexRound {
     core: Arc<Core>,
     server_metrics: ServerMetricsWatch,
 }
@@ -99,7 +99,7 @@ struct LeaderState {
     membership: Arc<StoredMembership>,
 }
 
-impl ConfirmLeader {
+impl ReadIndexRound {
     pub(crate) fn new(core: Arc<Core>) -> Self {
         Self { server_metrics: core.raft.server_metrics(), core }
     }
@@ -115,8 +115,8 @@ impl ConfirmLeader {
 }
 
 #[async_trait::async_trait]
-impl Confirm for ConfirmLeader {
-    type Proof = u64;
+impl Round for ReadIndexRound {
+    type Output = u64;
 
     async fn confirm(&self, attempt: Instant, _latest: Instant) -> Result<u64, Unavailable> {
         let leader_state = self.leader_state().await?;
@@ -150,7 +150,7 @@ async fn majority_follows(
     let mut answers: FuturesUnordered<_> = others
         .filter_map(|id| {
             let member = membership.membership().get_node(&id)?;
-            let peer = core.peers.get(NodeId(id), member, Link::Heartbeat);
+            let peer = core.peers.get(NodeId(id), member, Traffic::Heartbeat);
             Some(async move { (id, peer.confirm(vote, limit).await) })
         })
         .collect();
@@ -164,7 +164,7 @@ async fn majority_follows(
     while !enough(&followers) {
         let Some((id, answer)) = answers.next().await else { return false };
         let Ok(answer) = answer else { continue };
-        core.time.report(NodeId(id), answer.clock, asked, core.clock.boottime());
+        core.time.record_clock(NodeId(id), answer.clock, asked, core.clock.boottime());
         if answer.follows {
             followers.push(id);
         }

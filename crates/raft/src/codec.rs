@@ -22,11 +22,11 @@ pub(crate) struct Codec {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
     #[error("the {0} could not be encrypted")]
-    Seal(&'static str),
+    Encrypt(&'static str),
     #[error(
         "the {0} cannot be decrypted: it is damaged, misplaced, or sealed with another root key"
     )]
-    Open(&'static str),
+    Decrypt(&'static str),
     #[error(
         "the root key of the cluster was rotated: restart this node and unseal it with one of the \
         new seals"
@@ -54,7 +54,7 @@ impl Codec {
     }
 
     /// Returns a codec that encrypts with the root key that these seals wrap.
-    pub(crate) fn for_seals(&self, sealed: &[SealedRoot]) -> Self {
+    pub(crate) fn for_sealed_roots(&self, sealed: &[SealedRoot]) -> Self {
         let keyring = self.keyring.until_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }
@@ -67,45 +67,53 @@ impl Codec {
         self.keyring.switch_root(sealed, self.cluster_id).map_err(|_| CodecError::RootRotated)
     }
 
-    pub(crate) fn seal_command(&self, id: &[u8; 16], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.seal(Purpose::LogPayload, &self.associated_data(id), plain, "log payload")
+    pub(crate) fn encrypt_command(
+        &self,
+        id: &[u8; 16],
+        plain: &[u8],
+    ) -> Result<Vec<u8>, CodecError> {
+        self.encrypt(Purpose::LogPayload, &self.associated_data(id), plain, "log payload")
     }
 
-    pub(crate) fn open_command(&self, id: &[u8; 16], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.open(Purpose::LogPayload, &self.associated_data(id), sealed, "log payload")
+    pub(crate) fn decrypt_command(
+        &self,
+        id: &[u8; 16],
+        sealed: &[u8],
+    ) -> Result<Vec<u8>, CodecError> {
+        self.decrypt(Purpose::LogPayload, &self.associated_data(id), sealed, "log payload")
     }
 
-    pub(crate) fn seal_row(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.seal(Purpose::StateValue, key, plain, "state value")
+    pub(crate) fn encrypt_row(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
+        self.encrypt(Purpose::StateValue, key, plain, "state value")
     }
 
-    pub(crate) fn open_row(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.open(Purpose::StateValue, key, sealed, "state value")
+    pub(crate) fn decrypt_row(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
+        self.decrypt(Purpose::StateValue, key, sealed, "state value")
     }
 
-    pub(crate) fn seal_record(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.seal(Purpose::Snapshot, &self.associated_data(key), plain, "snapshot record")
+    pub(crate) fn encrypt_record(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
+        self.encrypt(Purpose::Snapshot, &self.associated_data(key), plain, "snapshot record")
     }
 
-    pub(crate) fn open_record(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.open(Purpose::Snapshot, &self.associated_data(key), sealed, "snapshot record")
+    pub(crate) fn decrypt_record(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
+        self.decrypt(Purpose::Snapshot, &self.associated_data(key), sealed, "snapshot record")
     }
 
     fn associated_data(&self, place: &[u8]) -> Vec<u8> {
         [self.cluster_id.bytes(), place].concat()
     }
 
-    fn seal(
+    fn encrypt(
         &self,
         purpose: Purpose,
         binding: &[u8],
         plain: &[u8],
         what: &'static str,
     ) -> Result<Vec<u8>, CodecError> {
-        self.keyring.seal_value(purpose, binding, plain).map_err(|_| CodecError::Seal(what))
+        self.keyring.seal_value(purpose, binding, plain).map_err(|_| CodecError::Encrypt(what))
     }
 
-    fn open(
+    fn decrypt(
         &self,
         purpose: Purpose,
         binding: &[u8],
@@ -115,7 +123,7 @@ impl Codec {
         let mut plain = self
             .keyring
             .open_value(purpose, binding, sealed)
-            .map_err(|_| CodecError::Open(what))?;
+            .map_err(|_| CodecError::Decrypt(what))?;
         Ok(std::mem::take(&mut *plain))
     }
 }

@@ -22,10 +22,10 @@ use tokio::time::{sleep, timeout};
 use crate::blocking::run_blocking;
 use crate::divergence::{Comparison, DivergenceMark, Verdict};
 use crate::node_core::Core;
-use crate::seams::Link;
+use crate::traits::Traffic;
 
 /// The time between two comparisons.
-const INTERVAL: Duration = Duration::from_secs(2);
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a member waits to apply the index whose digest was requested.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member may take to answer.
@@ -35,20 +35,20 @@ impl Core {
     /// Returns this node's digest at a log index. Returns `None` if the node is far behind or far
     /// ahead of that index, or has restarted since applying it.
     pub(crate) async fn digest_at(&self, index: u64) -> Option<StateDigest> {
-        timeout(CATCH_UP_TIMEOUT, self.published.wait_for(index)).await.ok()?;
-        self.published.digest_at(index)
+        timeout(CATCH_UP_TIMEOUT, self.publisher.wait_for(index)).await.ok()?;
+        self.publisher.digest_at(index)
     }
 
     pub(crate) async fn compare_states_forever(&self) {
         if let Some(mark) = self.divergence.mark() {
             log_divergence(mark.index);
         }
-        self.published.wait_for(0).await;
+        self.publisher.wait_for(0).await;
         loop {
             let state_lock = self.divergence.state_lock.lock().await;
             self.compare_states().await;
             drop(state_lock);
-            sleep(INTERVAL).await;
+            sleep(COMPARISON_INTERVAL).await;
         }
     }
 
@@ -65,7 +65,7 @@ impl Core {
         let (index, members) = (comparison.index, self.member_names(comparison.differing()));
         match verdict {
             Verdict::Diverged if !self.divergence.has_diverged() => {
-                self.stop_serving(DivergenceMark { index, digest: comparison.own }).await;
+                self.stop_serving(DivergenceMark { index, digest: comparison.own_digest }).await;
             }
             Verdict::Agrees if self.divergence.is_repair_source.load(Ordering::Relaxed) => {
                 tracing::info!(index, "the majority has taken the state of this node");
@@ -86,7 +86,7 @@ impl Core {
     }
 
     pub(crate) async fn collect_digests(&self) -> Comparison {
-        let (view, membership) = (self.published.view(), self.membership());
+        let (view, membership) = (self.publisher.view(), self.membership());
         let (index, own) = (view.applied(), view.digest());
         drop(view);
         let asked = membership.membership().nodes().map(|(id, member)| async move {
@@ -95,7 +95,7 @@ impl Core {
                 return Some((id, own));
             }
             let answer =
-                self.peers.get(id, member, Link::Request).digest(index, REQUEST_TIMEOUT).await;
+                self.peers.get(id, member, Traffic::Request).digest(index, REQUEST_TIMEOUT).await;
             let answer = answer.inspect_err(|error| {
                 tracing::debug!(%error, %member, "a member did not send its digest");
             });
@@ -108,7 +108,7 @@ impl Core {
     async fn stop_serving(&self, mark: DivergenceMark) {
         log_divergence(mark.index);
         self.set_mark(Some(mark)).await;
-        self.hand_over_to_healthier_member().await;
+        self.transfer_to_healthier_member().await;
         // The next entries may overwrite the records that differ.
         if let Err(error) = self.archive_state().await {
             tracing::warn!(%error, "cannot keep a copy of the diverged state");
@@ -129,11 +129,11 @@ impl Core {
             return Err(io::Error::other("the disk of this node is full"));
         }
         let (view, term) =
-            (self.published.view(), self.server_metrics.borrow_watched().vote.leader_id.term);
+            (self.publisher.view(), self.server_metrics.borrow_watched().vote.leader_id.term);
         let present = DivergenceMark { index: view.applied(), digest: view.digest() };
         let DivergenceMark { index, digest } = self.divergence.mark().unwrap_or(present);
         let name = format!("{index}-{:.8}", digest.to_string());
-        run_blocking(true, move || archive.keep(&name, &view, term).map(Some)).await
+        run_blocking(true, move || archive.save(&name, &view, term).map(Some)).await
     }
 
     /// Returns the names of these members, separated by commas.

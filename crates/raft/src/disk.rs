@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 const GIB: u64 = 1 << 30;
 /// The name of the file in the data directory that reserves space.
-const RESERVE: &str = "reserve";
+const RESERVE_FILE: &str = "reserve";
 /// The maximum size of the reserve file.
-const MAX_RESERVE: u64 = 64 << 20;
+const MAX_RESERVE_BYTES: u64 = 64 << 20;
 /// How long a measurement of the free space is cached.
 const CACHE_TTL: Duration = Duration::from_millis(500);
 
@@ -45,14 +45,14 @@ pub struct DiskGuard {
     probe: Option<Probe>,
     min_free: MinFree,
     reserve: Option<PathBuf>,
-    last: Mutex<Option<(Instant, bool)>>,
+    last_check: Mutex<Option<(Instant, bool)>>,
 }
 
 impl DiskGuard {
     /// Monitors the file system of this directory, and reserves some of its space.
-    pub fn of_folder(folder: &Path, min_free: MinFree) -> Self {
-        let (probed, reserve) = (folder.to_owned(), Some(folder.join(RESERVE)));
-        Self { reserve, ..Self::with_probe(move || space_of(&probed), min_free) }
+    pub fn for_folder(folder: &Path, min_free: MinFree) -> Self {
+        let (probed, reserve) = (folder.to_owned(), Some(folder.join(RESERVE_FILE)));
+        Self { reserve, ..Self::with_probe(move || disk_space(&probed), min_free) }
     }
 
     /// Monitors the space that `probe` reports.
@@ -60,13 +60,13 @@ impl DiskGuard {
         probe: impl Fn() -> io::Result<Space> + Send + Sync + 'static,
         min_free: MinFree,
     ) -> Self {
-        Self { probe: Some(Box::new(probe)), min_free, reserve: None, last: Mutex::new(None) }
+        Self { probe: Some(Box::new(probe)), min_free, reserve: None, last_check: Mutex::new(None) }
     }
 
     /// Monitors nothing. Used by nodes that do not write to a disk.
     pub fn disabled() -> Self {
         let min_free = MinFree::default();
-        Self { probe: None, min_free, reserve: None, last: Mutex::new(None) }
+        Self { probe: None, min_free, reserve: None, last_check: Mutex::new(None) }
     }
 
     /// Releases the reserve if the disk is too full for the node to start.
@@ -77,8 +77,8 @@ impl DiskGuard {
     /// Whether the free space is below the minimum. A failed measurement counts as a full disk.
     pub(crate) fn is_full(&self, now: Instant) -> bool {
         let Some(probe) = &self.probe else { return false };
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((at, full)) = *last
+        let mut last_check = self.last_check.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((at, full)) = *last_check
             && now.saturating_duration_since(at) < CACHE_TTL
         {
             return full;
@@ -93,14 +93,14 @@ impl DiskGuard {
                 true
             }
         };
-        match last.map(|(_, before)| before) {
+        match last_check.map(|(_, before)| before) {
             None | Some(false) if full => {
                 tracing::warn!("the disk has too little free space: this node takes no changes");
             }
             Some(true) if !full => tracing::info!("the disk has enough free space again"),
             _ => {}
         }
-        *last = Some((now, full));
+        *last_check = Some((now, full));
         full
     }
 
@@ -108,7 +108,7 @@ impl DiskGuard {
     fn update_reserve(&self, space: Space) {
         let Some(path) = &self.reserve else { return };
         let min_free = self.min_free.bytes(space.total);
-        let bytes = MAX_RESERVE.min(min_free / 4);
+        let bytes = MAX_RESERVE_BYTES.min(min_free / 4);
         let changed = match path.exists() {
             true if space.free < bytes => {
                 tracing::warn!(
@@ -156,7 +156,7 @@ impl MinFree {
     }
 }
 
-fn space_of(folder: &Path) -> io::Result<Space> {
+fn disk_space(folder: &Path) -> io::Result<Space> {
     let stat = rustix::fs::statvfs(folder)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
     Ok(Space { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
@@ -196,7 +196,7 @@ mod tests {
         let seen = Arc::clone(&free);
         let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 1 << 30 });
         let mut guard = DiskGuard::with_probe(probe, MinFree::Bytes(40 << 20));
-        let file = folder.path().join(RESERVE);
+        let file = folder.path().join(RESERVE_FILE);
         guard.reserve = Some(file.clone());
         let start = Instant::now();
         let full = |free_mib: u64, looks: u32| {
@@ -217,10 +217,10 @@ mod tests {
 
     #[test]
     fn measures_free_space_of_a_real_directory() {
-        let space = space_of(Path::new("/")).unwrap();
+        let space = disk_space(Path::new("/")).unwrap();
         assert!(space.total > 0 && space.free <= space.total);
         assert!(
-            DiskGuard::of_folder(Path::new("/absent"), MinFree::Bytes(0)).is_full(Instant::now())
+            DiskGuard::for_folder(Path::new("/absent"), MinFree::Bytes(0)).is_full(Instant::now())
         );
     }
 }

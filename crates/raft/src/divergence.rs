@@ -10,10 +10,10 @@ use keystead_state::StateDigest;
 use keystead_types::NodeId;
 
 use crate::blocking::run_blocking;
-use crate::seams::{Batch, Column, Store};
+use crate::traits::{Batch, Column, Store};
 
 /// The `raft_meta` key of the [`DivergenceMark`]. The value is the index followed by the digest.
-const KEY: [u8; 1] = [0x09];
+const META_KEY: [u8; 1] = [0x09];
 
 /// The result of a comparison, for the node that made it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Comparison {
     /// The log index.
     pub index: u64,
     /// The digest of this node.
-    pub own: StateDigest,
+    pub own_digest: StateDigest,
     /// The digest that a majority of the voters has.
     pub majority: Option<StateDigest>,
     /// The members that answered, this node among them.
@@ -58,7 +58,7 @@ impl Comparison {
     /// each.
     pub(crate) fn new(
         index: u64,
-        own: StateDigest,
+        own_digest: StateDigest,
         digests: Vec<(NodeId, StateDigest)>,
         voters: &[BTreeSet<u64>],
     ) -> Self {
@@ -70,13 +70,13 @@ impl Comparison {
             .iter()
             .map(|(_, digest)| *digest)
             .find(|digest| !voters.is_empty() && voters.iter().all(|set| is_majority(digest, set)));
-        Self { index, own, majority, digests }
+        Self { index, own_digest, majority, digests }
     }
 
     /// Returns the verdict for this node.
     pub fn verdict(&self) -> Verdict {
         match self.majority {
-            Some(majority) if majority == self.own => Verdict::Agrees,
+            Some(majority) if majority == self.own_digest => Verdict::Agrees,
             Some(_) => Verdict::Diverged,
             None if self.differing().next().is_some() => Verdict::NoMajority,
             None => Verdict::Unconfirmed,
@@ -90,7 +90,7 @@ impl Comparison {
 
     /// The members whose state differs from that of this node.
     pub fn differing(&self) -> impl Iterator<Item = NodeId> {
-        self.digests.iter().filter(|(_, digest)| *digest != self.own).map(|(id, _)| *id)
+        self.digests.iter().filter(|(_, digest)| *digest != self.own_digest).map(|(id, _)| *id)
     }
 }
 
@@ -124,13 +124,13 @@ pub(crate) struct Divergence {
     /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
     pub(crate) state_lock: tokio::sync::Mutex<()>,
     /// Held during a repair.
-    pub(crate) repairing: tokio::sync::Mutex<()>,
+    pub(crate) repair_lock: tokio::sync::Mutex<()>,
 }
 
 impl Divergence {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a stored digest is damaged");
-        let stored = store.get(Column::RaftMeta, &KEY)?;
+        let stored = store.get(Column::RaftMeta, &META_KEY)?;
         let mark =
             stored.map(|bytes| DivergenceMark::decode(&bytes).ok_or_else(damaged)).transpose()?;
         Ok(Self {
@@ -139,7 +139,7 @@ impl Divergence {
             last: ArcSwapOption::empty(),
             is_repair_source: AtomicBool::new(false),
             state_lock: tokio::sync::Mutex::new(()),
-            repairing: tokio::sync::Mutex::new(()),
+            repair_lock: tokio::sync::Mutex::new(()),
         })
     }
 
@@ -162,10 +162,11 @@ impl Divergence {
         self.mark.store(mark.map(Arc::new));
         let (mut batch, store) = (Batch::default(), Arc::clone(&self.store));
         match mark {
-            Some(mark) => batch.put(Column::RaftMeta, KEY, mark.encode()),
-            None => batch.delete(Column::RaftMeta, KEY),
+            Some(mark) => batch.put(Column::RaftMeta, META_KEY, mark.encode()),
+            None => batch.delete(Column::RaftMeta, META_KEY),
         }
-        run_blocking(store.blocks(), move || store.write(batch).and_then(|()| store.sync())).await
+        run_blocking(store.is_blocking(), move || store.write(batch).and_then(|()| store.sync()))
+            .await
     }
 }
 

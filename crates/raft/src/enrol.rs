@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use keystead_types::NodeId;
 
 use crate::node::Node;
-use crate::requests::{Change, ChangeError, Standing};
-use crate::seams::Link;
+use crate::requests::{Change, ChangeError, MembershipStatus};
+use crate::traits::Traffic;
 
 /// How long a seed may take to answer.
 const SEED_TIMEOUT: Duration = Duration::from_secs(12);
@@ -17,7 +17,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ChangeError`].
-    pub fn change(&self, change: Change) -> BoxFuture<'_, Result<Standing, ChangeError>> {
+    pub fn change(&self, change: Change) -> BoxFuture<'_, Result<MembershipStatus, ChangeError>> {
         Box::pin(self.core.change(change))
     }
 
@@ -31,11 +31,11 @@ impl Node {
         &'a self,
         seeds: &'a [String],
         learner: bool,
-    ) -> BoxFuture<'a, Result<Standing, ChangeError>> {
+    ) -> BoxFuture<'a, Result<MembershipStatus, ChangeError>> {
         Box::pin(async move {
             let (id, member) = (self.core.node_id, self.core.member.clone());
             let returning = self.core.is_committed_member(id).await;
-            self.change_through(seeds, Change::Enrol { id, member, learner, returning }).await
+            self.change_via_seeds(seeds, Change::Enrol { id, member, learner, returning }).await
         })
     }
 
@@ -47,23 +47,23 @@ impl Node {
             if !self.core.is_committed_member(id).await {
                 return self.core.removed_members.contains(id);
             }
-            let answer = self.change_through(seeds, Change::Stay(id)).await;
+            let answer = self.change_via_seeds(seeds, Change::CheckMembership(id)).await;
             matches!(answer, Err(ChangeError::Refused(_)))
         })
     }
 
     /// Sends a change to the leader, or to the seeds if no leader is known.
-    async fn change_through(
+    async fn change_via_seeds(
         &self,
         seeds: &[String],
         change: Change,
-    ) -> Result<Standing, ChangeError> {
+    ) -> Result<MembershipStatus, ChangeError> {
         let mut result = self.core.change(change.clone()).await;
         for seed in seeds {
             if !matches!(result, Err(ChangeError::NoLeader { .. })) {
                 break;
             }
-            let peer = self.transport.peer(None, seed, Link::Request);
+            let peer = self.transport.peer(None, seed, Traffic::Request);
             result = peer.change(change.clone(), SEED_TIMEOUT).await.unwrap_or_else(|error| {
                 tracing::debug!(%error, %seed, "a seed gave no answer");
                 Err(ChangeError::NoLeader { leader: None })

@@ -17,7 +17,7 @@ use crate::blocking::run_blocking;
 use crate::log::LogStore;
 use crate::node_core::Core;
 use crate::requests::Unavailable;
-use crate::seams::Store;
+use crate::traits::Store;
 
 /// How often to check whether a step is done. Each check triggers the step again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -32,7 +32,7 @@ pub enum EraseError {
     DiskFull,
     /// A snapshot or the purging of the log takes too long.
     #[error("{0} takes too long")]
-    Slow(&'static str),
+    Timeout(&'static str),
     /// The node is stopping.
     #[error(transparent)]
     Stopped(#[from] Unavailable),
@@ -52,26 +52,30 @@ pub(crate) async fn run(
         return Err(EraseError::DiskFull);
     }
     let deadline = core.clock.monotonic() + ERASE_TIMEOUT;
-    core.published.wait_for(through).await;
+    core.publisher.wait_for(through).await;
     while core.snapshots.current_digest().is_none_or(|(index, _)| index < through) {
         core.raft.trigger().snapshot().await.map_err(|_| Unavailable::Stopped)?;
-        wait(core, deadline, "the snapshot").await?;
+        wait_to_retry(core, deadline, "the snapshot").await?;
     }
     // The leader does not purge entries while it is sending them.
-    while log.purged().is_none_or(|purged| purged < through) {
+    while log.purged_index().is_none_or(|purged| purged < through) {
         core.raft.trigger().purge_log(through).await.map_err(|_| Unavailable::Stopped)?;
-        wait(core, deadline, "purging the log").await?;
+        wait_to_retry(core, deadline, "purging the log").await?;
     }
     let rewritten = Arc::clone(store);
-    Ok(run_blocking(store.blocks(), move || rewritten.rewrite()).await?)
+    Ok(run_blocking(store.is_blocking(), move || rewritten.rewrite()).await?)
 }
 
-async fn wait(core: &Core, deadline: Instant, what: &'static str) -> Result<(), EraseError> {
+async fn wait_to_retry(
+    core: &Core,
+    deadline: Instant,
+    what: &'static str,
+) -> Result<(), EraseError> {
     if core.is_stopping() {
         return Err(Unavailable::Stopped.into());
     }
     if core.clock.monotonic() >= deadline {
-        return Err(EraseError::Slow(what));
+        return Err(EraseError::Timeout(what));
     }
     sleep(POLL_INTERVAL).await;
     Ok(())

@@ -60,7 +60,7 @@ pub(crate) fn crash_point(name: &str) {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     static TARGET: OnceLock<Option<(String, u64)>> = OnceLock::new();
-    static PASSED: AtomicU64 = AtomicU64::new(0);
+    static HIT_COUNT: AtomicU64 = AtomicU64::new(0);
 
     let target = TARGET.get_or_init(|| {
         let setting = std::env::var("KEYSTEAD_CRASH_AT").ok()?;
@@ -69,7 +69,7 @@ pub(crate) fn crash_point(name: &str) {
     });
     if let Some((wanted, count)) = target
         && wanted == name
-        && PASSED.fetch_add(1, Ordering::SeqCst) + 1 == *count
+        && HIT_COUNT.fetch_add(1, Ordering::SeqCst) + 1 == *count
     {
         std::process::abort();
     }

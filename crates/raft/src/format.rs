@@ -6,18 +6,18 @@ use keystead_crypto::seal::SealedRoot;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region};
 use prost::Message;
 
-use crate::peer::Realm;
-use crate::seams::{Batch, Column, Store};
+use crate::peer::ClusterIdentity;
+use crate::traits::{Batch, Column, Store};
 
 /// The newest data directory layout that this version can read, and the one that it writes.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// The key of the node's identity in the column `raft_meta`.
-const KEY: [u8; 1] = [0x01];
+const META_KEY: [u8; 1] = [0x01];
 
 /// The `raft_meta` key of the wrapped root keys, one for each current seal. They are stored apart
 /// from the write-once identity, so that the copy of a removed seal can be deleted.
-const SEALED_ROOTS: [u8; 1] = [0x06];
+const SEALED_ROOTS_KEY: [u8; 1] = [0x06];
 
 /// The bytes before the version, which distinguish a foreign database from a newer format.
 const MAGIC: [u8; 4] = *b"KSTD";
@@ -71,8 +71,8 @@ pub enum FormatError {
 
 impl Format {
     /// Returns the cluster and incarnation that this node belongs to.
-    pub fn realm(&self) -> Realm {
-        Realm { cluster: self.cluster_id, incarnation: self.incarnation }
+    pub fn cluster_identity(&self) -> ClusterIdentity {
+        ClusterIdentity { cluster: self.cluster_id, incarnation: self.incarnation }
     }
 
     /// Reads the format. Returns `None` if the store has none yet.
@@ -80,7 +80,7 @@ impl Format {
     /// # Errors
     /// See [`FormatError`].
     pub fn read(store: &dyn Store) -> Result<Option<Self>, FormatError> {
-        let Some(bytes) = store.get(Column::RaftMeta, &KEY)? else { return Ok(None) };
+        let Some(bytes) = store.get(Column::RaftMeta, &META_KEY)? else { return Ok(None) };
         let damaged = |why: &str| FormatError::Damaged(why.to_owned());
         let rest = bytes.strip_prefix(&MAGIC).ok_or_else(|| damaged("its mark is missing"))?;
         let (version, message) =
@@ -90,7 +90,7 @@ impl Format {
             return Err(FormatError::TooNew { found });
         }
         let form = FormatForm::decode(message).map_err(|error| damaged(&error.to_string()))?;
-        let roots = store.get(Column::RaftMeta, &SEALED_ROOTS)?.unwrap_or_default();
+        let roots = store.get(Column::RaftMeta, &SEALED_ROOTS_KEY)?.unwrap_or_default();
         let roots =
             SealedRootsForm::decode(&roots[..]).map_err(|error| damaged(&error.to_string()))?;
         form.into_format(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
@@ -109,10 +109,10 @@ impl Format {
     }
 
     fn put(&self, store: &dyn Store) -> io::Result<()> {
-        let message = FormatForm::identity(self).encode_to_vec();
+        let message = FormatForm::from_format(self).encode_to_vec();
         let value = [&MAGIC[..], &FORMAT_VERSION.to_be_bytes(), &message].concat();
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, KEY, value);
+        batch.put(Column::RaftMeta, META_KEY, value);
         put_sealed_roots(&mut batch, &self.sealed_roots);
         store.write(batch)?;
         store.sync()
@@ -122,7 +122,7 @@ impl Format {
 /// Stores the wrapped root keys with which the node can be unsealed from now on.
 pub(crate) fn put_sealed_roots(batch: &mut Batch, roots: &[SealedRoot]) {
     let roots = roots.iter().map(Into::into).collect();
-    batch.put(Column::RaftMeta, SEALED_ROOTS, SealedRootsForm { roots }.encode_to_vec());
+    batch.put(Column::RaftMeta, SEALED_ROOTS_KEY, SealedRootsForm { roots }.encode_to_vec());
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -172,7 +172,7 @@ impl From<SealedRootForm> for SealedRoot {
 }
 
 impl FormatForm {
-    fn identity(format: &Format) -> Self {
+    fn from_format(format: &Format) -> Self {
         Self {
             cluster_id: format.cluster_id.bytes().to_vec(),
             node_id: format.node_id.0,
@@ -214,7 +214,7 @@ mod tests {
 
     fn put(store: &MemStore, value: Vec<u8>) {
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, KEY, value);
+        batch.put(Column::RaftMeta, META_KEY, value);
         store.write(batch).unwrap();
     }
 

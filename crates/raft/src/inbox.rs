@@ -18,11 +18,11 @@ use openraft::raft::{
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
-    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
-    Unavailable,
+    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader,
+    ProposeError, Unavailable,
 };
-use crate::seams::{AppendRequests, Confirmation, NoAnswer, PeerSnapshot};
 use crate::stale_commit;
+use crate::traits::{AppendRequests, Confirmation, NoAnswer, PeerSnapshot};
 use crate::types::{Proposal, TypeConfig, Vote};
 
 /// The server side of a node. Each [`Peer`](crate::seams::Peer) request is handled by the method
@@ -48,8 +48,8 @@ impl Inbox {
     }
 
     /// Returns whether a node is a voter, a learner or absent in the effective membership.
-    pub fn standing(&self, id: NodeId) -> Standing {
-        self.0.standing(id)
+    pub fn membership_status(&self, id: NodeId) -> MembershipStatus {
+        self.0.membership_status(id)
     }
 
     /// Whether a node was removed from the cluster.
@@ -157,14 +157,14 @@ impl Inbox {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn read_index(&self, limit: Duration) -> Answer<Result<u64, NotLeading>> {
-        if !self.0.leads() {
-            return Ok(Err(NotLeading { leader: self.0.leader().map(|(id, _)| id) }));
+    pub async fn read_index(&self, limit: Duration) -> Answer<Result<u64, NotLeader>> {
+        if !self.0.is_leader() {
+            return Ok(Err(NotLeader { leader: self.0.leader().map(|(id, _)| id) }));
         }
         match self.0.read_index(self.0.clock.monotonic() + limit).await {
             Ok(index) => Ok(Ok(index)),
             Err(Unavailable::Stopped) => Err(NoAnswer(Unavailable::Stopped.to_string())),
-            Err(_) => Ok(Err(NotLeading { leader: None })),
+            Err(_) => Ok(Err(NotLeader { leader: None })),
         }
     }
 
@@ -232,7 +232,11 @@ impl Inbox {
     ///
     /// # Errors
     /// See [`ChangeError`].
-    pub async fn change(&self, change: Change, forwarded: bool) -> Result<Standing, ChangeError> {
+    pub async fn change(
+        &self,
+        change: Change,
+        forwarded: bool,
+    ) -> Result<MembershipStatus, ChangeError> {
         if forwarded { self.0.change_as_leader(change).await } else { self.0.change(change).await }
     }
 }

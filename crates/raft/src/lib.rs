@@ -7,13 +7,14 @@
 //! ```
 //!
 //! No other crate names openraft or RocksDB. A [`Node`] reaches time, randomness, peers and the
-//! disk through the traits in [`seams`].
+//! disk through the traits in [`traits`].
 #![forbid(unsafe_code)]
 
 mod acknowledged;
 mod background;
 mod barrier;
 mod blocking;
+mod cluster_identity;
 mod codec;
 mod compare;
 mod disk;
@@ -37,7 +38,6 @@ mod peers;
 #[cfg(test)]
 mod pitfall_tests;
 mod propose;
-mod realm;
 mod removed_members;
 mod repair;
 mod requests;
@@ -46,7 +46,6 @@ mod root_rotation;
 mod rounds;
 #[cfg(feature = "testkit")]
 mod runtime;
-pub mod seams;
 mod snapshot_data;
 mod stale_commit;
 mod status;
@@ -54,6 +53,7 @@ mod status;
 mod storage_suite;
 mod store;
 mod time;
+pub mod traits;
 mod types;
 mod versions;
 mod wire;
@@ -65,14 +65,14 @@ pub use erase::EraseError;
 pub use failpoint::CRASH_POINTS;
 pub use format::{FORMAT_VERSION, Format, FormatError};
 pub use inbox::Inbox;
-pub use machine::{SnapshotStore, at_rest};
+pub use machine::{SnapshotStore, offline};
 pub use member::Member;
 pub use node::{InitialiseError, Node, StartError};
 pub use options::{NodeOptions, Reads, Timings};
-pub use repair::{RepairError, Repaired};
+pub use repair::{RepairError, RepairReport};
 pub use requests::{
-    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
-    Unavailable,
+    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader,
+    ProposeError, Unavailable,
 };
 #[cfg(feature = "testkit")]
 pub use runtime::{SeedableRuntime, seed_elections};

@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::member::Member;
 use crate::node_core::Core;
-use crate::requests::{Change, ChangeError, Standing};
-use crate::seams::Link;
+use crate::requests::{Change, ChangeError, MembershipStatus};
+use crate::traits::Traffic;
 use crate::types::{StoredMembership, TypeConfig};
 
 /// The maximum number of entries by which a learner may lag and still be promoted.
@@ -31,11 +31,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// Makes a change through the current leader.
-    pub(crate) async fn change(&self, change: Change) -> Result<Standing, ChangeError> {
+    pub(crate) async fn change(&self, change: Change) -> Result<MembershipStatus, ChangeError> {
         match self.leader() {
             Some((id, _)) if id == self.node_id => self.change_as_leader(change).await,
             Some((id, member)) => {
-                let peer = self.peers.get(id, &member, Link::Request);
+                let peer = self.peers.get(id, &member, Traffic::Request);
                 peer.change(change, CHANGE_TIMEOUT).await.unwrap_or_else(|error| {
                     tracing::debug!(%error, leader = %id, "the leader gave no answer to a change");
                     Err(ChangeError::NoLeader { leader: Some(id) })
@@ -46,8 +46,11 @@ impl Core {
     }
 
     /// Makes a change on this node, which must lead.
-    pub(crate) async fn change_as_leader(&self, change: Change) -> Result<Standing, ChangeError> {
-        if !self.leads() {
+    pub(crate) async fn change_as_leader(
+        &self,
+        change: Change,
+    ) -> Result<MembershipStatus, ChangeError> {
+        if !self.is_leader() {
             let leader = self.leader().map(|(id, _)| id);
             return Err(ChangeError::NoLeader { leader });
         }
@@ -55,18 +58,20 @@ impl Core {
             Change::Enrol { id, member, learner, returning } => {
                 // Do not rely on `returning` alone: a removed node may still have a certificate.
                 let was_here = returning || self.removed_members.contains(id);
-                if was_here && self.standing(id) == Standing::Absent {
+                if was_here && self.membership_status(id) == MembershipStatus::Absent {
                     return removed_error(id);
                 }
                 self.enrol(id, member, learner).await
             }
-            Change::Stay(id) => {
+            Change::CheckMembership(id) => {
                 // Confirm leadership first: a deposed leader may not know of a new member.
                 let confirmed = self.read_index(self.clock.monotonic() + CHANGE_TIMEOUT).await;
                 confirmed.map_err(|_| ChangeError::NoLeader { leader: None })?;
-                match self.standing(id) {
+                match self.membership_status(id) {
                     // An uncommitted removal may still be lost, so it does not count.
-                    Standing::Absent if !self.is_committed_member(id).await => removed_error(id),
+                    MembershipStatus::Absent if !self.is_committed_member(id).await => {
+                        removed_error(id)
+                    }
                     standing => Ok(standing),
                 }
             }
@@ -77,14 +82,14 @@ impl Core {
     }
 
     /// Returns the standing of a node in the effective membership.
-    pub(crate) fn standing(&self, id: NodeId) -> Standing {
+    pub(crate) fn membership_status(&self, id: NodeId) -> MembershipStatus {
         let membership = self.membership();
         if membership.voter_ids().any(|voter| voter == id.0) {
-            Standing::Voter
+            MembershipStatus::Voter
         } else if membership.membership().get_node(&id.0).is_some() {
-            Standing::Learner
+            MembershipStatus::Learner
         } else {
-            Standing::Absent
+            MembershipStatus::Absent
         }
     }
 
@@ -103,11 +108,11 @@ impl Core {
         id: NodeId,
         member: Member,
         learner: bool,
-    ) -> Result<Standing, ChangeError> {
+    ) -> Result<MembershipStatus, ChangeError> {
         let membership = self.membership();
         let known = membership.membership().get_node(&id.0);
-        match (self.standing(id), known) {
-            (Standing::Absent, _) => {
+        match (self.membership_status(id), known) {
+            (MembershipStatus::Absent, _) => {
                 self.members_to_replace(id, &member.name)?;
                 tracing::info!(node = %id, %member, "added a learner");
                 let nodes = [(id.0, member)].into_iter().collect();
@@ -118,34 +123,36 @@ impl Core {
                 let nodes = [(id.0, member)].into_iter().collect();
                 self.apply_change(ChangeMembers::SetNodes(nodes)).await?;
             }
-            (Standing::Learner, _) if !learner && self.has_caught_up(id) => {
+            (MembershipStatus::Learner, _) if !learner && self.has_caught_up(id) => {
                 return self.promote(id).await;
             }
             // The node's promotion was interrupted, and nothing else would complete it.
-            (Standing::Voter, _)
+            (MembershipStatus::Voter, _)
                 if is_joint(&membership) && next_voters(&membership).contains(&id.0) =>
             {
                 return self.promote(id).await;
             }
             _ => {}
         }
-        Ok(self.standing(id))
+        Ok(self.membership_status(id))
     }
 
     /// Promotes a learner to voter, and removes a dead member of the same name.
-    async fn promote(&self, id: NodeId) -> Result<Standing, ChangeError> {
+    async fn promote(&self, id: NodeId) -> Result<MembershipStatus, ChangeError> {
         let membership = self.membership();
-        match self.standing(id) {
-            Standing::Voter if !is_joint(&membership) => return Ok(Standing::Voter),
-            Standing::Voter => {}
-            Standing::Absent => return Err(not_a_member(id)),
-            Standing::Learner if !self.has_caught_up(id) => {
+        match self.membership_status(id) {
+            MembershipStatus::Voter if !is_joint(&membership) => {
+                return Ok(MembershipStatus::Voter);
+            }
+            MembershipStatus::Voter => {}
+            MembershipStatus::Absent => return Err(not_a_member(id)),
+            MembershipStatus::Learner if !self.has_caught_up(id) => {
                 return refused(format!("node {id} has not caught up with the log yet"));
             }
-            Standing::Learner if self.has_diverged(id).await => {
+            MembershipStatus::Learner if self.has_diverged(id).await => {
                 return refused(format!("node {id} has diverged: repair it before it gets a vote"));
             }
-            Standing::Learner => {}
+            MembershipStatus::Learner => {}
         }
         let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
         let replaced = self.members_to_replace(id, &name.unwrap_or_default())?;
@@ -159,31 +166,31 @@ impl Core {
         self.apply_change(change).await?;
         let stale: BTreeSet<u64> = replaced
             .into_iter()
-            .filter(|old| self.standing(NodeId(*old)) == Standing::Learner)
+            .filter(|old| self.membership_status(NodeId(*old)) == MembershipStatus::Learner)
             .collect();
         if !stale.is_empty() {
             self.apply_change(ChangeMembers::RemoveNodes(stale)).await?;
         }
-        Ok(self.standing(id))
+        Ok(self.membership_status(id))
     }
 
-    async fn remove(&self, id: NodeId) -> Result<Standing, ChangeError> {
+    async fn remove(&self, id: NodeId) -> Result<MembershipStatus, ChangeError> {
         let one = BTreeSet::from([id.0]);
-        match self.standing(id) {
-            Standing::Absent => return Err(not_a_member(id)),
-            Standing::Learner => self.apply_change(ChangeMembers::RemoveNodes(one)).await?,
-            Standing::Voter if self.membership().voter_ids().count() == 1 => {
+        match self.membership_status(id) {
+            MembershipStatus::Absent => return Err(not_a_member(id)),
+            MembershipStatus::Learner => self.apply_change(ChangeMembers::RemoveNodes(one)).await?,
+            MembershipStatus::Voter if self.membership().voter_ids().count() == 1 => {
                 return refused("the only voter cannot be removed".into());
             }
-            Standing::Voter if id == self.node_id => {
+            MembershipStatus::Voter if id == self.node_id => {
                 return refused(
                     "the leader cannot be removed: transfer the leadership first".into(),
                 );
             }
-            Standing::Voter => self.apply_change(ChangeMembers::RemoveVoters(one)).await?,
+            MembershipStatus::Voter => self.apply_change(ChangeMembers::RemoveVoters(one)).await?,
         }
         tracing::info!(node = %id, "removed a member");
-        Ok(self.standing(id))
+        Ok(self.membership_status(id))
     }
 
     /// Returns the other members with this name. Fails if one of them is alive.
@@ -236,11 +243,11 @@ impl Core {
         Some(matched)
     }
 
-    async fn transfer(&self, to: Option<NodeId>) -> Result<Standing, ChangeError> {
+    async fn transfer(&self, to: Option<NodeId>) -> Result<MembershipStatus, ChangeError> {
         let membership = self.membership();
         let others = || membership.voter_ids().map(NodeId).filter(|id| *id != self.node_id);
         let to = match to {
-            Some(id) if id == self.node_id => return Ok(Standing::Voter),
+            Some(id) if id == self.node_id => return Ok(MembershipStatus::Voter),
             Some(id) if others().any(|voter| voter == id) && !self.is_alive(id.0) => {
                 return refused(format!("node {id} does not answer and cannot lead"));
             }
@@ -262,14 +269,14 @@ impl Core {
             }
         };
         match timeout(TRANSFER_TIMEOUT, moved).await {
-            Ok(()) => Ok(Standing::Voter),
+            Ok(()) => Ok(MembershipStatus::Voter),
             Err(_) => refused(format!("node {to} did not take the leadership over in time")),
         }
     }
 
     /// Transfers the leadership, if this node leads and another voter can take over.
-    pub(crate) async fn hand_over(&self) {
-        if !self.leads() || self.leads_as_sole_voter() {
+    pub(crate) async fn transfer_leadership(&self) {
+        if !self.is_leader() || self.leads_as_sole_voter() {
             return;
         }
         match self.transfer(None).await {
@@ -280,16 +287,19 @@ impl Core {
 
     /// Transfers the leadership to a healthier member, if there is one. A member with a full disk
     /// counts as healthier than a diverged one, because it still serves reads.
-    pub(crate) async fn hand_over_to_healthier_member(&self) {
-        if !self.leads() || self.leads_as_sole_voter() {
+    pub(crate) async fn transfer_to_healthier_member(&self) {
+        if !self.is_leader() || self.leads_as_sole_voter() {
             return;
         }
         let membership = self.membership();
         let others =
             membership.voter_ids().filter(|id| *id != self.node_id.0 && self.is_alive(*id));
         let asked = others.filter_map(|id| {
-            let peer =
-                self.peers.get(NodeId(id), membership.membership().get_node(&id)?, Link::Request);
+            let peer = self.peers.get(
+                NodeId(id),
+                membership.membership().get_node(&id)?,
+                Traffic::Request,
+            );
             Some(async move { (NodeId(id), peer.member_info(MEMBER_INFO_TIMEOUT).await) })
         });
         let info = futures::future::join_all(asked).await.into_iter();

@@ -16,9 +16,9 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
 use crate::divergence::Divergence;
 use crate::member::Member;
-use crate::seams::{Link, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::snapshot_data::SnapshotData;
 use crate::stale_commit;
+use crate::traits::{NoAnswer, Peer, PeerSnapshot, Traffic, Transport};
 use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
 /// Makes one client per peer and kind of traffic.
@@ -32,7 +32,7 @@ impl Network {
         Self { transport, divergence }
     }
 
-    fn client(&self, target: u64, member: &Member, link: Link) -> Client {
+    fn client(&self, target: u64, member: &Member, link: Traffic) -> Client {
         let peer = self.transport.peer(Some(NodeId(target)), &member.address, link);
         Client { peer, divergence: Arc::clone(&self.divergence) }
     }
@@ -42,15 +42,15 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Client;
 
     async fn new_client(&mut self, target: u64, member: &Member) -> Client {
-        self.client(target, member, Link::Replication)
+        self.client(target, member, Traffic::Replication)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, member: &Member) -> Client {
-        self.client(target, member, Link::Heartbeat)
+        self.client(target, member, Traffic::Heartbeat)
     }
 
     async fn new_snapshot_client(&mut self, target: u64, member: &Member) -> Client {
-        self.client(target, member, Link::Snapshot)
+        self.client(target, member, Traffic::Snapshot)
     }
 }
 

@@ -33,16 +33,16 @@ use crate::network::Network;
 use crate::node_core::Core;
 use crate::options::{NodeOptions, Reads};
 use crate::peers::Peers;
-use crate::requests::{MemberInfo, ProposeError, Standing, Unavailable};
+use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
 use crate::rounds::RoundQueue;
-use crate::seams::{Clock, Link, NoAnswer, Store, Transport};
 use crate::time::ReplicatedTime;
+use crate::traits::{Clock, NoAnswer, Store, Traffic, Transport};
 use crate::types::TypeConfig;
 
 /// The timeout of a reachability check.
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that is its cluster's only voter may take to apply its log at start.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
+const LOG_REPLAY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the first election may take.
 const INITIALISE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a shutdown waits for entries that are being applied.
@@ -99,7 +99,7 @@ impl Node {
     /// Loads the log and the state from the store, and starts taking part in the cluster.
     ///
     /// A sole voter has applied its whole log when this returns. Any other node catches up from its
-    /// peers afterwards; [`Node::barrier`] never returns an outdated View.
+    /// peers afterwards; [`Node::barrier`] waits for that.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -119,10 +119,10 @@ impl Node {
                 Arc::clone(&snapshots),
             )
             .await?;
-            let (published, removed_members) = (machine.published(), machine.removed_members());
-            check_cluster(&published.view(), format.cluster_id)?;
+            let (publisher, removed_members) = (machine.publisher(), machine.removed_members());
+            check_cluster(&publisher.view(), format.cluster_id)?;
             let log = open_log(&store, &health, &clock).await?;
-            snapshots.discard_if_before(log.purged().unwrap_or_default())?;
+            snapshots.discard_if_before(log.purged_index().unwrap_or_default())?;
 
             let replacer = machine.replacer();
             let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
@@ -132,19 +132,19 @@ impl Node {
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
             // Elections stay off until this node is known not to be rolled back.
             raft.runtime_config().elect(false);
-            recover(&raft, format.node_id).await?;
+            replay_log_if_sole_voter(&raft, format.node_id).await?;
 
             let core = Arc::new(Core {
                 node_id: format.node_id,
-                realm: format.realm(),
+                cluster_identity: format.cluster_identity(),
                 member: options.member,
                 max_cluster_version: options.max_cluster_version,
-                authority: AtomicU64::new(0),
+                authority_step: AtomicU64::new(0),
                 server_metrics: raft.server_metrics(),
                 raft,
                 codec,
                 snapshots,
-                published,
+                publisher,
                 removed_members,
                 divergence,
                 replacer,
@@ -208,10 +208,10 @@ impl Node {
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let Reads::Bounded(bound) = self.reads
             && !self.core.divergence.has_diverged()
-            && let Some(age) = self.core.view_rounds.age(&*self.core.clock)
+            && let Some(age) = self.core.view_rounds.confirmation_age(&*self.core.clock)
         {
             if age > bound / 2 {
-                self.refresh(deadline);
+                self.spawn_barrier(deadline);
             }
             if age <= bound && !self.core.is_stopping() {
                 return Ok(self.view());
@@ -234,18 +234,18 @@ impl Node {
         self.core.view_rounds.wait_for_round(deadline).await
     }
 
-    /// Confirms a View in the background, for later requests.
-    fn refresh(&self, deadline: Instant) {
+    /// Runs a read barrier in the background, so that later bounded reads need not wait.
+    fn spawn_barrier(&self, deadline: Instant) {
         let view_rounds = Arc::clone(&self.core.view_rounds);
         tokio::spawn(async move {
-            // A failure is harmless: a request that finds no recent View confirms one itself.
+            // A failure is harmless: a request that finds no recent View runs its own barrier.
             let _ = view_rounds.wait_for_round(deadline).await;
         });
     }
 
     /// Returns the local View. It may lack mutations that another node has acknowledged.
     pub fn view(&self) -> Arc<View> {
-        self.core.published.view()
+        self.core.publisher.view()
     }
 
     /// Causes a panic in the Raft task.
@@ -266,18 +266,18 @@ impl Node {
     }
 
     /// Returns whether this node is a voter, a learner or absent in the effective membership.
-    pub fn standing(&self) -> Standing {
-        self.core.standing(self.core.node_id)
+    pub fn membership_status(&self) -> MembershipStatus {
+        self.core.membership_status(self.core.node_id)
     }
 
     /// Whether this node believes that it is the leader. Always false if its state has diverged.
-    pub fn leads(&self) -> bool {
-        self.core.leads() && !self.core.divergence.has_diverged()
+    pub fn is_leader(&self) -> bool {
+        self.core.is_leader() && !self.core.divergence.has_diverged()
     }
 
     /// On the leader, returns the time that the clocks of a majority have reached.
     pub fn time(&self) -> UnixMillis {
-        self.core.reached_time()
+        self.core.majority_time()
     }
 
     /// Returns the highest cluster version that this node supports.
@@ -298,7 +298,7 @@ impl Node {
 
     /// Records which step of a CA rotation this node's connections use.
     pub fn set_authority_step(&self, step: u64) {
-        self.core.authority.store(step, Ordering::Relaxed);
+        self.core.authority_step.store(step, Ordering::Relaxed);
     }
 
     /// The member that leads, as far as this node knows.
@@ -390,14 +390,14 @@ impl Node {
         Box::pin(async move {
             let membership = self.core.membership();
             let Some(member) = membership.membership().get_node(&id.0) else { return false };
-            let peer = self.core.peers.get(id, member, Link::Request);
+            let peer = self.core.peers.get(id, member, Traffic::Request);
             peer.member_info(REACHABILITY_TIMEOUT).await.is_ok()
         })
     }
 
     /// Transfers the leadership, if this node leads and another voter can take over.
-    pub fn hand_over(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.core.hand_over())
+    pub fn transfer_leadership(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.core.transfer_leadership())
     }
 
     /// Stops consensus, writes everything to disk and closes the store.
@@ -420,7 +420,7 @@ impl Node {
             }
             let (log, store) = (self.log.clone(), Arc::clone(&self.store));
             let health = self.core.health.clone();
-            run_blocking(store.blocks(), move || {
+            run_blocking(store.is_blocking(), move || {
                 log.stop();
                 health.run("closing the store", || store.close())
             })
@@ -446,7 +446,7 @@ impl Node {
         Box::pin(async move {
             let others = seeds.iter().filter(|seed| **seed != self.core.member.address);
             let asked = others.map(|seed| {
-                let peer = self.transport.peer(None, seed, Link::Request);
+                let peer = self.transport.peer(None, seed, Traffic::Request);
                 async move { peer.ack_report(SEED_TIMEOUT).await.ok() }
             });
             let reports = future::join_all(asked).await.into_iter().flatten();
@@ -469,7 +469,7 @@ async fn open_log(
     clock: &Arc<dyn Clock>,
 ) -> io::Result<LogStore> {
     let (blocks, store, health, clock) =
-        (store.blocks(), Arc::clone(store), health.clone(), Arc::clone(clock));
+        (store.is_blocking(), Arc::clone(store), health.clone(), Arc::clone(clock));
     run_blocking(blocks, move || LogStore::open(store, health, clock)).await
 }
 
@@ -482,7 +482,10 @@ fn check_cluster(view: &View, expected: ClusterId) -> Result<(), StartError> {
 
 /// Makes a sole voter apply its whole log. A sole voter needs no other node for that, and does not
 /// have to wait for another leader's lease to expire.
-async fn recover(raft: &Raft<TypeConfig, Machine>, node_id: NodeId) -> Result<(), StartError> {
+async fn replay_log_if_sole_voter(
+    raft: &Raft<TypeConfig, Machine>,
+    node_id: NodeId,
+) -> Result<(), StartError> {
     let failed = |error: &dyn std::fmt::Display| StartError::Raft(error.to_string());
     let voters = raft
         .with_raft_state(|state| state.membership_state.effective().voter_ids().collect::<Vec<_>>())
@@ -492,7 +495,7 @@ async fn recover(raft: &Raft<TypeConfig, Machine>, node_id: NodeId) -> Result<()
         return Ok(());
     }
     raft.trigger().elect(false).await.map_err(|error| failed(&error))?;
-    let recovered = raft.wait_for_recovery(Some(RECOVERY_TIMEOUT)).await;
+    let recovered = raft.wait_for_recovery(Some(LOG_REPLAY_TIMEOUT)).await;
     recovered.map(|_| ()).map_err(|error| failed(&error))
 }
 

@@ -21,29 +21,29 @@ use crate::health::Health;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
 use crate::member::Member;
-use crate::peer::Realm;
+use crate::peer::ClusterIdentity;
 use crate::peers::Peers;
 use crate::removed_members::RemovedMembers;
 use crate::requests::Unavailable;
 use crate::rounds::RoundQueue;
-use crate::seams::{Archive, Clock, Entropy};
 use crate::time::ReplicatedTime;
+use crate::traits::{Archive, Clock, Entropy};
 use crate::types::{StoredMembership, TypeConfig};
 
 /// The shared internals of a node.
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,
-    pub(crate) realm: Realm,
+    pub(crate) cluster_identity: ClusterIdentity,
     pub(crate) member: Member,
     /// The highest cluster version that this node supports.
     pub(crate) max_cluster_version: u32,
     /// The step of a CA rotation that this node's connections use.
-    pub(crate) authority: AtomicU64,
+    pub(crate) authority_step: AtomicU64,
     pub(crate) raft: Raft<TypeConfig, Machine>,
     pub(crate) server_metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     pub(crate) codec: Codec,
     pub(crate) snapshots: Arc<SnapshotStore>,
-    pub(crate) published: Arc<ViewPublisher>,
+    pub(crate) publisher: Arc<ViewPublisher>,
     pub(crate) removed_members: Arc<RemovedMembers>,
     pub(crate) divergence: Arc<Divergence>,
     pub(crate) replacer: StateReplacer,
@@ -90,7 +90,7 @@ impl Core {
     }
 
     /// Whether this node leads, as far as it knows.
-    pub(crate) fn leads(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.server_metrics.borrow_watched().state == ServerState::Leader
     }
 
@@ -123,7 +123,7 @@ impl Core {
 
     /// On the leader, returns an index that includes everything acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Unavailable> {
-        match self.leads_as_sole_voter().then(|| self.published.applied()).flatten() {
+        match self.leads_as_sole_voter().then(|| self.publisher.applied()).flatten() {
             Some(applied) => Ok(applied),
             None => self.read_index_rounds.wait_for_round(deadline).await,
         }
@@ -133,9 +133,9 @@ impl Core {
     /// Returns by how many milliseconds the Region's time is ahead of all clocks.
     pub(crate) async fn compare_clocks(&self) -> u64 {
         let now = self.clock.boottime();
-        self.time.observe(self.published.view().clock(), self.clock.shift_ms(), now);
+        self.time.observe(self.publisher.view().clock(), self.clock.shift_ms(), now);
         let offset = metrics::gauge!("keystead_raft_clock_offset_seconds");
-        if !self.leads() || self.is_stopping() {
+        if !self.is_leader() || self.is_stopping() {
             offset.set(0);
             return 0;
         }
@@ -155,7 +155,7 @@ impl Core {
             }
         }
         offset.set(Duration::from_millis(greatest_ms));
-        let time = self.published.view().clock().0.saturating_sub(self.clock.shift_ms());
+        let time = self.publisher.view().clock().0.saturating_sub(self.clock.shift_ms());
         if greatest_ms == 0 { time.saturating_sub(self.clock.unix_millis().0) } else { 0 }
     }
 }

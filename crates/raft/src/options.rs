@@ -12,7 +12,7 @@ use crate::disk::DiskGuard;
 use crate::format::Format;
 use crate::machine::SnapshotStore;
 use crate::member::Member;
-use crate::seams::{
+use crate::traits::{
     Archive, Clock, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport,
 };
 

@@ -25,9 +25,9 @@ use crate::codec::Codec;
 use crate::health::Health;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore};
-use crate::seams::{Column, Link, NoPeers, Order, Store, SystemClock, Transport};
 use crate::snapshot_data::SnapshotData;
 use crate::store::{MemStore, SimStore};
+use crate::traits::{Column, NoPeers, Order, Store, SystemClock, Traffic, Transport};
 use crate::types::{
     AppendRequest, Entry, IoFlushed, LeaderId, LogId, Proposal, SnapshotMeta, Vote,
 };
@@ -93,13 +93,13 @@ impl Fixture {
     async fn send(&mut self, index: u64, command: Command) {
         let command = Command { version: 1, time_ms: 1, ..command };
         let id = [index as u8; 16];
-        let sealed = self.codec.seal_command(&id, &command.encode_to_vec()).unwrap();
+        let sealed = self.codec.encrypt_command(&id, &command.encode_to_vec()).unwrap();
         let entry = proposal(index, sealed);
         self.machine.apply(stream::iter([Ok((entry, None))])).await.unwrap();
     }
 
     fn view(&self) -> Arc<View> {
-        self.machine.published().view()
+        self.machine.publisher().view()
     }
 
     async fn snapshot(&mut self) -> (SnapshotMeta, Vec<u8>) {
@@ -149,7 +149,7 @@ async fn trap_12_snapshot_must_match_its_metadata_and_cluster() {
     // The state is durable without any further sync.
     let crashed = Arc::new(target.store.crash(0));
     let mut back = open(&crashed, &target.codec).await.unwrap();
-    assert_eq!(rows(&back.published().view()), rows(&source.view()));
+    assert_eq!(rows(&back.publisher().view()), rows(&source.view()));
     assert_eq!(back.applied_state().await.unwrap().0, meta.last_log_id);
 }
 
@@ -268,16 +268,16 @@ async fn interrupted_snapshot_installation_leaves_no_partial_state() {
             let mut back = open_with(&crashed, &target.codec, kept).await.unwrap();
             let applied = back.applied_state().await.unwrap().0;
             let expected = if applied.is_some() { &mut source } else { &mut old };
-            assert_eq!(rows(&back.published().view()), rows(&expected.view()));
+            assert_eq!(rows(&back.publisher().view()), rows(&expected.view()));
             back.install_snapshot(&meta, data).await.unwrap();
-            assert_eq!(rows(&back.published().view()), rows(&source.view()));
+            assert_eq!(rows(&back.publisher().view()), rows(&source.view()));
         }
     }
 }
 
 #[tokio::test]
 async fn trap_17_unreachable_peer_grants_no_vote() {
-    let peer = NoPeers.peer(Some(NodeId(2)), "nowhere", Link::Replication);
+    let peer = NoPeers.peer(Some(NodeId(2)), "nowhere", Traffic::Replication);
     let limit = Duration::from_secs(1);
     let request = || VoteRequest::new(Vote::new(2, 1), Some(log_id(1)));
     for pre in [true, false] {
@@ -354,13 +354,13 @@ async fn a_gap_in_the_log_is_an_error() {
     let hole = log.append([proposal(12, vec![1])], IoFlushed::noop()).await;
     assert_eq!(hole.unwrap_err().kind(), io::ErrorKind::InvalidData);
 
-    let mut batch = crate::seams::Batch::default();
+    let mut batch = crate::traits::Batch::default();
     batch.delete(Column::RaftLog, 4u64.to_be_bytes());
     store.write(batch).unwrap();
     let reopened = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock));
     assert!(reopened.is_err(), "it would be missed when a member needs it");
 
-    let mut batch = crate::seams::Batch::default();
+    let mut batch = crate::traits::Batch::default();
     batch.delete(Column::RaftLog, 0u64.to_be_bytes());
     store.write(batch).unwrap();
     let reopened = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock));
@@ -387,12 +387,13 @@ async fn stored_rows_match_the_view_after_a_batch() {
                 operation: Some(Operation::Tick(keystead_state::proto::Tick {})),
                 ..Command::default()
             };
-            let sealed = fixture.codec.seal_command(&[index as u8; 16], &command.encode_to_vec());
+            let sealed =
+                fixture.codec.encrypt_command(&[index as u8; 16], &command.encode_to_vec());
             Ok((proposal(index, sealed.unwrap()), None))
         })
         .collect();
     fixture.machine.apply(stream::iter(ticks)).await.unwrap();
     let back = open(&fixture.store, &fixture.codec).await.unwrap();
-    assert_eq!(rows(&back.published().view()), rows(&fixture.view()));
-    assert_eq!(back.published().view().clock().0, 490);
+    assert_eq!(rows(&back.publisher().view()), rows(&fixture.view()));
+    assert_eq!(back.publisher().view().clock().0, 490);
 }

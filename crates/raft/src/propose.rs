@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::ProposeError;
-use crate::seams::Link;
 use crate::time::ReplicatedTime;
+use crate::traits::Traffic;
 use crate::types::{Proposal, TypeConfig};
 
 /// How long one attempt may take before the leader is looked up again.
@@ -22,7 +22,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait before the next attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// The signature of `ReplicatedTime::next` and `ReplicatedTime::reached`.
+/// The signature of `ReplicatedTime::next_time` and `ReplicatedTime::majority_time`.
 type TimeQuery = fn(
     &ReplicatedTime,
     (NodeId, UnixMillis),
@@ -55,14 +55,15 @@ impl Core {
             let here = leader.as_ref().is_some_and(|(id, _)| *id == self.node_id);
             let error = match self.attempt(leader, &command, deadline).await {
                 Ok((outcome, index)) => {
-                    let applied = timeout_at(deadline, self.published.wait_for(index));
+                    let applied = timeout_at(deadline, self.publisher.wait_for(index));
                     applied.await.map_err(|_| ProposeError::Timeout)?;
                     return Ok((outcome, index));
                 }
                 Err(error) => error,
             };
             may_take_effect |= error.may_take_effect();
-            let failed = error == ProposeError::Sealing || (here && error == ProposeError::Stopped);
+            let failed =
+                error == ProposeError::EncryptionFailed || (here && error == ProposeError::Stopped);
             if failed
                 || command.request_id.is_empty()
                 || self.clock.monotonic() + RETRY_DELAY >= deadline
@@ -102,8 +103,8 @@ impl Core {
         limit: Duration,
     ) -> Result<(Outcome, u64), ProposeError> {
         metrics::counter!("keystead_raft_forwarded_total").increment(1);
-        let peer = self.peers.get(leader, member, Link::Request);
-        peer.propose(self.seal(command)?, limit).await.unwrap_or_else(|error| {
+        let peer = self.peers.get(leader, member, Traffic::Request);
+        peer.propose(self.encrypt(command)?, limit).await.unwrap_or_else(|error| {
             tracing::debug!(%error, %leader, "the leader gave no answer to a command");
             Err(ProposeError::Timeout)
         })
@@ -117,7 +118,7 @@ impl Core {
     ) -> Result<(Outcome, u64), ProposeError> {
         // Fails if this node does not have the root key yet, or if the payload is invalid.
         let unreadable = |_| ProposeError::NoLeader { leader: None };
-        let plain = self.codec.open_command(&id, &sealed).map_err(unreadable)?;
+        let plain = self.codec.decrypt_command(&id, &sealed).map_err(unreadable)?;
         let command =
             Command::decode(&plain[..]).map_err(|_| ProposeError::NoLeader { leader: None })?;
         self.propose_as_leader(command, limit).await
@@ -139,8 +140,8 @@ impl Core {
         if self.divergence.has_diverged() {
             return Err(ProposeError::NoLeader { leader: None });
         }
-        command.time_ms = self.query_time(ReplicatedTime::next).0;
-        let proposal = self.seal(&command)?;
+        command.time_ms = self.query_time(ReplicatedTime::next_time).0;
+        let proposal = self.encrypt(&command)?;
         let written = timeout(limit, self.raft.client_write(proposal)).await;
         let response = written.map_err(|_| ProposeError::Timeout)?.map_err(propose_error)?;
         let index = response.log_id.index;
@@ -149,23 +150,24 @@ impl Core {
     }
 
     /// Returns the time that the clocks of a majority have reached, as far as this node knows.
-    pub(crate) fn reached_time(&self) -> UnixMillis {
-        self.query_time(ReplicatedTime::reached)
+    pub(crate) fn majority_time(&self) -> UnixMillis {
+        self.query_time(ReplicatedTime::majority_time)
     }
 
     fn query_time(&self, ask: TimeQuery) -> UnixMillis {
         let own = (self.node_id, self.clock.unix_millis());
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();
-        let (floor, shift) = (self.published.view().clock(), self.clock.shift_ms());
+        let (floor, shift) = (self.publisher.view().clock(), self.clock.shift_ms());
         ask(&self.time, own, voters, floor, shift, self.clock.boottime())
     }
 
-    fn seal(&self, command: &Command) -> Result<Proposal, ProposeError> {
+    fn encrypt(&self, command: &Command) -> Result<Proposal, ProposeError> {
         let mut id = [0; 16];
-        self.entropy.fill(&mut id).map_err(|_| ProposeError::Sealing)?;
+        self.entropy.fill(&mut id).map_err(|_| ProposeError::EncryptionFailed)?;
         let plain = command.encode_to_vec();
-        let sealed = self.codec.seal_command(&id, &plain).map_err(|_| ProposeError::Sealing)?;
+        let sealed =
+            self.codec.encrypt_command(&id, &plain).map_err(|_| ProposeError::EncryptionFailed)?;
         Ok(Proposal { id, sealed: Bytes::from(sealed) })
     }
 }

@@ -8,11 +8,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use keystead_types::NodeId;
 use prost::Message;
 
-use crate::seams::{Batch, Column, Store};
+use crate::traits::{Batch, Column, Store};
 use crate::types::StoredMembership;
 
 /// The key of the list in the column `raft_meta`.
-const KEY: [u8; 1] = [0x08];
+const META_KEY: [u8; 1] = [0x08];
 
 /// The ids of the members whose removal this node has seen. An id is never reused.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct Form {
 
 impl RemovedMembers {
     pub(crate) fn load(store: &dyn Store) -> io::Result<Self> {
-        let found = store.get(Column::RaftMeta, &KEY)?.unwrap_or_default();
+        let found = store.get(Column::RaftMeta, &META_KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
         let ids = Form::decode(&found[..]).map_err(invalid)?.ids;
         Ok(Self(Mutex::new(ids.into_iter().collect())))
@@ -47,7 +47,7 @@ impl RemovedMembers {
         let mut known = self.lock();
         known.extend(left);
         let ids = known.iter().copied().collect();
-        batch.put(Column::RaftMeta, KEY, Form { ids }.encode_to_vec());
+        batch.put(Column::RaftMeta, META_KEY, Form { ids }.encode_to_vec());
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::divergence::Verdict;
 use crate::node::Node;
 use crate::node_core::Core;
-use crate::seams::{Link, NoAnswer, PeerSnapshot};
+use crate::traits::{NoAnswer, PeerSnapshot, Traffic};
 
 /// How long a member may take to write and send a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -36,16 +36,16 @@ pub enum RepairError {
     NoMajority,
     /// The source is this node, or is not a member.
     #[error("the state must come from another member of the cluster")]
-    NoSource,
+    InvalidSource,
     /// The disk has no room for a snapshot.
     #[error("the disk of this node is full")]
     DiskFull,
     /// Another repair is running.
     #[error("a repair of this node is already running")]
-    Running,
+    AlreadyRunning,
     /// The current state could not be archived.
     #[error("cannot keep a copy of the present state: {0}; nothing was changed")]
-    Keep(io::Error),
+    Archive(io::Error),
     /// No snapshot arrived.
     #[error("cannot fetch the state of {member}: {cause}")]
     NoSnapshot {
@@ -64,7 +64,7 @@ pub enum RepairError {
 
 /// A finished repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Repaired {
+pub struct RepairReport {
     /// The name of the member whose state the node has now.
     pub source: String,
     /// The log index at which the state was replaced.
@@ -84,7 +84,10 @@ impl Node {
     ///
     /// # Errors
     /// See [`RepairError`]. The state is then unchanged, unless the disk failed and the node stops.
-    pub fn repair(&self, source: Option<NodeId>) -> BoxFuture<'_, Result<Repaired, RepairError>> {
+    pub fn repair(
+        &self,
+        source: Option<NodeId>,
+    ) -> BoxFuture<'_, Result<RepairReport, RepairError>> {
         Box::pin(self.core.repair(source))
     }
 }
@@ -101,8 +104,9 @@ impl Core {
         source.map(|(id, _)| *id).ok_or(RepairError::NoMajority)
     }
 
-    async fn repair(&self, source: Option<NodeId>) -> Result<Repaired, RepairError> {
-        let _repairing = self.divergence.repairing.try_lock().map_err(|_| RepairError::Running)?;
+    async fn repair(&self, source: Option<NodeId>) -> Result<RepairReport, RepairError> {
+        let _repairing =
+            self.divergence.repair_lock.try_lock().map_err(|_| RepairError::AlreadyRunning)?;
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(RepairError::DiskFull);
         }
@@ -113,7 +117,7 @@ impl Core {
         let snapshot = self.fetch_snapshot(source).await?;
 
         let _turn = self.divergence.state_lock.lock().await;
-        let kept = self.archive_state().await.map_err(RepairError::Keep)?;
+        let kept = self.archive_state().await.map_err(RepairError::Archive)?;
         let index = self.replacer.replace(snapshot).await?;
         self.divergence.set_mark(None).await?;
         let source = self.member_names([source].into_iter());
@@ -121,21 +125,22 @@ impl Core {
         // openraft purges the log only up to a snapshot that it requested itself.
         let _ = self.raft.trigger().snapshot().await;
         self.compare_states().await;
-        Ok(Repaired { source, index, kept })
+        Ok(RepairReport { source, index, kept })
     }
 
     /// Fetches a member's snapshot, and waits until this node has applied its last entry.
     async fn fetch_snapshot(&self, id: NodeId) -> Result<PeerSnapshot, RepairError> {
         let membership = self.membership();
         let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
-        let peer = self.peers.get(id, member.ok_or(RepairError::NoSource)?, Link::Snapshot);
-        let applied = self.published.applied().unwrap_or_default();
-        let fetched = peer.fetch_snapshot(applied, self.snapshots.incoming()?, SNAPSHOT_TIMEOUT);
+        let peer = self.peers.get(id, member.ok_or(RepairError::InvalidSource)?, Traffic::Snapshot);
+        let applied = self.publisher.applied().unwrap_or_default();
+        let fetched =
+            peer.fetch_snapshot(applied, self.snapshots.new_incoming()?, SNAPSHOT_TIMEOUT);
         let failed =
             |cause| RepairError::NoSnapshot { member: self.member_names([id].into_iter()), cause };
         let snapshot = fetched.await.map_err(failed)?;
         let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
-        let reached = timeout(CATCH_UP_TIMEOUT, self.published.wait_for(covered)).await;
+        let reached = timeout(CATCH_UP_TIMEOUT, self.publisher.wait_for(covered)).await;
         reached.map(|_| snapshot).map_err(|_| RepairError::Lagging)
     }
 
@@ -144,7 +149,7 @@ impl Core {
         &self,
         at_least: u64,
     ) -> Result<PeerSnapshot, NoAnswer> {
-        let reached = timeout(CATCH_UP_TIMEOUT, self.published.wait_for(at_least)).await;
+        let reached = timeout(CATCH_UP_TIMEOUT, self.publisher.wait_for(at_least)).await;
         drop(reached.map_err(|_| NoAnswer("it lags behind".to_owned()))?);
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(NoAnswer("its disk is full".to_owned()));

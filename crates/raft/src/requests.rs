@@ -26,7 +26,7 @@ pub enum Unavailable {
 /// The requested node is not the leader, or has no quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the node does not lead")]
-pub struct NotLeading {
+pub struct NotLeader {
     /// The leader, as far as that node knows.
     pub leader: Option<NodeId>,
 }
@@ -46,7 +46,7 @@ pub enum Change {
         returning: bool,
     },
     /// Checks that a node is still a member. Changes nothing, and fails if the node was removed.
-    Stay(NodeId),
+    CheckMembership(NodeId),
     /// Promotes a learner to voter.
     Promote(NodeId),
     /// Removes a member.
@@ -57,7 +57,7 @@ pub enum Change {
 
 /// Whether a node is a voter, a learner or not a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum MembershipStatus {
     /// Not a member.
     Absent,
     /// A member without a vote.
@@ -106,7 +106,7 @@ pub enum ProposeError {
     Diverged,
     /// The command could not be encrypted. Nothing was proposed.
     #[error("the command could not be sealed")]
-    Sealing,
+    EncryptionFailed,
 }
 
 impl ProposeError {
@@ -126,7 +126,7 @@ pub struct MemberInfo {
     /// Whether the member has found that its state differs from the majority's.
     pub has_diverged: bool,
     /// The step of a CA rotation that the member's connections use.
-    pub authority: u64,
+    pub authority_step: u64,
 }
 
 /// A member's report to a starting node, which uses it to detect a rolled-back disk.
@@ -146,7 +146,7 @@ pub struct AckReport {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextRoot {
     /// The root key, encrypted for the member.
-    pub letter: Vec<u8>,
+    pub encrypted_key: Vec<u8>,
     /// The root key, wrapped by the seals that the cluster will use.
     pub sealed: Vec<SealedRoot>,
 }

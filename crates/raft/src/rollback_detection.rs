@@ -32,11 +32,11 @@ use tokio::time::sleep;
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::AckReport;
-use crate::seams::{Link, NoAnswer};
+use crate::traits::{NoAnswer, Traffic};
 use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
 /// How often the leader broadcasts the acknowledged indexes.
-const INTERVAL: Duration = Duration::from_secs(1);
+const BROADCAST_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a request to a member, and the delay before all members are asked again.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -47,19 +47,19 @@ impl Core {
     /// Reports up to which index another node has acknowledged the log, as far as this node knows.
     pub(crate) async fn ack_report(&self, of: NodeId) -> Result<AckReport, NoAnswer> {
         let term = self.term().await?;
-        let live = if self.leads() { self.acknowledged_by(of) } else { 0 };
+        let live = if self.is_leader() { self.acked_index_of(of) } else { 0 };
         let acknowledged = live.max(self.acknowledged.index_of(of));
         let membership = self.effective_membership().await?;
-        Ok(AckReport { acknowledged, term, last: self.log.last(), membership })
+        Ok(AckReport { acknowledged, term, last: self.log.last_log_id(), membership })
     }
 
     /// On the leader, returns the highest committed index that the member `id` has on its disk.
-    fn acknowledged_by(&self, id: NodeId) -> u64 {
+    fn acked_index_of(&self, id: NodeId) -> u64 {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
         let progress = metrics.replication.as_ref().and_then(|all| all.get(&id.0)?.as_ref());
         let flushed = progress.map_or(0, |log_id| log_id.index);
-        flushed.min(self.published.applied().unwrap_or_default())
+        flushed.min(self.publisher.applied().unwrap_or_default())
     }
 
     /// Reads the membership from Raft's state, because the metrics may lag behind the disk.
@@ -96,9 +96,9 @@ impl Core {
     pub(crate) fn check_rollback(&self, acknowledged: u64) -> Result<(), NoAnswer> {
         let own = self
             .log
-            .last()
+            .last_log_id()
             .map_or(0, |log_id| log_id.index)
-            .max(self.published.applied().unwrap_or_default());
+            .max(self.publisher.applied().unwrap_or_default());
         if acknowledged <= own {
             return Ok(());
         }
@@ -114,11 +114,12 @@ impl Core {
     /// Lets this node take part in consensus, and raises its term to at least `term`. The node
     /// stands for election once no member with a longer log has priority.
     async fn start_participating(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
-        let seen = VoteRequest::new(Vote::new(term, 0), self.log.last());
+        let seen = VoteRequest::new(Vote::new(term, 0), self.log.last_log_id());
         self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
         let until = self.clock.monotonic() + LONGER_LOG_PRIORITY;
         self.rollback_guard.clear(term, longest.map(|longest| (longest, until)));
-        while self.rollback_guard.awaits_longer_log(self.log.last(), self.clock.monotonic()) {
+        while self.rollback_guard.awaits_longer_log(self.log.last_log_id(), self.clock.monotonic())
+        {
             sleep(RETRY_DELAY).await;
         }
         self.raft.runtime_config().elect(true);
@@ -128,18 +129,18 @@ impl Core {
     /// While this node leads, regularly sends all members the index that each has acknowledged.
     pub(crate) async fn broadcast_acks(&self) {
         loop {
-            sleep(INTERVAL).await;
-            if !self.leads() || self.is_stopping() {
+            sleep(BROADCAST_INTERVAL).await;
+            if !self.is_leader() || self.is_stopping() {
                 continue;
             }
             // A partitioned leader does not know what the others have acknowledged since.
-            if self.read_index(self.clock.monotonic() + INTERVAL).await.is_err() {
+            if self.read_index(self.clock.monotonic() + BROADCAST_INTERVAL).await.is_err() {
                 continue;
             }
             let membership = self.membership();
             let members =
                 || membership.membership().nodes().map(|(id, member)| (NodeId(*id), member));
-            let table = members().map(|(id, _)| (id.0, self.acknowledged_by(id)));
+            let table = members().map(|(id, _)| (id.0, self.acked_index_of(id)));
             let table: BTreeMap<u64, u64> = table.collect();
             if let Err(error) = self.acknowledged.record(&table) {
                 tracing::warn!(%error, "cannot save the log positions acknowledged by the members");
@@ -148,7 +149,7 @@ impl Core {
             let known = self.acknowledged.indexes_of(table.into_keys());
             let Ok(term) = self.term().await else { continue };
             let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
-                let (peer, known) = (self.peers.get(id, member, Link::Request), known.clone());
+                let (peer, known) = (self.peers.get(id, member, Traffic::Request), known.clone());
                 async move { peer.record_acks(known, term, REQUEST_TIMEOUT).await }
             });
             // A member that misses this broadcast receives the next one.
@@ -200,7 +201,7 @@ impl Core {
     }
 
     async fn request_ack_report(&self, id: NodeId, member: &Member) -> Option<(u64, AckReport)> {
-        let peer = self.peers.get(id, member, Link::Request);
+        let peer = self.peers.get(id, member, Traffic::Request);
         Some((id.0, peer.ack_report(REQUEST_TIMEOUT).await.ok()?))
     }
 }

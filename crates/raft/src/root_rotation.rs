@@ -15,9 +15,9 @@ use keystead_crypto::seal::SealedRoot;
 use keystead_types::NodeId;
 
 use crate::node_core::Core;
-use crate::peer::join::root_message_binding;
+use crate::peer::join::root_key_aad;
 use crate::requests::NextRoot;
-use crate::seams::{Link, NoAnswer};
+use crate::traits::{NoAnswer, Traffic};
 
 /// How long a member may take for each step.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ impl Core {
     pub(crate) fn add_pending_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
         let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
-        let opened = receiver.open(&self.associated_data(self.node_id), &next.letter);
+        let opened = receiver.open(&self.associated_data(self.node_id), &next.encrypted_key);
         let root = opened.and_then(|bytes| RootKey::decode(&bytes));
         let root = root.map_err(|error| NoAnswer(error.to_string()))?;
         let sealed = self.wrap_with_open_seals(&root);
@@ -44,7 +44,7 @@ impl Core {
     }
 
     fn wrap_with_open_seals(&self, root: &RootKey) -> Result<Vec<SealedRoot>, CryptoError> {
-        let (keyring, view) = (self.codec.keyring(), self.published.view());
+        let (keyring, view) = (self.codec.keyring(), self.publisher.view());
         keyring.wrap_with_open_seals(root, self.codec.cluster_id(), view.sealed_roots())
     }
 
@@ -59,13 +59,16 @@ impl Core {
         let others = membership.membership().nodes().filter(|(id, _)| **id != self.node_id.0);
         let told = others.map(|(id, member)| async move {
             let id = NodeId(*id);
-            let peer = self.peers.get(id, member, Link::Request);
+            let peer = self.peers.get(id, member, Traffic::Request);
             let telling = async {
                 let keys = peer.new_receiver_keys(REQUEST_TIMEOUT).await?;
-                let letter = seal_message(&keys, &self.associated_data(id), &root.encode())
+                let encrypted_key = seal_message(&keys, &self.associated_data(id), &root.encode())
                     .map_err(|error| NoAnswer(error.to_string()))?;
-                peer.add_pending_root(NextRoot { letter, sealed: sealed.to_vec() }, REQUEST_TIMEOUT)
-                    .await
+                peer.add_pending_root(
+                    NextRoot { encrypted_key, sealed: sealed.to_vec() },
+                    REQUEST_TIMEOUT,
+                )
+                .await
             };
             telling.await.map_err(|error| {
                 tracing::warn!(node = %id, %error, "cannot send the next root key to a member");
@@ -84,6 +87,6 @@ impl Core {
     }
 
     fn associated_data(&self, member: NodeId) -> Vec<u8> {
-        root_message_binding(self.codec.cluster_id(), member)
+        root_key_aad(self.codec.cluster_id(), member)
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use crate::requests::Unavailable;
-use crate::seams::Clock;
+use crate::traits::Clock;
 
 /// The delay between two attempts while there is no leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -23,19 +23,19 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long one attempt may take once the wait for a leader has expired.
 const SHORT_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(60);
 
-type Answer<P> = oneshot::Sender<Result<P, Unavailable>>;
+type ResultSender<P> = oneshot::Sender<Result<P, Unavailable>>;
 
 /// The queue of requests that wait for the next round.
 pub(crate) struct RoundQueue<P> {
     // `None` once the node is stopping.
     waiters: Mutex<Option<Vec<Waiter<P>>>>,
     arrived: Notify,
-    confirmed: Mutex<Option<Instant>>,
+    confirmed_at: Mutex<Option<Instant>>,
 }
 
 struct Waiter<P> {
     deadline: Instant,
-    answer: Answer<P>,
+    answer: ResultSender<P>,
 }
 
 impl<P> RoundQueue<P> {
@@ -43,7 +43,7 @@ impl<P> RoundQueue<P> {
         Self {
             waiters: Mutex::new(Some(Vec::new())),
             arrived: Notify::new(),
-            confirmed: Mutex::new(None),
+            confirmed_at: Mutex::new(None),
         }
     }
 
@@ -68,8 +68,8 @@ impl<P> RoundQueue<P> {
     }
 
     /// Returns how long ago the last successful round began.
-    pub(crate) fn age(&self, clock: &dyn Clock) -> Option<Duration> {
-        let began = *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn confirmation_age(&self, clock: &dyn Clock) -> Option<Duration> {
+        let began = *self.confirmed_at.lock().unwrap_or_else(PoisonError::into_inner);
         Some(clock.boottime().saturating_duration_since(began?))
     }
 
@@ -84,19 +84,20 @@ impl<P> RoundQueue<P> {
     }
 
     fn record_confirmed(&self, began: Instant) {
-        *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner) = Some(began);
+        *self.confirmed_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(began);
     }
 }
 
 /// The confirmation that a round performs.
 #[async_trait::async_trait]
-pub(crate) trait Confirm: Send + Sync + 'static {
+pub(crate) trait Round: Send + Sync + 'static {
     /// The result that a round returns to all its waiters.
-    type Proof: Clone + Send + 'static;
+    type Output: Clone + Send + 'static;
 
     /// Returns a proof that holds at some moment after this call. `attempt` is the deadline for
     /// reaching the leader or its quorum, and `latest` for applying the confirmed index.
-    async fn confirm(&self, attempt: Instant, latest: Instant) -> Result<Self::Proof, Unavailable>;
+    async fn confirm(&self, attempt: Instant, latest: Instant)
+    -> Result<Self::Output, Unavailable>;
 
     /// Waits until the leader may have changed, and returns whether a leader is known. Returns
     /// `None` if the node has stopped.
@@ -104,9 +105,9 @@ pub(crate) trait Confirm: Send + Sync + 'static {
 }
 
 /// Runs one round after the other.
-pub(crate) struct Rounds<C: Confirm> {
-    waiting: Arc<RoundQueue<C::Proof>>,
-    confirm: C,
+pub(crate) struct RoundRunner<C: Round> {
+    queue: Arc<RoundQueue<C::Output>>,
+    round: C,
     clock: Arc<dyn Clock>,
     /// How long requests wait for a leader. After that long without one, they fail immediately.
     leader_wait: Duration,
@@ -114,46 +115,46 @@ pub(crate) struct Rounds<C: Confirm> {
     leader_known: bool,
 }
 
-impl<C: Confirm> Rounds<C> {
+impl<C: Round> RoundRunner<C> {
     pub(crate) fn new(
-        waiting: Arc<RoundQueue<C::Proof>>,
-        confirm: C,
+        queue: Arc<RoundQueue<C::Output>>,
+        round: C,
         clock: Arc<dyn Clock>,
         leader_wait: Duration,
     ) -> Self {
-        Self { waiting, confirm, clock, leader_wait, leaderless_since: None, leader_known: false }
+        Self { queue, round, clock, leader_wait, leaderless_since: None, leader_known: false }
     }
 
     pub(crate) async fn run(mut self) {
         loop {
             tokio::select! {
                 biased;
-                () = self.waiting.arrived.notified() => self.serve().await,
-                leader = self.confirm.leader_changed() => match leader {
+                () = self.queue.arrived.notified() => self.run_rounds().await,
+                leader = self.round.leader_changed() => match leader {
                     Some(known) => self.on_leader_change(known),
-                    None => return self.waiting.close(),
+                    None => return self.queue.close(),
                 }
             }
         }
     }
 
     /// Runs rounds until no request is waiting.
-    async fn serve(&mut self) {
-        let mut joined: Vec<Waiter<C::Proof>> = Vec::new();
+    async fn run_rounds(&mut self) {
+        let mut joined: Vec<Waiter<C::Output>> = Vec::new();
         loop {
             // All these waiters arrived before the next round starts.
-            joined.extend(self.waiting.take());
+            joined.extend(self.queue.take());
             let (now, began) = (self.clock.monotonic(), self.clock.boottime());
             joined.retain(|waiter| waiter.deadline > now && !waiter.answer.is_closed());
             let Some(latest) = joined.iter().map(|waiter| waiter.deadline).max() else { return };
             metrics::counter!("keystead_raft_barrier_rounds_total").increment(1);
             let limit =
                 if self.leader_wait_expired() { SHORT_ATTEMPT_TIMEOUT } else { ATTEMPT_TIMEOUT };
-            let result = self.confirm.confirm(latest.min(now + limit), latest).await;
+            let result = self.round.confirm(latest.min(now + limit), latest).await;
             match &result {
                 Ok(_) => {
                     self.set_has_leader(true);
-                    self.waiting.record_confirmed(began);
+                    self.queue.record_confirmed(began);
                 }
                 Err(Unavailable::NoLeader) => self.set_has_leader(false),
                 Err(_) => {}
@@ -202,26 +203,26 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::seams::SystemClock;
+    use crate::traits::SystemClock;
 
     /// How long the rounds of these tests wait for a leader.
     const LEADER_WAIT: Duration = Duration::from_millis(500);
 
-    type Confirmed = Result<u64, Unavailable>;
+    type RoundResult = Result<u64, Unavailable>;
 
-    /// A `Confirm` whose results the test supplies one by one.
-    struct ScriptedConfirm {
-        began: mpsc::UnboundedSender<oneshot::Sender<Confirmed>>,
+    /// A `Round` whose results the test supplies one by one.
+    struct ScriptedRound {
+        started_tx: mpsc::UnboundedSender<oneshot::Sender<RoundResult>>,
         leader: mpsc::UnboundedReceiver<bool>,
     }
 
     #[async_trait::async_trait]
-    impl Confirm for ScriptedConfirm {
-        type Proof = u64;
+    impl Round for ScriptedRound {
+        type Output = u64;
 
-        async fn confirm(&self, _attempt: Instant, _latest: Instant) -> Confirmed {
+        async fn confirm(&self, _attempt: Instant, _latest: Instant) -> RoundResult {
             let (end, ended) = oneshot::channel();
-            self.began.send(end).unwrap();
+            self.started_tx.send(end).unwrap();
             ended.await.unwrap()
         }
 
@@ -233,23 +234,23 @@ mod tests {
         }
     }
 
-    type Running = (Arc<RoundQueue<u64>>, mpsc::UnboundedReceiver<oneshot::Sender<Confirmed>>);
+    type Fixture = (Arc<RoundQueue<u64>>, mpsc::UnboundedReceiver<oneshot::Sender<RoundResult>>);
 
-    fn start() -> Running {
+    fn start() -> Fixture {
         start_with(mpsc::unbounded_channel().1)
     }
 
     /// Starts rounds that receive leader changes from `leader`.
-    fn start_with(leader: mpsc::UnboundedReceiver<bool>) -> Running {
+    fn start_with(leader: mpsc::UnboundedReceiver<bool>) -> Fixture {
         let barrier = Arc::new(RoundQueue::new());
-        let (began, rounds) = mpsc::unbounded_channel();
+        let (started_tx, rounds) = mpsc::unbounded_channel();
         let clock = Arc::new(SystemClock);
-        let script = ScriptedConfirm { began, leader };
-        tokio::spawn(Rounds::new(Arc::clone(&barrier), script, clock, LEADER_WAIT).run());
+        let script = ScriptedRound { started_tx, leader };
+        tokio::spawn(RoundRunner::new(Arc::clone(&barrier), script, clock, LEADER_WAIT).run());
         (barrier, rounds)
     }
 
-    fn wait_for_round(barrier: &Arc<RoundQueue<u64>>) -> tokio::task::JoinHandle<Confirmed> {
+    fn wait_for_round(barrier: &Arc<RoundQueue<u64>>) -> tokio::task::JoinHandle<RoundResult> {
         let barrier = Arc::clone(barrier);
         tokio::spawn(async move {
             barrier.wait_for_round(Instant::now() + Duration::from_secs(60)).await
@@ -278,12 +279,12 @@ mod tests {
 
     #[test]
     fn confirmation_age_includes_suspended_time() {
-        let (waiting, laptop) = (RoundQueue::<u64>::new(), SuspendedClock::default());
-        assert_eq!(waiting.age(&laptop), None);
-        waiting.record_confirmed(laptop.boottime());
-        assert!(waiting.age(&laptop).unwrap() < Duration::from_secs(60));
+        let (queue, laptop) = (RoundQueue::<u64>::new(), SuspendedClock::default());
+        assert_eq!(queue.confirmation_age(&laptop), None);
+        queue.record_confirmed(laptop.boottime());
+        assert!(queue.confirmation_age(&laptop).unwrap() < Duration::from_secs(60));
         laptop.0.store(60, Ordering::Relaxed);
-        assert!(waiting.age(&laptop).unwrap() >= Duration::from_secs(60));
+        assert!(queue.confirmation_age(&laptop).unwrap() >= Duration::from_secs(60));
     }
 
     #[tokio::test]

@@ -49,8 +49,8 @@ impl SnapshotData {
         self.reader_at(0)
     }
 
-    pub(crate) fn reader_at(&self, at: u64) -> Reader {
-        Reader { data: self.clone(), at }
+    pub(crate) fn reader_at(&self, offset: u64) -> Reader {
+        Reader { data: self.clone(), offset }
     }
 
     pub(crate) fn ptr_eq(&self, other: &Self) -> bool {
@@ -72,19 +72,19 @@ impl fmt::Debug for SnapshotData {
 #[derive(Debug)]
 pub struct Reader {
     data: SnapshotData,
-    at: u64,
+    offset: u64,
 }
 
 impl Read for Reader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = match &self.data.0 {
-            Source::File { file, .. } => file.read_at(buffer, self.at)?,
+            Source::File { file, .. } => file.read_at(buffer, self.offset)?,
             Source::Memory(bytes) => {
-                let at = usize::try_from(self.at).unwrap_or(usize::MAX).min(bytes.len());
-                (&bytes[at..]).read(buffer)?
+                let offset = usize::try_from(self.offset).unwrap_or(usize::MAX).min(bytes.len());
+                (&bytes[offset..]).read(buffer)?
             }
         };
-        self.at += count as u64;
+        self.offset += count as u64;
         Ok(count)
     }
 }

@@ -7,7 +7,7 @@ use openraft::async_runtime::WatchReceiver;
 use crate::divergence::Comparison;
 use crate::member::Member;
 use crate::node::Node;
-use crate::peer::Realm;
+use crate::peer::ClusterIdentity;
 
 /// The Raft role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Status {
     /// The id of the node.
     pub node_id: NodeId,
     /// The cluster and its incarnation.
-    pub realm: Realm,
+    pub cluster_identity: ClusterIdentity,
     /// The Raft role of the node.
     pub role: Role,
     /// Raft's term.
@@ -38,7 +38,7 @@ pub struct Status {
     /// The leader, as far as this node knows.
     pub leader: Option<NodeId>,
     /// Index of the last log entry.
-    pub last_log: Option<u64>,
+    pub last_log_index: Option<u64>,
     /// Index of the last applied entry.
     pub applied: Option<u64>,
     /// The last log index of the current snapshot, and the digest of its plaintext records. The
@@ -70,7 +70,7 @@ pub struct MemberStatus {
     /// The index up to which the member has the log. Known only on the leader.
     pub matched: Option<u64>,
     /// Whether the member responded in the last seconds. Known only on the leader.
-    pub answers: Option<bool>,
+    pub is_reachable: Option<bool>,
 }
 
 impl Node {
@@ -82,7 +82,7 @@ impl Node {
         let metrics = watch.borrow_watched();
         Status {
             node_id: core.node_id,
-            realm: core.realm,
+            cluster_identity: core.cluster_identity,
             role: match metrics.state {
                 ServerState::Learner => Role::Learner,
                 ServerState::Follower => Role::Follower,
@@ -92,8 +92,8 @@ impl Node {
             },
             term: metrics.current_term,
             leader: metrics.current_leader.map(NodeId),
-            last_log: metrics.last_log_index,
-            applied: core.published.applied(),
+            last_log_index: metrics.last_log_index,
+            applied: core.publisher.applied(),
             snapshot: core.snapshots.current_digest(),
             purged: metrics.purged.map(|log_id| log_id.index),
             failure: core.health.failure().map(|reason| reason.to_string()),
@@ -106,13 +106,13 @@ impl Node {
 
     fn members(&self) -> Vec<MemberStatus> {
         let membership = self.core.membership();
-        let leads = self.core.leads();
+        let leads = self.core.is_leader();
         let status = |(id, member): (&u64, &Member)| MemberStatus {
             id: NodeId(*id),
             member: member.clone(),
             voter: membership.voter_ids().any(|voter| voter == *id),
             matched: leads.then(|| self.core.matched_index(NodeId(*id))).flatten(),
-            answers: leads.then(|| self.core.is_alive(*id)),
+            is_reachable: leads.then(|| self.core.is_alive(*id)),
         };
         membership.membership().nodes().map(status).collect()
     }

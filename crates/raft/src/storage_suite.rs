@@ -13,8 +13,8 @@ use crate::codec::Codec;
 use crate::health::Health;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore};
-use crate::seams::{Store, SystemClock};
 use crate::store::{MemStore, RocksStore, SimStore};
+use crate::traits::{Store, SystemClock};
 use crate::types::TypeConfig;
 
 enum Kind {
@@ -25,19 +25,19 @@ enum Kind {
 }
 
 /// The stores that were opened.
-type Opened = Arc<Mutex<Vec<Weak<dyn Store>>>>;
+type OpenedStores = Arc<Mutex<Vec<Weak<dyn Store>>>>;
 
 struct Builder {
     kind: Kind,
     codec: Codec,
-    opened: Opened,
+    opened: OpenedStores,
 }
 
 impl Builder {
     fn new(kind: Kind) -> Self {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
         let codec = Codec::new(Arc::new(keyring), ClusterId::new([7; 16]));
-        Self { kind, codec, opened: Opened::default() }
+        Self { kind, codec, opened: OpenedStores::default() }
     }
 }
 

@@ -13,7 +13,7 @@ use keystead_types::{NodeId, UnixMillis};
 use tokio::time::Instant;
 
 /// How far the proposed time may run ahead of the time that has passed.
-const SLACK_MS: u64 = 1000;
+const MAX_JUMP_MS: u64 = 1000;
 /// How long a voter's clock report is valid.
 const REPORT_TTL: Duration = Duration::from_secs(3);
 /// A clock report that takes longer to arrive is ignored.
@@ -30,19 +30,19 @@ pub(crate) struct ReplicatedTime {
 #[derive(Debug, Default)]
 struct State {
     /// The last observed value of the replicated clock, to detect that another node advanced it.
-    seen: Option<UnixMillis>,
+    last_seen: Option<UnixMillis>,
     /// A replicated time, and the instant at which it was current. After a restart this is `None`
     /// until a new time is proposed or observed, because the elapsed time is unknown.
     anchor: Option<(UnixMillis, Instant)>,
     /// Whether the clocks of a majority have agreed since the process started.
-    agreed: bool,
+    has_agreed: bool,
     reports: BTreeMap<NodeId, (UnixMillis, Instant)>,
 }
 
 impl ReplicatedTime {
     /// Records the wall clock of a voter that was asked at `asked`. A delayed response, for example
     /// after this process was paused, is outdated and is ignored.
-    pub(crate) fn report(&self, id: NodeId, clock: UnixMillis, asked: Instant, now: Instant) {
+    pub(crate) fn record_clock(&self, id: NodeId, clock: UnixMillis, asked: Instant, now: Instant) {
         if now.saturating_duration_since(asked) <= MAX_ROUND_TRIP {
             self.lock().reports.insert(id, (clock, now));
         }
@@ -55,7 +55,7 @@ impl ReplicatedTime {
 
     /// Returns the time to propose, from this node's wall clock and the reports of `voters`. The
     /// result is never before `floor`, the current value of the replicated clock.
-    pub(crate) fn next(
+    pub(crate) fn next_time(
         &self,
         own: (NodeId, UnixMillis),
         voters: &[BTreeSet<u64>],
@@ -72,22 +72,23 @@ impl ReplicatedTime {
             (None, Some(reached)) => reached,
             (Some((time, since)), reached) => {
                 let passed = time.plus(millis(now.saturating_duration_since(since)));
-                let limit = if state.agreed { passed.plus(SLACK_MS) } else { UnixMillis(u64::MAX) };
+                let limit =
+                    if state.has_agreed { passed.plus(MAX_JUMP_MS) } else { UnixMillis(u64::MAX) };
                 reached.map_or(passed, |reached| reached.min(limit)).max(time)
             }
         };
         // The Region has already reached `floor`.
         let time = time.max(UnixMillis(floor.0.saturating_sub(shift)));
         state.anchor = Some((time, now));
-        state.agreed |= voters.iter().all(|set| state.majority_agrees(set, now));
+        state.has_agreed |= voters.iter().all(|set| state.majority_agrees(set, now));
         let proposed = time.plus(shift).max(floor);
-        state.seen = Some(proposed);
+        state.last_seen = Some(proposed);
         proposed
     }
 
-    /// Returns the time that a majority's clocks have reached. Unlike `next`, this does not limit
+    /// Returns the time that a majority's clocks have reached. Unlike `next_time`, this does not limit
     /// how fast the time advances.
-    pub(crate) fn reached(
+    pub(crate) fn majority_time(
         &self,
         own: (NodeId, UnixMillis),
         voters: &[BTreeSet<u64>],
@@ -117,10 +118,10 @@ impl ReplicatedTime {
 
 impl State {
     fn observe(&mut self, clock: UnixMillis, shift: u64, now: Instant) {
-        if self.seen.is_some_and(|seen| clock > seen) {
+        if self.last_seen.is_some_and(|last_seen| clock > last_seen) {
             self.anchor = Some((UnixMillis(clock.0.saturating_sub(shift)), now));
         }
-        self.seen = self.seen.max(Some(clock));
+        self.last_seen = self.last_seen.max(Some(clock));
     }
 
     /// Estimates the current time on a voter's clock.
@@ -163,7 +164,7 @@ fn millis(duration: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    const HOUR: u64 = 3_600_000;
+    const HOUR_MS: u64 = 3_600_000;
     const START: UnixMillis = UnixMillis(1_800_000_000_000);
     const NO_SHIFT: u64 = 0;
 
@@ -176,7 +177,7 @@ mod tests {
 
     impl Region {
         fn new() -> Self {
-            let (time, clock) = (ReplicatedTime::default(), UnixMillis(START.0 - HOUR));
+            let (time, clock) = (ReplicatedTime::default(), UnixMillis(START.0 - HOUR_MS));
             Self { time, began: Instant::now(), clock }
         }
 
@@ -185,18 +186,18 @@ mod tests {
             let now = self.began + Duration::from_millis(after);
             let clock = |off: i64| START.plus(after).0.saturating_add_signed(off);
             for (id, off) in [(2, off[1]), (3, off[2])] {
-                self.time.report(NodeId(id), UnixMillis(clock(off)), now, now);
+                self.time.record_clock(NodeId(id), UnixMillis(clock(off)), now, now);
             }
             let own = (NodeId(1), UnixMillis(clock(off[0])));
             let voters = [BTreeSet::from([1, 2, 3])];
-            self.clock = self.time.next(own, &voters, self.clock, NO_SHIFT, now);
+            self.clock = self.time.next_time(own, &voters, self.clock, NO_SHIFT, now);
             self.clock
         }
     }
 
     #[test]
     fn one_skewed_clock_is_ignored_even_on_the_leader() {
-        let hour = i64::try_from(HOUR).unwrap();
+        let hour = i64::try_from(HOUR_MS).unwrap();
         for wrong in [hour, -hour] {
             for voter in 0..3 {
                 let mut region = Region::new();
@@ -215,7 +216,7 @@ mod tests {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
         let jumped = region.propose(100, [3_600_000; 3]);
-        assert_eq!(jumped, START.plus(100 + SLACK_MS));
+        assert_eq!(jumped, START.plus(100 + MAX_JUMP_MS));
         assert!(region.propose(200, [-3_600_000; 3]) >= jumped, "never back");
     }
 
@@ -223,13 +224,13 @@ mod tests {
     fn slow_clock_that_reports_first_does_not_delay_the_time() {
         let mut region = Region::new();
         let (own, voters) = ((NodeId(1), START), [BTreeSet::from([1, 2, 3])]);
-        let (day, now) = (24 * HOUR, region.began);
-        region.time.report(NodeId(2), UnixMillis(START.0 - day), now, now);
-        let time = region.time.next(own, &voters, region.clock, NO_SHIFT, region.began);
+        let (day, now) = (24 * HOUR_MS, region.began);
+        region.time.record_clock(NodeId(2), UnixMillis(START.0 - day), now, now);
+        let time = region.time.next_time(own, &voters, region.clock, NO_SHIFT, region.began);
         assert_eq!(time, region.clock, "the region is not younger than it was");
-        let day = i64::try_from(24 * HOUR).unwrap();
+        let day = i64::try_from(24 * HOUR_MS).unwrap();
         assert_eq!(region.propose(1000, [0, -day, 0]), START.plus(1000));
-        assert_eq!(region.propose(2000, [day; 3]), START.plus(2000 + SLACK_MS));
+        assert_eq!(region.propose(2000, [day; 3]), START.plus(2000 + MAX_JUMP_MS));
     }
 
     #[test]
@@ -237,21 +238,21 @@ mod tests {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
         let now = region.began + Duration::from_secs(60);
-        let own = (NodeId(1), UnixMillis(START.0 + 5 * HOUR));
+        let own = (NodeId(1), UnixMillis(START.0 + 5 * HOUR_MS));
         let voters = [BTreeSet::from([1, 2, 3])];
-        let time = region.time.next(own, &voters, region.clock, NO_SHIFT, now);
+        let time = region.time.next_time(own, &voters, region.clock, NO_SHIFT, now);
         assert_eq!(time, START.plus(60_000));
     }
 
     #[test]
     fn reached_returns_the_majority_time_despite_local_skew() {
-        let hour = i64::try_from(HOUR).unwrap();
+        let hour = i64::try_from(HOUR_MS).unwrap();
         for wrong in [hour, -hour] {
             let mut region = Region::new();
             region.propose(0, [wrong, 0, 0]);
             let own = (NodeId(1), UnixMillis(START.0.saturating_add_signed(wrong)));
             let voters = [BTreeSet::from([1, 2, 3])];
-            let time = region.time.reached(own, &voters, region.clock, 500, region.began);
+            let time = region.time.majority_time(own, &voters, region.clock, 500, region.began);
             assert_eq!(time, START.plus(500));
         }
     }
@@ -262,12 +263,12 @@ mod tests {
         region.propose(0, [0, 0, 0]);
         let woken = region.began + Duration::from_secs(60);
         let voters = BTreeSet::from([1, 2, 3]);
-        region.time.report(NodeId(1), START.plus(60_000), woken, woken);
+        region.time.record_clock(NodeId(1), START.plus(60_000), woken, woken);
         for other in [2, 3] {
-            region.time.report(NodeId(other), START, region.began, woken);
+            region.time.record_clock(NodeId(other), START, region.began, woken);
         }
         assert_eq!(region.time.skewed_clocks(&voters, woken), []);
-        region.time.report(NodeId(2), START.plus(60_000), woken, woken);
+        region.time.record_clock(NodeId(2), START.plus(60_000), woken, woken);
         assert_eq!(region.time.skewed_clocks(&voters, woken), []);
     }
 

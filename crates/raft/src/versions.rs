@@ -9,7 +9,7 @@ use keystead_types::NodeId;
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::MemberInfo;
-use crate::seams::Link;
+use crate::traits::Traffic;
 
 /// How long a member may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ impl Core {
             max_cluster_version: self.max_cluster_version,
             is_short_of_space: self.disk.is_full(self.clock.monotonic()),
             has_diverged: self.divergence.has_diverged(),
-            authority: self.authority.load(Ordering::Relaxed),
+            authority_step: self.authority_step.load(Ordering::Relaxed),
         }
     }
 
@@ -31,7 +31,7 @@ impl Core {
             if *id == self.node_id.0 {
                 return (member.clone(), Some(self.member_info()));
             }
-            let peer = self.peers.get(NodeId(*id), member, Link::Request);
+            let peer = self.peers.get(NodeId(*id), member, Traffic::Request);
             let info = peer.member_info(REQUEST_TIMEOUT).await.inspect_err(|error| {
                 tracing::debug!(%error, %member, "a member does not say how it is");
             });
@@ -43,7 +43,7 @@ impl Core {
     /// On the leader, returns the highest version that every member supports. A member whose
     /// software does not know this request does not respond.
     pub(crate) async fn common_cluster_version(&self) -> Option<u32> {
-        if !self.leads() {
+        if !self.is_leader() {
             return None;
         }
         let info = self.member_infos().await.into_iter();

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use keystead_raft::seams::{Clock, SystemClock};
+use keystead_raft::traits::{Clock, SystemClock};
 use keystead_types::UnixMillis;
 
 /// Returns the wall-clock time against which requests are evaluated.

@@ -53,7 +53,7 @@ impl RegionServer {
         usage: KeyUsage,
     ) -> Result<proto::MaterialRecord, Error> {
         let generate = move || KeyMaterial::generate(spec);
-        let material = if spec::of(spec).slow {
+        let material = if spec::of(spec).is_slow {
             self.key_generation_pool.run(account, generate).await?
         } else {
             generate()

@@ -15,7 +15,7 @@ use crate::security::UnsafeUse;
 /// Registers the descriptions of all metrics with the recorder.
 pub fn describe() {
     describe_node();
-    describe_work();
+    describe_activity();
     describe_unsafe_uses();
 }
 
@@ -27,7 +27,7 @@ fn describe_unsafe_uses() {
     );
     // Prometheus sees the first increase only if the counter already exists.
     for kind in UnsafeUse::ALL {
-        unsafe_uses(kind).increment(0);
+        unsafe_use_counter(kind).increment(0);
     }
 }
 
@@ -96,7 +96,7 @@ fn describe_node() {
     );
 }
 
-fn describe_work() {
+fn describe_activity() {
     describe_counter!(
         "keystead_key_store_calls_total",
         "Calls to the proxies and HSMs of custom key stores, by kind (`proxy`, `hsm`) and result (`ok`, `failed`)."
@@ -250,7 +250,7 @@ thread_local! {
 }
 
 /// Counts a completed request by operation and error code, and records its duration.
-pub fn request(operation: &'static str, error: Option<&'static str>, took: Duration) {
+pub fn record_request(operation: &'static str, error: Option<&'static str>, took: Duration) {
     let code = error.unwrap_or("none");
     REQUESTS.with_borrow_mut(|known| {
         let (count, duration) = known.entry((operation, code)).or_insert_with(|| {
@@ -265,7 +265,7 @@ pub fn request(operation: &'static str, error: Option<&'static str>, took: Durat
 }
 
 /// Counts a throttled request by reason and class.
-pub fn throttled(reason: &'static str, class: &'static str) {
+pub fn count_throttled(reason: &'static str, class: &'static str) {
     THROTTLED.with_borrow_mut(|counters| {
         let register =
             || counter!("keystead_throttled_total", "reason" => reason, "class" => class);
@@ -274,47 +274,47 @@ pub fn throttled(reason: &'static str, class: &'static str) {
 }
 
 /// Counts a request that a setting of `[security]` would have rejected.
-pub fn unsafe_use(kind: UnsafeUse) {
-    unsafe_uses(kind).increment(1);
+pub fn count_unsafe_use(kind: UnsafeUse) {
+    unsafe_use_counter(kind).increment(1);
 }
 
-fn unsafe_uses(kind: UnsafeUse) -> Counter {
+fn unsafe_use_counter(kind: UnsafeUse) -> Counter {
     counter!("keystead_unsafe_uses_total", "kind" => kind.kind())
 }
 
 /// Counts a call to a custom key store.
-pub fn key_store_call(kind: &'static str, succeeded: bool) {
+pub fn count_key_store_call(kind: &'static str, succeeded: bool) {
     let result = if succeeded { "ok" } else { "failed" };
     counter!("keystead_key_store_calls_total", "kind" => kind, "result" => result).increment(1);
 }
 
 /// Sets the number of automatic seals that this node could open if it restarted now.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
-pub fn automatic_seals(usable: usize) {
+pub fn set_automatic_seals(usable: usize) {
     gauge!("keystead_automatic_seals").set(usable as f64);
 }
 
 /// Sets the number of changes not yet replicated to a peer, and the age of the oldest.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
-pub fn region_lag(peer: &Region, entries: u64, age_ms: u64) {
+pub fn set_region_lag(peer: &Region, entries: u64, age_ms: u64) {
     gauge!("keystead_region_lag_entries", "peer" => peer.to_string()).set(entries as f64);
     gauge!("keystead_region_lag_seconds", "peer" => peer.to_string()).set(age_ms as f64 / 1000.0);
 }
 
 /// Sets how long a peer has been unreachable.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
-pub fn region_unreachable(peer: &Region, ms: u64) {
+pub fn set_region_unreachable(peer: &Region, ms: u64) {
     let gauge = gauge!("keystead_region_unreachable_seconds", "peer" => peer.to_string());
     gauge.set(ms as f64 / 1000.0);
 }
 
 /// Counts messages that a peer has applied.
-pub fn region_messages(peer: &Region, count: usize) {
+pub fn count_region_messages(peer: &Region, count: usize) {
     let count = u64::try_from(count).unwrap_or(u64::MAX);
     counter!("keystead_region_messages_total", "peer" => peer.to_string()).increment(count);
 }
 
 /// Counts a failed exchange with a peer.
-pub fn region_failure(peer: &Region) {
+pub fn count_region_failure(peer: &Region) {
     counter!("keystead_region_failures_total", "peer" => peer.to_string()).increment(1);
 }

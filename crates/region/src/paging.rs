@@ -12,7 +12,7 @@ use keystead_types::AccountId;
 use serde::Serialize;
 
 /// The JSON size at which a page is full. The item that reaches this size is still included.
-pub const PAGE_BYTES: usize = 1024 * 1024;
+pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
 
 /// The size of the items of a page so far.
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub struct PageSize(usize);
 impl PageSize {
     /// Adds the size of an item, and returns whether the page is full.
     pub fn add(&mut self, item: &impl Serialize) -> bool {
-        serde_json::to_writer(&mut *self, item).is_err() || self.0 >= PAGE_BYTES
+        serde_json::to_writer(&mut *self, item).is_err() || self.0 >= MAX_PAGE_BYTES
     }
 }
 
@@ -50,7 +50,7 @@ pub fn limit(wanted: Option<i32>, default: usize, maximum: usize) -> usize {
 /// Identifies a list, so that its markers are valid for no other list.
 pub struct List<'a> {
     keyring: &'a Keyring,
-    binding: Vec<u8>,
+    aad: Vec<u8>,
 }
 
 impl<'a> List<'a> {
@@ -62,15 +62,15 @@ impl<'a> List<'a> {
         account: AccountId,
         arguments: &[Option<&str>],
     ) -> Self {
-        let mut binding = b"list marker".to_vec();
+        let mut aad = b"list marker".to_vec();
         let account = account.to_string();
         for part in [Some(operation), Some(&account)].iter().chain(arguments) {
             // The length prefix keeps the encodings of different lists distinct.
             let length = part.map_or(u64::MAX, |part| part.len() as u64);
-            binding.extend_from_slice(&length.to_be_bytes());
-            binding.extend_from_slice(part.unwrap_or_default().as_bytes());
+            aad.extend_from_slice(&length.to_be_bytes());
+            aad.extend_from_slice(part.unwrap_or_default().as_bytes());
         }
-        Self { keyring, binding }
+        Self { keyring, aad }
     }
 
     /// Builds a page from `items`, which start after the marker. `id` returns an item's id.
@@ -87,7 +87,7 @@ impl<'a> List<'a> {
         self.page_until(limit, items, id, |item| Ok((show(item), false)))
     }
 
-    /// Like [`Self::page`], but for large items: the page ends early at [`PAGE_BYTES`].
+    /// Like [`Self::page`], but for large items: the page ends early at [`MAX_PAGE_BYTES`].
     ///
     /// # Errors
     /// The random generator or the cryptographic library failed.
@@ -125,7 +125,7 @@ impl<'a> List<'a> {
             page.items.push(shown);
             if is_full || page.items.len() == limit {
                 if items.peek().is_some() {
-                    page.next_marker = Some(self.marker(&id)?);
+                    page.next_marker = Some(self.encode_marker(&id)?);
                 }
                 break;
             }
@@ -141,14 +141,14 @@ impl<'a> List<'a> {
         let Some(marker) = marker else { return Ok(None) };
         let id = || {
             let sealed = URL_SAFE_NO_PAD.decode(marker).ok()?;
-            let id = self.keyring.open_value(Purpose::Token, &self.binding, &sealed).ok()?;
+            let id = self.keyring.open_value(Purpose::Token, &self.aad, &sealed).ok()?;
             std::str::from_utf8(&id).ok()?.parse().ok()
         };
         id().map(Some).ok_or_else(messages::invalid_marker)
     }
 
-    fn marker(&self, id: &str) -> Result<String, Error> {
-        let sealed = self.keyring.seal_value(Purpose::Token, &self.binding, id.as_bytes());
+    fn encode_marker(&self, id: &str) -> Result<String, Error> {
+        let sealed = self.keyring.seal_value(Purpose::Token, &self.aad, id.as_bytes());
         Ok(URL_SAFE_NO_PAD.encode(sealed.map_err(|_| messages::internal())?))
     }
 }
@@ -214,7 +214,7 @@ mod tests {
         for text in ["nonsense", "", &forged, &marker[1..]] {
             assert!(of("A", 1, &own).after::<u32>(Some(text)).is_err(), "{text}");
         }
-        let elsewhere = List { keyring: &self::keyring(), binding: of("A", 1, &own).binding };
+        let elsewhere = List { keyring: &self::keyring(), aad: of("A", 1, &own).aad };
         assert!(elsewhere.after::<u32>(Some(&marker)).is_err(), "of another region");
     }
 }

@@ -31,7 +31,7 @@ pub struct PeerTracker {
     started: Instant,
     status: Mutex<BTreeMap<Region, PeerStatus>>,
     /// When this process learned that its Region was rolled back.
-    rolled_back_since: OnceLock<Instant>,
+    rollback_seen_at: OnceLock<Instant>,
 }
 
 impl Default for PeerTracker {
@@ -45,7 +45,7 @@ impl PeerTracker {
         Self {
             started: Instant::now(),
             status: Mutex::default(),
-            rolled_back_since: OnceLock::new(),
+            rollback_seen_at: OnceLock::new(),
         }
     }
 
@@ -107,7 +107,8 @@ impl PeerTracker {
     fn first_response_index(&self, view: &View, key: &Key) -> Option<u64> {
         let Some(relatives) = key.multi_region.as_deref() else { return Some(0) };
         let mut met = view.region_peers().map(|peer| &peer.region).filter(|region| {
-            let there = relatives.replica(region).is_some_and(|replica| replica.holds.is_some());
+            let there =
+                relatives.replica(region).is_some_and(|replica| replica.known_revision.is_some());
             (there || relatives.primary == **region) && view.has_exchanged_messages(region)
         });
         met.try_fold(0, |latest, region| {
@@ -119,7 +120,7 @@ impl PeerTracker {
     /// lasts at most 30 seconds, because their Regions may be unreachable.
     pub fn is_catching_up(&self, view: &View, key: &Key) -> bool {
         view.is_behind(key)
-            && self.rolled_back_since.get_or_init(Instant::now).elapsed() < CATCH_UP_TIMEOUT
+            && self.rollback_seen_at.get_or_init(Instant::now).elapsed() < CATCH_UP_TIMEOUT
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Region, PeerStatus>> {

@@ -11,7 +11,7 @@ pub struct Quotas {
     pub resources: keystead_state::Quotas,
     /// The maximum size of a key policy in bytes. The node that receives the request enforces it,
     /// because the check does not depend on the replicated state.
-    pub policy_size: usize,
+    pub max_policy_bytes: usize,
     /// Requests per second.
     pub requests: RequestQuotas,
 }
@@ -20,7 +20,7 @@ impl Default for Quotas {
     fn default() -> Self {
         Self {
             resources: keystead_state::Quotas::default(),
-            policy_size: MAX_KEY_POLICY_BYTES,
+            max_policy_bytes: MAX_KEY_POLICY_BYTES,
             requests: RequestQuotas::default(),
         }
     }

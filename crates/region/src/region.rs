@@ -24,12 +24,12 @@ use crate::peer_status::PeerTracker;
 use crate::quotas::Quotas;
 use crate::security::Security;
 use crate::signing_keys::SigningKeys;
-use crate::slow_work::SlowWork;
+use crate::slow_work::SlowWorkPool;
 use crate::throttle::{RequestQuotas, Throttle};
 use crate::uses::{IdentityUses, KeyUses};
 
 /// The capacity of the cache of unwrapped key material.
-const CACHED_MATERIALS: usize = 10_000;
+const MATERIAL_CACHE_CAPACITY: usize = 10_000;
 
 /// One Region, as this node serves it.
 pub struct RegionServer {
@@ -39,7 +39,7 @@ pub struct RegionServer {
     pub(crate) materials: MaterialCache,
     pub signing_keys: SigningKeys,
     /// Threads for slow key generation, such as RSA.
-    pub key_generation_pool: SlowWork,
+    pub key_generation_pool: SlowWorkPool,
     /// Key usage that has not been reported to the replicated state yet.
     pub uses: KeyUses,
     pub identity_uses: IdentityUses,
@@ -58,7 +58,7 @@ pub struct RequestSettings {
     /// The mapping from SPIFFE workloads to roles.
     pub workloads: Vec<Workload>,
     /// Set only on development nodes, where test suites inject faults and choose ids and material.
-    pub development: Option<Arc<Faults>>,
+    pub dev_faults: Option<Arc<Faults>>,
 }
 
 /// The outcome and log index of an applied command.
@@ -74,9 +74,9 @@ impl RegionServer {
             name,
             node,
             keyring,
-            materials: MaterialCache::new(CACHED_MATERIALS),
+            materials: MaterialCache::new(MATERIAL_CACHE_CAPACITY),
             signing_keys: SigningKeys::new(),
-            key_generation_pool: SlowWork::in_background(),
+            key_generation_pool: SlowWorkPool::in_background(),
             uses: KeyUses::new(),
             identity_uses: IdentityUses::new(),
             throttle: Throttle::new(RequestQuotas::default()),
@@ -195,7 +195,7 @@ impl RegionServer {
     }
 
     /// Returns 16 random bytes for an identifier.
-    pub fn entropy(&self) -> Result<[u8; 16], Error> {
+    pub fn random_id(&self) -> Result<[u8; 16], Error> {
         random::bytes().map_err(|_| messages::internal())
     }
 

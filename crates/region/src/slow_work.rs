@@ -19,20 +19,20 @@ const NICENESS: i32 = 19;
 /// A bounded pool of threads for slow work, with a bounded queue of waiting requests. Accounts are
 /// served in round-robin order.
 #[derive(Debug)]
-pub struct SlowWork {
+pub struct SlowWorkPool {
     threads: Arc<FairSemaphore<AccountId>>,
     in_background: bool,
 }
 
-impl SlowWork {
+impl SlowWorkPool {
     /// Uses half of the processors (at least one), at the lowest priority.
     pub fn in_background() -> Self {
-        Self { in_background: true, ..Self::with_threads((processors() / 2).max(1)) }
+        Self { in_background: true, ..Self::with_threads((cpu_count() / 2).max(1)) }
     }
 
     /// Uses all processors, at normal priority.
     pub fn on_all_cores() -> Self {
-        Self::with_threads(processors())
+        Self::with_threads(cpu_count())
     }
 
     fn with_threads(running: usize) -> Self {
@@ -50,7 +50,7 @@ impl SlowWork {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let thread = self.threads.take(account).await.ok_or_else(|| {
-            crate::metrics::throttled("slow_work", "none");
+            crate::metrics::count_throttled("slow_work", "none");
             messages::throttled()
         })?;
         let work = move || {
@@ -83,7 +83,7 @@ async fn run_on_low_priority_thread<T: Send + 'static>(
     result.await.map_err(|_| messages::internal())
 }
 
-fn processors() -> usize {
+fn cpu_count() -> usize {
     available_parallelism().map_or(1, usize::from)
 }
 
@@ -95,7 +95,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn rejects_work_when_the_queue_is_full() {
-        let slow = Arc::new(SlowWork::with_threads(1));
+        let slow = Arc::new(SlowWorkPool::with_threads(1));
         let account = AccountId::from_number(1).unwrap();
         let (release, released) = mpsc::channel::<()>();
         let first = Arc::clone(&slow);

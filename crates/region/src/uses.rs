@@ -65,24 +65,24 @@ impl Use for IdentityUse {
 }
 
 /// The latest use of each resource on this node, kept until the replicated state has caught up.
-pub struct Uses<U: Use> {
+pub struct UsageTracker<U: Use> {
     shards: [Mutex<HashMap<U::Id, U>>; SHARDS],
     hasher: RandomState,
 }
 
 /// The latest uses of keys.
-pub type KeyUses = Uses<KeyUse>;
+pub type KeyUses = UsageTracker<KeyUse>;
 
 /// The latest uses of access keys and roles.
-pub type IdentityUses = Uses<IdentityUse>;
+pub type IdentityUses = UsageTracker<IdentityUse>;
 
-impl<U: Use> Default for Uses<U> {
+impl<U: Use> Default for UsageTracker<U> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<U: Use> Uses<U> {
+impl<U: Use> UsageTracker<U> {
     pub fn new() -> Self {
         let shards = std::array::from_fn(|_| Mutex::default());
         Self { shards, hasher: RandomState::new() }
@@ -129,7 +129,7 @@ impl<U: Use> Uses<U> {
     }
 
     /// Drops the uses that were reported, but keeps later uses of the same resources.
-    pub fn forget(&self, reported: &[U]) {
+    pub fn remove_reported(&self, reported: &[U]) {
         for noted in reported {
             let mut shard = self.shard(noted.id());
             if shard.get(noted.id()) == Some(noted) {
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     const ACCOUNT: u64 = 111_122_223_333;
-    const MINUTE: u64 = 60_000;
+    const MINUTE_MS: u64 = 60_000;
 
     fn id(number: u16) -> KeyId {
         let mut bytes = [0; 16];
@@ -174,8 +174,8 @@ mod tests {
         KeyUse { key, at, operation, request_id, event_id: request_id }
     }
 
-    fn run(view: &mut View, operation: Operation) {
-        let time_ms = 1000 * MINUTE;
+    fn apply_operation(view: &mut View, operation: Operation) {
+        let time_ms = 1000 * MINUTE_MS;
         let command =
             Command { time_ms, version: 1, operation: Some(operation), ..Command::default() };
         let index = view.applied() + 1;
@@ -187,7 +187,7 @@ mod tests {
     fn view_with_keys(keys: std::ops::Range<u16>) -> View {
         let mut view = View::empty();
         let domain_key = Some(proto::DomainKeyRecord { epoch: 1, ..Default::default() });
-        run(
+        apply_operation(
             &mut view,
             Operation::Initialise(proto::Initialise {
                 cluster_id: vec![7; 16],
@@ -199,9 +199,9 @@ mod tests {
         let access_key_id = "ACCESS".into();
         let account =
             proto::CreateAccount { account: ACCOUNT, access_key_id, ..Default::default() };
-        run(&mut view, Operation::CreateAccount(account));
+        apply_operation(&mut view, Operation::CreateAccount(account));
         for number in keys {
-            run(
+            apply_operation(
                 &mut view,
                 Operation::CreateKey(proto::CreateKey {
                     key: Some(id(number).into()),
@@ -218,44 +218,47 @@ mod tests {
 
     fn report_uses(view: &mut View, uses: &[KeyUse]) {
         let uses = uses.iter().map(KeyUse::record).collect();
-        run(view, Operation::RecordKeyUses(proto::RecordKeyUses { uses, ..Default::default() }));
+        apply_operation(
+            view,
+            Operation::RecordKeyUses(proto::RecordKeyUses { uses, ..Default::default() }),
+        );
     }
 
     #[test]
     fn latest_use_is_kept_until_it_is_reported() {
         let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
-        for at in [2 * MINUTE, 3 * MINUTE, MINUTE] {
+        for at in [2 * MINUTE_MS, 3 * MINUTE_MS, MINUTE_MS] {
             uses.record(key_use(0, at));
         }
-        assert_eq!(uses.of(&id(0)), Some(key_use(0, 3 * MINUTE)));
-        let reported = uses.unreported(&view, MINUTE);
-        assert_eq!(reported, [key_use(0, 3 * MINUTE)]);
+        assert_eq!(uses.of(&id(0)), Some(key_use(0, 3 * MINUTE_MS)));
+        let reported = uses.unreported(&view, MINUTE_MS);
+        assert_eq!(reported, [key_use(0, 3 * MINUTE_MS)]);
         report_uses(&mut view, &reported);
-        uses.record(key_use(0, 5 * MINUTE));
-        uses.forget(&reported);
-        assert_eq!(uses.of(&id(0)), Some(key_use(0, 5 * MINUTE)), "a later one was not told");
-        let reported = uses.unreported(&view, MINUTE);
-        uses.forget(&reported);
+        uses.record(key_use(0, 5 * MINUTE_MS));
+        uses.remove_reported(&reported);
+        assert_eq!(uses.of(&id(0)), Some(key_use(0, 5 * MINUTE_MS)), "a later one was not told");
+        let reported = uses.unreported(&view, MINUTE_MS);
+        uses.remove_reported(&reported);
         assert_eq!(uses.of(&id(0)), None);
     }
 
     #[test]
     fn use_within_the_minimum_lag_is_not_reported() {
         let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
-        report_uses(&mut view, &[key_use(0, 10 * MINUTE)]);
-        uses.record(key_use(0, 11 * MINUTE - 1));
-        assert_eq!(uses.unreported(&view, MINUTE), []);
+        report_uses(&mut view, &[key_use(0, 10 * MINUTE_MS)]);
+        uses.record(key_use(0, 11 * MINUTE_MS - 1));
+        assert_eq!(uses.unreported(&view, MINUTE_MS), []);
         assert_eq!(uses.unreported(&view, 0).len(), 1, "a node that stops tells it");
-        uses.record(key_use(0, 11 * MINUTE));
-        assert_eq!(uses.unreported(&view, MINUTE), [key_use(0, 11 * MINUTE)]);
+        uses.record(key_use(0, 11 * MINUTE_MS));
+        assert_eq!(uses.unreported(&view, MINUTE_MS), [key_use(0, 11 * MINUTE_MS)]);
     }
 
     #[test]
     fn already_reported_uses_and_uses_of_missing_keys_are_dropped() {
         let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
-        report_uses(&mut view, &[key_use(0, 10 * MINUTE)]);
-        uses.record(key_use(0, 10 * MINUTE));
-        uses.record(key_use(1, 10 * MINUTE));
+        report_uses(&mut view, &[key_use(0, 10 * MINUTE_MS)]);
+        uses.record(key_use(0, 10 * MINUTE_MS));
+        uses.record(key_use(1, 10 * MINUTE_MS));
         assert_eq!(uses.unreported(&view, 0), []);
         assert_eq!((uses.of(&id(0)), uses.of(&id(1))), (None, None));
     }
@@ -265,14 +268,14 @@ mod tests {
         let all = u16::try_from(KEY_USES_PER_COMMAND).unwrap() + 10;
         let (uses, view) = (KeyUses::new(), view_with_keys(0..all));
         for number in 0..all {
-            uses.record(key_use(number, u64::from(all - number) * MINUTE));
+            uses.record(key_use(number, u64::from(all - number) * MINUTE_MS));
         }
-        let reported = uses.unreported(&view, MINUTE);
+        let reported = uses.unreported(&view, MINUTE_MS);
         assert_eq!(reported.len(), KEY_USES_PER_COMMAND);
         assert!(
             (0..10).all(|late| !reported.iter().any(|key_use| key_use.key == id(all - 1 - late)))
         );
-        uses.forget(&reported);
-        assert_eq!(uses.unreported(&view, MINUTE).len(), 10);
+        uses.remove_reported(&reported);
+        assert_eq!(uses.unreported(&view, MINUTE_MS).len(), 10);
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
     let is_sealed = matches!(readiness.startup_state(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
-    gauge!("keystead_request_memory_bytes").set(budget::CLIENTS.used() as f64);
+    gauge!("keystead_request_memory_bytes").set(budget::CLIENTS.used_bytes() as f64);
     gauge!("keystead_request_memory_limit_bytes").set(budget::CLIENTS.limit() as f64);
     counter!("keystead_connections_evicted_total").increment(0);
     if let Some(folder) = readiness.audit().and_then(|audit| audit.folder()) {
@@ -31,7 +31,7 @@ pub(crate) fn refresh(readiness: &Readiness) {
 fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     let (status, view) = (server.node().status(), server.view());
     let voters = status.members.iter().filter(|member| member.voter);
-    let unreachable = status.members.iter().filter(|member| member.answers == Some(false));
+    let unreachable = status.members.iter().filter(|member| member.is_reachable == Some(false));
     let comparison = status.comparison.as_ref();
     let differing = comparison.map_or(0, |last| last.differing().count() as u64);
     let no_majority = comparison.is_some_and(|last| last.verdict() == Verdict::NoMajority);

@@ -27,7 +27,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of connections, and the buffer size of each. No request body is read.
 const MAX_CONNECTIONS: usize = 512;
-const MAX_BUFFER: usize = 64 * 1024;
+const MAX_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Serves `/healthz`, `/readyz` and `/metrics`.
 pub struct OperationsPort {
@@ -55,7 +55,7 @@ impl OperationsPort {
                 };
                 let port = self.clone();
                 tokio::spawn(async move {
-                    port.connection(stream, peer).await;
+                    port.serve_connection(stream, peer).await;
                     drop(slot);
                 });
             }
@@ -85,7 +85,7 @@ impl OperationsPort {
         let _ = refreshing.await;
     }
 
-    async fn connection(self: Arc<Self>, stream: tokio::net::TcpStream, peer: SocketAddr) {
+    async fn serve_connection(self: Arc<Self>, stream: tokio::net::TcpStream, peer: SocketAddr) {
         let service = service_fn(move |request: Request<Incoming>| {
             let port = self.clone();
             async move { Ok::<_, Infallible>(port.answer(request.uri().path()).await) }
@@ -93,7 +93,7 @@ impl OperationsPort {
         let connection = hyper::server::conn::http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(Duration::from_secs(5))
-            .max_buf_size(MAX_BUFFER)
+            .max_buf_size(MAX_BUFFER_BYTES)
             .serve_connection(TokioIo::new(stream), service);
         if let Err(error) = connection.await {
             tracing::debug!(%error, %peer, "an operations connection ended early");
@@ -103,24 +103,26 @@ impl OperationsPort {
     async fn answer(self: Arc<Self>, path: &str) -> Response<Full<Bytes>> {
         match path {
             // Liveness means only that the process responds. It never depends on a quorum.
-            "/healthz" => text(StatusCode::OK, "ok\n".into()),
+            "/healthz" => text_response(StatusCode::OK, "ok\n".into()),
             "/readyz" => match self.readiness().check().await {
-                Ok(()) => text(StatusCode::OK, "ready\n".into()),
-                Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
+                Ok(()) => text_response(StatusCode::OK, "ready\n".into()),
+                Err(why) => {
+                    text_response(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n"))
+                }
             },
             "/metrics" => match &self.metrics {
                 Some(metrics) => {
                     let _ = tokio::time::timeout(REFRESH_TIMEOUT, self.clone().refresh()).await;
-                    text(StatusCode::OK, metrics.render())
+                    text_response(StatusCode::OK, metrics.render())
                 }
-                None => text(StatusCode::NOT_FOUND, "metrics are off\n".into()),
+                None => text_response(StatusCode::NOT_FOUND, "metrics are off\n".into()),
             },
-            _ => text(StatusCode::NOT_FOUND, "try /healthz, /readyz or /metrics\n".into()),
+            _ => text_response(StatusCode::NOT_FOUND, "try /healthz, /readyz or /metrics\n".into()),
         }
     }
 }
 
-fn text(status: StatusCode, body: String) -> Response<Full<Bytes>> {
+fn text_response(status: StatusCode, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
     let content_type = http::HeaderValue::from_static("text/plain; charset=utf-8");

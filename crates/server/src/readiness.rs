@@ -21,7 +21,7 @@ const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often readiness is checked to log changes.
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Tracks whether the process can serve its Regions, from startup until it drains.
 pub struct Readiness {
@@ -56,7 +56,7 @@ pub(crate) enum NotReady {
     Barrier(#[from] Error),
     /// Requests would fail, because they cannot be audited.
     #[error("the disk of the audit trail is full")]
-    AuditFull,
+    AuditDiskFull,
     #[error("{0} is not initialised")]
     NotInitialised(Region),
 }
@@ -112,7 +112,7 @@ impl Readiness {
     }
 
     /// Marks the process as started with these Regions, which never change afterwards.
-    pub fn started(&self, regions: Vec<Arc<ServedRegion>>) {
+    pub fn mark_started(&self, regions: Vec<Arc<ServedRegion>>) {
         // Ignore the error: a second call would pass the same Regions.
         let _ = self.regions.set(regions);
     }
@@ -134,7 +134,7 @@ impl Readiness {
             return Err(NotReady::Draining);
         }
         if self.audit.as_ref().is_some_and(|audit| !audit.has_free_space()) {
-            return Err(NotReady::AuditFull);
+            return Err(NotReady::AuditDiskFull);
         }
         for served in self.regions().ok_or_else(|| self.startup_state())? {
             let ServedRegion { server: region, enrolment, .. } = &**served;
@@ -156,7 +156,7 @@ impl Readiness {
     }
 
     /// Logs when the process stops being ready and when it is ready again, until it drains.
-    pub async fn report(self: Arc<Self>) {
+    pub async fn log_changes(self: Arc<Self>) {
         let mut was_ready = None;
         loop {
             match self.check().await {
@@ -173,7 +173,7 @@ impl Readiness {
                 // The process was never ready, or the failure is already logged.
                 Err(_) => {}
             }
-            tokio::time::sleep(REPORT_INTERVAL).await;
+            tokio::time::sleep(LOG_INTERVAL).await;
         }
     }
 

@@ -34,7 +34,7 @@ pub struct Authorization<'a> {
     /// The request's date.
     pub date: AmzDate,
     /// The number of seconds after `date` for which the signature is valid.
-    pub seconds: i64,
+    pub ttl_seconds: i64,
 }
 
 /// Parses the signature data of a request. This is cheap and needs no secret.
@@ -58,7 +58,7 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
     let (Some(credential), Some(signed_headers), Some(signature), Some(date)) =
         (parameters.credential, parameters.signed_headers, parameters.signature, date.as_ref())
     else {
-        return Err(parameters.missing(date.is_some()));
+        return Err(parameters.missing_parts_error(date.is_some()));
     };
     let [access_key_id, scope_date, region, service, terminator] = split_credential(credential)?;
     let authorization = Authorization {
@@ -70,7 +70,7 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
         signature,
         session_token: single_header(request.headers, "x-amz-security-token", MAX_TOKEN_BYTES)?,
         date: date.clone(),
-        seconds: MAX_SKEW_SECONDS,
+        ttl_seconds: MAX_SKEW_SECONDS,
     };
     match terminator {
         TERMINATOR => Ok(authorization),
@@ -93,7 +93,7 @@ fn parse_presigned(presigned: &Presigned) -> Result<Authorization<'_>, Rejection
         signature: &presigned.signature,
         session_token: presigned.session_token.as_deref(),
         date: presigned.date.clone(),
-        seconds: presigned.seconds,
+        ttl_seconds: presigned.ttl_seconds,
     })
 }
 
@@ -157,17 +157,22 @@ impl Authorization<'_> {
 
     fn check_clock(&self, now: i64) -> Result<(), Rejection> {
         let (earliest, latest) =
-            (now.saturating_sub(self.seconds), now.saturating_add(MAX_SKEW_SECONDS));
+            (now.saturating_sub(self.ttl_seconds), now.saturating_add(MAX_SKEW_SECONDS));
         let signed = || self.date.text.clone();
         if self.date.seconds < earliest {
-            let signed = signed();
+            let signed_at = signed();
             let (limit, now) = (format_basic(earliest), format_basic(now));
-            return Err(Rejection::Expired { signed, limit, now, seconds: self.seconds });
+            return Err(Rejection::Expired {
+                signed_at,
+                limit,
+                now,
+                ttl_seconds: self.ttl_seconds,
+            });
         }
         if self.date.seconds > latest {
-            let signed = signed();
+            let signed_at = signed();
             return Err(Rejection::NotYetCurrent {
-                signed,
+                signed_at,
                 limit: format_basic(latest),
                 now: format_basic(now),
             });
@@ -222,7 +227,7 @@ impl<'a> Parameters<'a> {
         }
     }
 
-    fn missing(&self, has_date: bool) -> Rejection {
+    fn missing_parts_error(&self, has_date: bool) -> Rejection {
         let sentences = [
             (self.credential.is_some(), "Authorization header requires 'Credential' parameter."),
             (self.signature.is_some(), "Authorization header requires 'Signature' parameter."),
@@ -236,7 +241,7 @@ impl<'a> Parameters<'a> {
                  header.",
             ),
         ];
-        Rejection::Missing(
+        Rejection::MissingParts(
             sentences.into_iter().filter(|(present, _)| !present).map(|(_, text)| text).collect(),
         )
     }

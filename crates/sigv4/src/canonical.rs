@@ -4,15 +4,9 @@ use http::HeaderMap;
 use keystead_crypto::digest::sha256;
 use keystead_types::lower_hex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
-use thiserror::Error;
 
 use crate::date::AmzDate;
-use crate::{ALGORITHM, Request};
-
-/// A header that should be part of the signature is not in the request.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the request has no '{0}' header")]
-pub struct AbsentHeader(pub String);
+use crate::{ALGORITHM, AbsentHeader, Request};
 
 /// How the path is encoded in the canonical request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

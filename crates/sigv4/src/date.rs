@@ -21,7 +21,7 @@ impl AmzDate {
     pub const HEADER: &'static str = "x-amz-date";
 
     /// The date to put on a request that is signed now.
-    pub fn now(now: UnixMillis) -> Self {
+    pub fn at(now: UnixMillis) -> Self {
         let seconds = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
         Self { seconds, text: format_basic(seconds), header: Self::HEADER }
     }
@@ -73,7 +73,7 @@ mod tests {
         let http = AmzDate::from_http_date("Sun, 30 Aug 2015 12:36:00 GMT").unwrap();
         assert_eq!((amz.seconds, &amz.text), (http.seconds, &http.text));
         assert_eq!(amz.day(), "20150830");
-        assert_eq!(AmzDate::now(UnixMillis(1_440_938_160_999)), amz);
+        assert_eq!(AmzDate::at(UnixMillis(1_440_938_160_999)), amz);
     }
 
     #[test]

@@ -22,14 +22,14 @@ mod sign;
 mod verify;
 
 pub use authorization::{Authorization, parse, scoped_region, scoped_service};
-pub use canonical::{AbsentHeader, PathRule, canonical_request, string_to_sign};
+pub use canonical::{PathRule, canonical_request, string_to_sign};
 pub use date::AmzDate;
 pub use key::SigningKey;
 pub use presigned::Presigned;
-pub use rejection::{Codes, Rejection};
+pub use rejection::{AbsentHeader, ErrorCodes, Rejection};
 pub use request::{ReceivedRequest, Request};
 pub use sign::{Credentials, SignError, sign};
-pub use verify::{CONTENT_HASH, verify, verify_forwarded};
+pub use verify::{CONTENT_HASH_HEADER, verify, verify_forwarded};
 
 /// The algorithm's name, first word of the `Authorization` header and of the string to sign.
 pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";

@@ -21,7 +21,7 @@ pub struct Presigned {
     pub(crate) session_token: Option<String>,
     pub(crate) date: AmzDate,
     /// The lifetime of the signature, in seconds.
-    pub(crate) seconds: i64,
+    pub(crate) ttl_seconds: i64,
 }
 
 impl Presigned {
@@ -48,7 +48,7 @@ impl Presigned {
             signature: signature.to_owned(),
             session_token: params.get("X-Amz-Security-Token").map(str::to_owned),
             date: AmzDate::from_amz_date(date).ok_or_else(malformed)?,
-            seconds: if is_identity { MAX_LIFETIME_SECONDS } else { asked },
+            ttl_seconds: if is_identity { MAX_LIFETIME_SECONDS } else { asked },
         }))
     }
 

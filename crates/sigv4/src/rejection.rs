@@ -1,7 +1,6 @@
 //! The reasons why authentication fails, with AWS's messages.
 
 use crate::TERMINATOR;
-use crate::canonical::AbsentHeader;
 use keystead_api::query::FaultCode;
 use keystead_api::{Error, ErrorCode};
 use thiserror::Error;
@@ -48,7 +47,7 @@ pub enum Rejection {
     UnexpectedParameter(String),
     /// Parameters or the date are missing. Holds one error sentence for each missing part.
     #[error("{}", .0.join(" "))]
-    Missing(Vec<&'static str>),
+    MissingParts(Vec<&'static str>),
     /// The credential does not have five parts. The error omits it, because a common cause is a
     /// secret access key, which may contain slashes, in place of the access key id.
     #[error(
@@ -91,22 +90,22 @@ pub enum Rejection {
         date: String,
     },
     /// The signature is too old. The three dates are in ISO 8601 basic form.
-    #[error("Signature expired: {signed} is now earlier than {limit} ({now} - {})", format_duration(*.seconds))]
+    #[error("Signature expired: {signed_at} is now earlier than {limit} ({now} - {})", format_duration(*.ttl_seconds))]
     Expired {
         /// The date of the signature.
-        signed: String,
+        signed_at: String,
         /// The earliest accepted date.
         limit: String,
         /// The verifier's clock.
         now: String,
         /// The lifetime of the signature, in seconds.
-        seconds: i64,
+        ttl_seconds: i64,
     },
     /// The signature is dated in the future. The three dates are in ISO 8601 basic form.
-    #[error("Signature not yet current: {signed} is still later than {limit} ({now} + 5 min.)")]
+    #[error("Signature not yet current: {signed_at} is still later than {limit} ({now} + 5 min.)")]
     NotYetCurrent {
         /// The date of the signature.
-        signed: String,
+        signed_at: String,
         /// The latest accepted date.
         limit: String,
         /// The verifier's clock.
@@ -144,7 +143,7 @@ pub enum Rejection {
 
 /// The code of one error in AWS JSON and in the query protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Codes {
+pub struct ErrorCodes {
     /// For AWS JSON, always with status 400.
     pub json: &'static str,
     /// For the query protocol.
@@ -155,9 +154,9 @@ pub struct Codes {
 
 impl Rejection {
     /// The error's code in each protocol.
-    pub fn codes(&self) -> Codes {
+    pub fn codes(&self) -> ErrorCodes {
         let (code, fault) = (self.code(), FaultCode::from(self.code()));
-        Codes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }
+        ErrorCodes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }
     }
 
     /// Returns the AWS JSON error code, from which the query protocol's code is derived.
@@ -173,7 +172,7 @@ impl Rejection {
             | Self::NoAlgorithm
             | Self::NotKeyValue
             | Self::UnexpectedParameter(_)
-            | Self::Missing(_)
+            | Self::MissingParts(_)
             | Self::MalformedCredential
             | Self::MalformedSignedHeaders
             | Self::MalformedDate(_) => ErrorCode::IncompleteSignatureException,
@@ -200,6 +199,11 @@ impl From<Rejection> for Error {
         Self::new(rejection.code(), rejection.to_string())
     }
 }
+
+/// A header that should be part of the signature is not in the request.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("the request has no '{0}' header")]
+pub struct AbsentHeader(pub String);
 
 impl From<AbsentHeader> for Rejection {
     fn from(AbsentHeader(name): AbsentHeader) -> Self {

@@ -25,10 +25,10 @@ pub struct Credentials<'a> {
 pub enum SignError {
     /// The request has neither a `host` header nor an authority.
     #[error(transparent)]
-    Absent(#[from] AbsentHeader),
+    MissingHost(#[from] AbsentHeader),
     /// The access key, Region, service or session token is not a valid header value.
     #[error("the {0} holds characters that cannot be sent in a header")]
-    NotAHeader(&'static str),
+    InvalidHeaderValue(&'static str),
 }
 
 /// Headers that are not signed, because proxies and clients change them in transit.
@@ -53,7 +53,7 @@ pub fn sign(
     service: &str,
     now: UnixMillis,
 ) -> Result<HeaderMap, SignError> {
-    let date = AmzDate::now(now);
+    let date = AmzDate::at(now);
     let mut added = HeaderMap::new();
     added.insert(AmzDate::HEADER, header_value(&date.text, "date")?);
     if let Some(token) = credentials.session_token {
@@ -91,5 +91,5 @@ pub fn sign(
 }
 
 fn header_value(text: &str, what: &'static str) -> Result<HeaderValue, SignError> {
-    HeaderValue::from_str(text).map_err(|_| SignError::NotAHeader(what))
+    HeaderValue::from_str(text).map_err(|_| SignError::InvalidHeaderValue(what))
 }

@@ -44,7 +44,7 @@ pub fn verify_forwarded(
     expect: &ExpectedScope<'_>,
 ) -> Result<(), Rejection> {
     require_signed(request, authorization)?;
-    let declared = request.headers.get(CONTENT_HASH).and_then(|value| value.to_str().ok());
+    let declared = request.headers.get(CONTENT_HASH_HEADER).and_then(|value| value.to_str().ok());
     let payload = match (declared, payload) {
         (Some(declared), Some(payload)) if declared != payload => {
             return Err(Rejection::ContentHashMismatch);
@@ -71,7 +71,7 @@ fn check_signature(
 }
 
 /// The header that declares the hash of the body.
-pub const CONTENT_HASH: &str = "x-amz-content-sha256";
+pub const CONTENT_HASH_HEADER: &str = "x-amz-content-sha256";
 
 /// Checks that the host, the date and every `x-amz-*` header are signed: `x-amz-target` selects the
 /// operation, and `x-amz-security-token` selects the session.
@@ -96,7 +96,7 @@ fn require_signed(
 
 /// Checks that `x-amz-content-sha256`, if present, is the actual hash of the body.
 fn check_declared_hash(headers: &HeaderMap, body_hash: &str) -> Result<(), Rejection> {
-    for declared in headers.get_all(CONTENT_HASH) {
+    for declared in headers.get_all(CONTENT_HASH_HEADER) {
         let declared = declared.as_bytes();
         if declared.starts_with(b"UNSIGNED-PAYLOAD") || declared.starts_with(b"STREAMING-") {
             return Err(Rejection::PayloadNotSigned);

@@ -39,7 +39,7 @@ impl View {
             let second = seconds.next_if(|_| order.is_ge());
             let Some((row, record)) = first.as_ref().or(second.as_ref()) else { break };
             if first != second {
-                let name = name(row, record).unwrap_or_else(|| lower_hex(&row[1..]));
+                let name = display_name(row, record).unwrap_or_else(|| lower_hex(&row[1..]));
                 let (in_first, in_second) = (first.is_some(), second.is_some());
                 found.push(Difference { kind: stored::kind_name(row), name, in_first, in_second });
             }
@@ -49,14 +49,14 @@ impl View {
     }
 
     /// Returns the results of recent requests, by log index.
-    fn results(&self) -> BTreeMap<u64, Vec<u8>> {
+    fn request_results(&self) -> BTreeMap<u64, Vec<u8>> {
         let requests = self.request_chunks.values().flat_map(|chunk| chunk.requests());
         requests.map(|request| (request.index, request.outcome)).collect()
     }
 }
 
 fn different_results(first: &View, second: &View) -> Vec<Difference> {
-    let (first, second) = (first.results(), second.results());
+    let (first, second) = (first.request_results(), second.request_results());
     let indexes: BTreeSet<&u64> = first.keys().chain(second.keys()).collect();
     let differing = indexes.into_iter().filter(|index| first.get(index) != second.get(index));
     let difference = |index: &u64| {
@@ -83,7 +83,7 @@ fn describe_outcome(outcome: &[u8]) -> String {
 }
 
 /// Returns the name by which operators know a record, or `None` for internal records.
-fn name(row: &[u8], record: &[u8]) -> Option<String> {
+fn display_name(row: &[u8], record: &[u8]) -> Option<String> {
     let within = |account: u64, name: &str| format!("{name} of account {account:012}");
     Some(match *row.first()? {
         rows::KEY | rows::KEY_USE | rows::LOST_MATERIAL => key_id(row)?.to_string(),

@@ -43,19 +43,19 @@ pub struct Erasures {
 
 impl Erasures {
     /// Returns the key's most recent loss of key material.
-    pub fn of(&self, key: &KeyId) -> Option<&LostMaterial> {
+    pub fn last_loss(&self, key: &KeyId) -> Option<&LostMaterial> {
         self.lost.get(key)
     }
 
     /// Returns the records of key material lost after a log index, earliest first.
-    pub fn after(&self, index: u64) -> impl Iterator<Item = &LostMaterial> {
+    pub fn lost_after(&self, index: u64) -> impl Iterator<Item = &LostMaterial> {
         let start = index.saturating_add(1);
         let range = (Bound::Included((start, KeyId::new([0; 16], false))), Bound::Unbounded);
         self.by_index.range(range).filter_map(|(_, key)| self.lost.get(key))
     }
 
     /// Returns the log index at which any key last lost key material, or 0 if none has.
-    pub fn latest(&self) -> u64 {
+    pub fn last_loss_index(&self) -> u64 {
         self.by_index.last().map_or(0, |(index, _)| *index)
     }
 
@@ -84,7 +84,7 @@ impl Erasures {
     }
 
     /// Returns the stored report with the same node and log index as `erased`.
-    pub(crate) fn stored(&self, erased: ErasureReport) -> Option<ErasureReport> {
+    pub(crate) fn stored_report(&self, erased: ErasureReport) -> Option<ErasureReport> {
         self.erased
             .get(&(erased.node, erased.through))
             .map(|at| ErasureReport { at: *at, ..erased })

@@ -9,7 +9,7 @@ use crate::proto;
 /// A call with which a service forwarded a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ForwardedCall {
-    pub(crate) signed: UnixMillis,
+    pub(crate) signed_at: UnixMillis,
     /// The digest of the service's signature.
     pub(crate) digest: [u8; 32],
 }
@@ -47,11 +47,11 @@ impl ForwardedCalls {
 
 impl ForwardedCall {
     pub(crate) fn record(self) -> proto::ForwardedRecord {
-        proto::ForwardedRecord { digest: self.digest.to_vec(), signed_ms: self.signed.0 }
+        proto::ForwardedRecord { digest: self.digest.to_vec(), signed_ms: self.signed_at.0 }
     }
 
     pub(crate) fn from_record(record: &proto::ForwardedRecord) -> Option<Self> {
         let digest = record.digest.as_slice().try_into().ok()?;
-        Some(Self { signed: UnixMillis(record.signed_ms), digest })
+        Some(Self { signed_at: UnixMillis(record.signed_ms), digest })
     }
 }

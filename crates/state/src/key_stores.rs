@@ -70,7 +70,7 @@ impl KeyStore {
 #[derive(Debug, Clone, Default)]
 pub struct KeyStores {
     pub(crate) by_id: RedBlackTreeMapSync<String, Arc<KeyStore>>,
-    /// The keys of all key stores, as [`StoredKey::entry`] values.
+    /// The keys of all key stores, as [`StoredKey::index_entry`] values.
     pub(crate) keys: RedBlackTreeSetSync<(String, String)>,
 }
 
@@ -86,7 +86,7 @@ impl KeyStores {
     }
 
     /// Returns the name of any one key in a key store, or `None` if the key store is empty.
-    pub fn any_key(&self, id: &str) -> Option<&str> {
+    pub fn any_key_name(&self, id: &str) -> Option<&str> {
         let (store, name) = self.keys.range((id.to_owned(), String::new())..).next()?;
         (store == id).then_some(name)
     }
@@ -94,7 +94,7 @@ impl KeyStores {
 
 impl StoredKey {
     /// Returns the key's index entry: the id of its key store, and its name there.
-    pub(crate) fn entry(&self) -> (String, String) {
+    pub(crate) fn index_entry(&self) -> (String, String) {
         (self.store_id.clone(), self.name.clone())
     }
 }

@@ -16,13 +16,13 @@ mod differences;
 mod digest;
 mod erasures;
 mod forwarded;
+mod key_ref;
 mod key_stores;
 mod model;
 mod quotas;
 mod reason;
 mod records;
 mod redacted;
-mod references;
 mod requests;
 mod rows;
 mod stored;
@@ -42,16 +42,16 @@ pub use digest::StateDigest;
 pub use erasures::{Erasures, LostMaterial};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
-    Account, Alias, Credential, DomainKey, FamilySecret, GivenUp, Grant, GrantConstraints,
+    Account, Alias, Credential, DiscardedChanges, DomainKey, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
     MaterialState, MultiRegion, OidcProvider, Permissions, Policy, PolicyVersion, RefusedOffer,
-    RegionIdentity, RegionPeer, RegionStream, Replica, Revision, Role, Rotation, SealedRoot, User,
-    policy_size,
+    RegionIdentity, RegionPeer, RegionStream, RelatedSecret, Replica, Revision, Role, Rotation,
+    SealedRoot, User, policy_size,
 };
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
 pub use records::CorruptRecord;
-pub use rows::{ROW_KEYS, RowChange};
+pub use rows::{ROW_TAGS, RowChange};
 pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 
 /// Limits that depend on stored data, so that only the state machine can enforce them.
@@ -65,13 +65,13 @@ pub mod limits {
     /// The maximum number of grants per key.
     pub const GRANTS_PER_KEY: usize = 50_000;
     /// The maximum number of on-demand rotations per key.
-    pub const ON_DEMAND_ROTATIONS: usize = 25;
+    pub const MAX_ON_DEMAND_ROTATIONS: usize = 25;
     /// The maximum number of tags per key.
     pub const TAGS_PER_KEY: usize = 50;
     /// The maximum number of key uses that one command reports.
     pub const KEY_USES_PER_COMMAND: usize = 2_000;
     /// How far a reported use may be ahead of the replicated clock, in milliseconds.
-    pub const KEY_USES_AHEAD_MS: u64 = 5 * 60 * 1000;
+    pub const MAX_KEY_USE_SKEW_MS: u64 = 5 * 60 * 1000;
     /// How long the record of lost key material is kept, in milliseconds.
     pub const LOST_MATERIAL_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
     /// How long the first result of a request is kept, in milliseconds.
@@ -98,21 +98,21 @@ pub mod limits {
     /// The maximum number of groups that a user belongs to.
     pub const GROUPS_PER_USER: usize = 10;
     /// The maximum number of managed policies attached to one user, group or role.
-    pub const ATTACHED_POLICIES: usize = 10;
+    pub const MAX_ATTACHED_POLICIES: usize = 10;
     /// The maximum number of versions that a managed policy has at one time.
-    pub const POLICY_VERSIONS: usize = 5;
+    pub const MAX_POLICY_VERSIONS: usize = 5;
     /// The maximum number of tags per user, role, managed policy or OIDC provider.
     pub const TAGS_PER_ENTITY: usize = 50;
     /// The maximum number of access keys per user or account root.
     pub const ACCESS_KEYS_PER_OWNER: usize = 2;
     /// The maximum total [`policy_size`](crate::policy_size) of a user's inline policies.
-    pub const USER_INLINE_SIZE: usize = 2_048;
+    pub const MAX_USER_INLINE_CHARS: usize = 2_048;
     /// The maximum total size of a group's inline policies.
-    pub const GROUP_INLINE_SIZE: usize = 5_120;
+    pub const MAX_GROUP_INLINE_CHARS: usize = 5_120;
     /// The maximum total size of a role's inline policies.
-    pub const ROLE_INLINE_SIZE: usize = 10_240;
+    pub const MAX_ROLE_INLINE_CHARS: usize = 10_240;
     /// The allowed range for a role's maximum session duration, in seconds.
     pub const ROLE_SESSION_SECONDS: std::ops::RangeInclusive<u32> = 3_600..=43_200;
     /// The maximum size of a managed policy version. The proposer enforces this limit.
-    pub const MANAGED_POLICY_SIZE: usize = 6_144;
+    pub const MAX_MANAGED_POLICY_CHARS: usize = 6_144;
 }

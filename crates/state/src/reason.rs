@@ -6,12 +6,12 @@ use crate::proto::Reason;
 
 impl Display for Reason {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(text(*self))
+        f.write_str(message(*self))
     }
 }
 
 #[allow(clippy::too_many_lines, reason = "one line for each")]
-fn text(reason: Reason) -> &'static str {
+fn message(reason: Reason) -> &'static str {
     match reason {
         Reason::Unspecified => "the command was refused",
         Reason::AlreadyInitialised => "the cluster is initialised already",

@@ -8,11 +8,11 @@ use crate::proto::{RequestChunkRecord, RequestRecord};
 
 /// The number of consecutive log entries per chunk. Larger chunks make a single command write more;
 /// smaller chunks mean more rows to read at start.
-const CHUNK_ENTRIES: u64 = 64;
+const ENTRIES_PER_CHUNK: u64 = 64;
 
 /// Returns the number of the chunk that contains a log index.
 pub(crate) fn chunk_number(index: u64) -> u64 {
-    index / CHUNK_ENTRIES
+    index / ENTRIES_PER_CHUNK
 }
 
 /// The result of a request's first execution, which is returned for retries.
@@ -27,7 +27,7 @@ pub(crate) struct RequestResult {
 /// The results of one chunk of the log. They stay encoded, as writes far outnumber reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RequestChunk {
-    newest: UnixMillis,
+    newest_time: UnixMillis,
     record: Vec<u8>,
 }
 
@@ -35,15 +35,15 @@ impl RequestChunk {
     /// Parses a stored chunk. Returns `None` if it is malformed or does not belong to `number`.
     pub(crate) fn read(number: u64, record: &[u8]) -> Option<Self> {
         let RequestChunkRecord { requests } = RequestChunkRecord::decode(record).ok()?;
-        let mut newest = UnixMillis::default();
+        let mut newest_time = UnixMillis::default();
         for request in requests {
             let request = RequestResult::read(request)?;
             if chunk_number(request.index) != number {
                 return None;
             }
-            newest = newest.max(request.at);
+            newest_time = newest_time.max(request.at);
         }
-        Some(Self { newest, record: record.to_vec() })
+        Some(Self { newest_time, record: record.to_vec() })
     }
 
     pub(crate) fn record(&self) -> &[u8] {
@@ -51,13 +51,13 @@ impl RequestChunk {
     }
 
     /// Returns when the chunk's last request was executed, by the replicated clock.
-    pub(crate) fn newest(&self) -> UnixMillis {
-        self.newest
+    pub(crate) fn newest_time(&self) -> UnixMillis {
+        self.newest_time
     }
 
     /// Appends a request, which must be later than all others in the chunk.
     pub(crate) fn push(&mut self, request: &RequestResult) {
-        self.newest = self.newest.max(request.at);
+        self.newest_time = self.newest_time.max(request.at);
         // Concatenating protobuf messages concatenates their repeated fields.
         let more = RequestChunkRecord { requests: vec![request.record()] };
         self.record.extend_from_slice(&more.encode_to_vec());

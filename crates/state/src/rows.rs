@@ -9,7 +9,7 @@ use keystead_types::{
 };
 
 /// The first bytes of the state's row keys. All other values are reserved for the store.
-pub const ROW_KEYS: RangeInclusive<u8> = 0x10..=0xEF;
+pub const ROW_TAGS: RangeInclusive<u8> = 0x10..=0xEF;
 
 /// A row to write, or to delete if `value` is `None`. Values are plaintext; the store encrypts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(crate) const USER: u8 = 0x22;
 pub(crate) const GRANT: u8 = 0x23;
 pub(crate) const KEY_USE: u8 = 0x24;
 pub(crate) const LOST_MATERIAL: u8 = 0x25;
-pub(crate) const ERASED: u8 = 0x26;
+pub(crate) const ERASURE_REPORT: u8 = 0x26;
 pub(crate) const ROLE: u8 = 0x27;
 pub(crate) const OIDC_PROVIDER: u8 = 0x28;
 pub(crate) const REGION_IDENTITY: u8 = 0x29;
@@ -101,7 +101,7 @@ pub(crate) fn lost_material(key: &KeyId) -> Vec<u8> {
 }
 
 pub(crate) fn erased(node: NodeId, through: u64) -> Vec<u8> {
-    row(ERASED, &[&node.0.to_be_bytes(), &through.to_be_bytes()])
+    row(ERASURE_REPORT, &[&node.0.to_be_bytes(), &through.to_be_bytes()])
 }
 
 pub(crate) fn request_chunk(number: u64) -> Vec<u8> {
@@ -134,8 +134,8 @@ pub(crate) fn oidc_provider(id: OidcProviderId) -> Vec<u8> {
     row(OIDC_PROVIDER, &[&name_hash(&id.to_string())])
 }
 
-pub(crate) fn forwarded(signed: UnixMillis, digest: &[u8; 32]) -> Vec<u8> {
-    row(FORWARDED, &[&signed.0.to_be_bytes(), digest])
+pub(crate) fn forwarded(signed_at: UnixMillis, digest: &[u8; 32]) -> Vec<u8> {
+    row(FORWARDED, &[&signed_at.0.to_be_bytes(), digest])
 }
 
 pub(crate) fn region_identity() -> Vec<u8> {

@@ -105,7 +105,7 @@ const KINDS: [RecordKind; 25] = [
         },
         load: |into, _, value| {
             let record: proto::KeyRecord = decode(value)?;
-            let policy = into.shared_policy(&record.policy_id)?;
+            let policy = into.interned_policy(&record.policy_id)?;
             into.put_key(records::read_key(record, policy)?);
             Some(())
         },
@@ -143,7 +143,7 @@ const KINDS: [RecordKind; 25] = [
         },
         load: |into, row, value| {
             let number = rows::chunk_of(row)?;
-            into.load_requests(number, RequestChunk::read(number, value)?);
+            into.load_request_chunk(number, RequestChunk::read(number, value)?);
             Some(())
         },
     },
@@ -158,7 +158,7 @@ const KINDS: [RecordKind; 25] = [
             )
         },
         load: |into, _, value| {
-            let group = records::read_group(decode(value)?, &|id| into.shared_policy(id))?;
+            let group = records::read_group(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_group(group);
             Some(())
         },
@@ -172,7 +172,7 @@ const KINDS: [RecordKind; 25] = [
         },
         load: |into, _, value| {
             let policy =
-                records::read_managed_policy(decode(value)?, &|id| into.shared_policy(id))?;
+                records::read_managed_policy(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_managed_policy(policy);
             Some(())
         },
@@ -188,7 +188,7 @@ const KINDS: [RecordKind; 25] = [
             )
         },
         load: |into, _, value| {
-            let user = records::read_user(decode(value)?, &|id| into.shared_policy(id))?;
+            let user = records::read_user(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_user(user);
             Some(())
         },
@@ -209,7 +209,11 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::KEY_USE,
         name: "key use",
         rows: |view| {
-            to_rows(view.uses.values(), |u| rows::key_use(&u.key), |u| u.record().encode_to_vec())
+            to_rows(
+                view.key_uses.values(),
+                |u| rows::key_use(&u.key),
+                |u| u.record().encode_to_vec(),
+            )
         },
         load: |into, _, value| {
             let found = KeyUse::from_record(&decode(value)?)?;
@@ -231,7 +235,7 @@ const KINDS: [RecordKind; 25] = [
         },
     },
     RecordKind {
-        tag: rows::ERASED,
+        tag: rows::ERASURE_REPORT,
         name: "erased",
         rows: |view| {
             let row = |erased: ErasureReport| -> Row<'_> {
@@ -256,7 +260,7 @@ const KINDS: [RecordKind; 25] = [
             )
         },
         load: |into, _, value| {
-            let role = records::read_role(decode(value)?, &|id| into.shared_policy(id))?;
+            let role = records::read_role(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_role(role);
             Some(())
         },
@@ -336,7 +340,7 @@ const KINDS: [RecordKind; 25] = [
         rows: |view| {
             let row = |forwarding: ForwardedCall| -> Row<'_> {
                 let encode = move || forwarding.record().encode_to_vec();
-                (rows::forwarded(forwarding.signed, &forwarding.digest), Box::new(encode))
+                (rows::forwarded(forwarding.signed_at, &forwarding.digest), Box::new(encode))
             };
             view.forwarded.all().map(row).collect()
         },

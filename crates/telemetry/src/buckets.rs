@@ -4,5 +4,5 @@
 pub(crate) const SUFFIX: &str = "_duration_seconds";
 
 /// The bucket bounds range from an Encrypt call on an idle node to the deadline of a request.
-pub(crate) const SECONDS: [f64; 15] =
+pub(crate) const BOUNDS: [f64; 15] =
     [0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];

@@ -24,7 +24,7 @@ pub enum CollectorError {
     Authorities(PathBuf),
     /// The headers file cannot be read. Its name is hidden: the setting may be a header by mistake.
     #[error("cannot read the file that otlp.headers_file names")]
-    Headers(#[source] std::io::Error),
+    HeadersFile(#[source] std::io::Error),
     /// A line of the headers file is malformed. The line is hidden, because it may be a secret.
     #[error("otlp.headers_file: line {1} of {path} is not `Name: value`", path = .0.display())]
     Header(PathBuf, usize),
@@ -86,15 +86,15 @@ impl HttpClient for Collector {
 }
 
 fn read_headers(path: &Path) -> Result<HeaderMap, CollectorError> {
-    let text = std::fs::read_to_string(path).map_err(CollectorError::Headers)?;
+    let text = std::fs::read_to_string(path).map_err(CollectorError::HeadersFile)?;
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
     lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-        .map(|(number, line)| header(line).ok_or(CollectorError::Header(path.into(), number)))
+        .map(|(number, line)| parse_header(line).ok_or(CollectorError::Header(path.into(), number)))
         .collect()
 }
 
-fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
+fn parse_header(line: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = line.split_once(':')?;
     let mut value = HeaderValue::from_str(value.trim()).ok()?;
     value.set_sensitive(true);

@@ -1,10 +1,10 @@
 //! Exports metrics to Prometheus, and metrics and traces to an OTLP collector.
 #![forbid(unsafe_code)]
 
-mod bridge;
 mod buckets;
 mod collector;
 mod otlp;
+mod recorder;
 mod trace;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
@@ -25,7 +25,7 @@ impl Metrics {
     /// if the process already has a recorder.
     pub fn install(exporters: Option<&Exporters>) -> Option<Self> {
         let recorder = PrometheusBuilder::new()
-            .set_buckets_for_metric(Matcher::Suffix(buckets::SUFFIX.into()), &buckets::SECONDS)
+            .set_buckets_for_metric(Matcher::Suffix(buckets::SUFFIX.into()), &buckets::BOUNDS)
             .expect("invariant: there are buckets")
             .build_recorder();
         let prometheus = recorder.handle();
@@ -33,7 +33,8 @@ impl Metrics {
             None => metrics::set_global_recorder(recorder).ok()?,
             Some(exporters) => {
                 let both = FanoutBuilder::default().add_recorder(recorder);
-                metrics::set_global_recorder(both.add_recorder(exporters.bridge()).build()).ok()?;
+                metrics::set_global_recorder(both.add_recorder(exporters.recorder()).build())
+                    .ok()?;
             }
         }
         let process = metrics_process::Collector::default();

@@ -15,8 +15,8 @@ use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use tokio::task::spawn_blocking;
 
-use crate::bridge::Bridge;
 use crate::collector::{Collector, CollectorError};
+use crate::recorder::OtelRecorder;
 use crate::trace;
 
 const SERVICE: &str = "keystead";
@@ -114,7 +114,7 @@ impl Exporters {
             tokio::time::timeout(SHUTDOWN_TIMEOUT, async { tokio::join!(traces, metrics) }).await;
     }
 
-    pub(crate) fn bridge(&self) -> Bridge {
-        Bridge::new(self.metrics.meter(SERVICE))
+    pub(crate) fn recorder(&self) -> OtelRecorder {
+        OtelRecorder::new(self.metrics.meter(SERVICE))
     }
 }

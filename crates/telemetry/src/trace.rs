@@ -40,7 +40,7 @@ impl RequestTrace {
 
     /// Starts a child span, which ends when the returned value is dropped.
     #[must_use]
-    pub fn step(&self, name: &'static str) -> impl Send + use<> {
+    pub fn child_span(&self, name: &'static str) -> impl Send + use<> {
         let traced = self.0.as_ref().zip(TRACER.get());
         traced.map(|(request, tracer)| Box::new(tracer.start_with_context(name, request)))
     }

@@ -123,7 +123,7 @@ impl KeyId {
 
     /// A new single- or multi-Region id from 16 random bytes (a version 4 UUID, RFC 9562).
     pub fn from_random(mut bytes: [u8; 16], multi_region: bool) -> Self {
-        stamp_uuid_v4(&mut bytes);
+        set_uuid_v4_bits(&mut bytes);
         Self { bytes, multi_region }
     }
 
@@ -284,7 +284,7 @@ macro_rules! uuid_type {
 
             /// A new id from 16 random bytes (a version 4 UUID, RFC 9562).
             pub fn from_random(mut bytes: [u8; 16]) -> Self {
-                stamp_uuid_v4(&mut bytes);
+                set_uuid_v4_bits(&mut bytes);
                 Self(bytes)
             }
 
@@ -347,7 +347,7 @@ impl fmt::Display for Incarnation {
     }
 }
 
-fn stamp_uuid_v4(bytes: &mut [u8; 16]) {
+fn set_uuid_v4_bits(bytes: &mut [u8; 16]) {
     bytes[6] = (bytes[6] & 0x0f) | 0x40;
     bytes[8] = (bytes[8] & 0x3f) | 0x80;
 }
@@ -365,13 +365,13 @@ pub fn lower_hex(bytes: &[u8]) -> String {
 }
 
 /// The positions of the hyphens in the text form of a UUID.
-const HYPHENS: [usize; 4] = [8, 13, 18, 23];
+const HYPHEN_POSITIONS: [usize; 4] = [8, 13, 18, 23];
 
 fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let mut text = [b'-'; 36];
     let mut at = 0;
     for byte in bytes {
-        if HYPHENS.contains(&at) {
+        if HYPHEN_POSITIONS.contains(&at) {
             at += 1;
         }
         text[at] = LOWER_HEX[usize::from(byte >> 4)];
@@ -383,11 +383,11 @@ fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
 
 fn parse_uuid(text: &str) -> Option<[u8; 16]> {
     let text: &[u8; 36] = text.as_bytes().try_into().ok()?;
-    if HYPHENS.iter().any(|&at| text[at] != b'-') {
+    if HYPHEN_POSITIONS.iter().any(|&at| text[at] != b'-') {
         return None;
     }
     let mut digits = [0; 32];
-    let mut rest = text.iter().enumerate().filter(|(at, _)| !HYPHENS.contains(at));
+    let mut rest = text.iter().enumerate().filter(|(at, _)| !HYPHEN_POSITIONS.contains(at));
     for digit in &mut digits {
         *digit = *rest.next()?.1;
     }

@@ -4,9 +4,9 @@
 #![forbid(unsafe_code)]
 
 mod arn;
+mod aws_enums;
 mod iam;
 mod ids;
-mod names;
 mod network;
 mod oidc;
 mod principal;
@@ -14,6 +14,11 @@ mod service;
 mod time;
 
 pub use arn::{AliasArn, Arn, KeyArn, KmsArn, PARTITION};
+pub use aws_enums::{
+    CryptographicOperation, EncapsulationAlgorithm, EncryptionAlgorithm, GrantOperation,
+    KeyAgreementAlgorithm, KeyManager, KeySpec, KeyState, KeyUsage, MacAlgorithm, MessageType,
+    Origin, SigningAlgorithm,
+};
 pub use iam::{
     GroupId, GroupName, IamArn, IamPath, IamResource, OidcProviderId, PolicyId, PolicyName, RoleId,
     RoleName, UserId, UserName,
@@ -21,11 +26,6 @@ pub use iam::{
 pub use ids::{
     AccessKeyId, AccountId, AliasName, ClusterId, GrantId, Incarnation, InvalidIdentifier, KeyId,
     MaterialId, NodeId, Region, RequestId, lower_hex,
-};
-pub use names::{
-    CryptographicOperation, EncapsulationAlgorithm, EncryptionAlgorithm, GrantOperation,
-    KeyAgreementAlgorithm, KeyManager, KeySpec, KeyState, KeyUsage, MacAlgorithm, MessageType,
-    Origin, SigningAlgorithm,
 };
 pub use network::Network;
 pub use oidc::{Issuer, OidcProviderArn};

@@ -11,7 +11,7 @@ use crate::InvalidIdentifier;
 pub struct Network {
     address: IpAddr,
     /// The prefix length in bits.
-    prefix: u32,
+    prefix_len: u32,
 }
 
 impl Network {
@@ -19,10 +19,10 @@ impl Network {
     pub fn contains(self, address: IpAddr) -> bool {
         let (ours, theirs, unused) = match (self.address, address.to_canonical()) {
             (IpAddr::V4(ours), IpAddr::V4(theirs)) => {
-                (u128::from(ours.to_bits()), u128::from(theirs.to_bits()), 32 - self.prefix)
+                (u128::from(ours.to_bits()), u128::from(theirs.to_bits()), 32 - self.prefix_len)
             }
             (IpAddr::V6(ours), IpAddr::V6(theirs)) => {
-                (ours.to_bits(), theirs.to_bits(), 128 - self.prefix)
+                (ours.to_bits(), theirs.to_bits(), 128 - self.prefix_len)
             }
             _ => return false,
         };
@@ -32,7 +32,7 @@ impl Network {
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.prefix)
+        write!(f, "{}/{}", self.address, self.prefix_len)
     }
 }
 
@@ -41,8 +41,8 @@ impl FromStr for Network {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let (address, prefix) = match text.split_once('/') {
-                Some((address, prefix)) => (address, Some(prefix)),
+            let (address, prefix_len) = match text.split_once('/') {
+                Some((address, prefix_len)) => (address, Some(prefix_len)),
                 None => (text, None),
             };
             let address: IpAddr = address.parse().ok()?;
@@ -50,12 +50,12 @@ impl FromStr for Network {
             let digits = |digits: &str| {
                 (1..=3).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit())
             };
-            let prefix = match prefix {
+            let prefix_len = match prefix_len {
                 None => width,
                 Some(bits) if digits(bits) => bits.parse().ok().filter(|bits| *bits <= width)?,
                 Some(_) => return None,
             };
-            Some(Self { address, prefix })
+            Some(Self { address, prefix_len })
         };
         read().ok_or_else(|| InvalidIdentifier::new("address range", text))
     }

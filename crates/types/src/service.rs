@@ -17,7 +17,7 @@ pub struct ServiceName(Arc<str>);
 impl ServiceName {
     /// Returns the name used in credential scopes: the part before `.amazonaws.com`, or the first
     /// label for other domains.
-    pub fn scope(&self) -> &str {
+    pub fn signing_name(&self) -> &str {
         self.split().0
     }
 
@@ -70,7 +70,7 @@ mod tests {
             ("vault.example.org", "vault", "vault.eu-central-1.example.org"),
         ] {
             let service: ServiceName = name.parse().unwrap();
-            assert_eq!((service.as_str(), service.scope()), (name, scope));
+            assert_eq!((service.as_str(), service.signing_name()), (name, scope));
             assert_eq!(service.via(&region), via);
         }
         let long = format!("{}.org", "a".repeat(64));

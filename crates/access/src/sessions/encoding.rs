@@ -11,24 +11,24 @@ use super::{Holder, Provider, Session, SessionTag, SourceAccessKey, ViaService};
 
 const VERSION: u8 = 1;
 
-const ROOT: u8 = 1;
+const HOLDER_ROOT: u8 = 1;
 
-const USER: u8 = 2;
+const HOLDER_USER: u8 = 2;
 
-const ROLE: u8 = 3;
+const HOLDER_ROLE: u8 = 3;
 
-const FEDERATED: u8 = 4;
+const HOLDER_FEDERATED: u8 = 4;
 
-const CHAINED: u8 = 1;
+const CHAINED_FLAG: u8 = 1;
 
-const FORWARDED: u8 = 2;
+const FORWARDED_FLAG: u8 = 2;
 
-const TRANSITIVE: u8 = 1;
+const TRANSITIVE_FLAG: u8 = 1;
 
 /// Encodes a session. Returns `None` if a field is too long for the format.
 pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
-    let flags = if session.chained { CHAINED } else { 0 }
-        | if session.via.is_some() { FORWARDED } else { 0 };
+    let flags = if session.chained { CHAINED_FLAG } else { 0 }
+        | if session.via.is_some() { FORWARDED_FLAG } else { 0 };
     let mut content = vec![VERSION, flags];
     content.extend_from_slice(&session.id);
     content.extend_from_slice(&session.account.number().to_be_bytes());
@@ -36,18 +36,18 @@ pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
         content.extend_from_slice(&time.0.to_be_bytes());
     }
     match &session.holder {
-        Holder::Root => content.push(ROOT),
+        Holder::Root => content.push(HOLDER_ROOT),
         Holder::User(id) => {
-            content.push(USER);
+            content.push(HOLDER_USER);
             write_string(&mut content, &id.to_string())?;
         }
         Holder::Federated { id, name } => {
-            content.push(FEDERATED);
+            content.push(HOLDER_FEDERATED);
             write_string(&mut content, &id.to_string())?;
             write_string(&mut content, name.as_str())?;
         }
         Holder::Role { id, session } => {
-            content.push(ROLE);
+            content.push(HOLDER_ROLE);
             write_string(&mut content, &id.to_string())?;
             write_string(&mut content, session.as_str())?;
         }
@@ -90,7 +90,7 @@ pub(super) fn encode_policies_and_tags(session: &Session) -> Option<Vec<u8>> {
     for (key, tag) in &session.tags {
         write_string(&mut content, key)?;
         write_string(&mut content, &tag.value)?;
-        content.push(if tag.transitive { TRANSITIVE } else { 0 });
+        content.push(if tag.transitive { TRANSITIVE_FLAG } else { 0 });
     }
     Some(content)
 }
@@ -105,18 +105,18 @@ fn write_string(content: &mut Vec<u8>, text: &str) -> Option<()> {
 pub(super) fn read(content: &[u8]) -> Option<Session> {
     let mut rest = Reader(content);
     let [VERSION, flags] = rest.array()? else { return None };
-    let chained = flag(flags & !FORWARDED, CHAINED)?;
+    let chained = parse_flag(flags & !FORWARDED_FLAG, CHAINED_FLAG)?;
     let id = rest.array()?;
     let account = AccountId::from_number(rest.number()?)?;
     let (issued, issued_by_replicated_clock, expires) = (rest.time()?, rest.time()?, rest.time()?);
     let holder = match rest.byte()? {
-        ROOT => Holder::Root,
-        USER => Holder::User(rest.read_string()?.parse().ok()?),
-        FEDERATED => {
+        HOLDER_ROOT => Holder::Root,
+        HOLDER_USER => Holder::User(rest.read_string()?.parse().ok()?),
+        HOLDER_FEDERATED => {
             let id = rest.read_string()?.parse().ok()?;
             Holder::Federated { id, name: rest.read_string()?.parse().ok()? }
         }
-        ROLE => {
+        HOLDER_ROLE => {
             let id = rest.read_string()?.parse().ok()?;
             Holder::Role { id, session: rest.read_string()?.parse().ok()? }
         }
@@ -136,7 +136,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         }
     };
     let subject = rest.read_string()?.to_owned();
-    let via = match flags & FORWARDED {
+    let via = match flags & FORWARDED_FLAG {
         0 => None,
         _ => {
             let service = rest.read_string()?.parse().ok()?;
@@ -151,7 +151,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
     let mut tags = BTreeMap::new();
     for _ in 0..rest.byte()? {
         let (key, value) = (rest.read_string()?.to_owned(), rest.read_string()?.to_owned());
-        let transitive = flag(rest.byte()?, TRANSITIVE)?;
+        let transitive = parse_flag(rest.byte()?, TRANSITIVE_FLAG)?;
         tags.insert(key, SessionTag { value, transitive });
     }
     let session = Session {
@@ -175,7 +175,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
 }
 
 /// Returns whether `bit` is set, or `None` if any other bit is set.
-fn flag(byte: u8, bit: u8) -> Option<bool> {
+fn parse_flag(byte: u8, bit: u8) -> Option<bool> {
     (byte & !bit == 0).then_some(byte == bit)
 }
 

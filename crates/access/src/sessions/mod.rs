@@ -18,7 +18,7 @@ use keystead_types::{
     ServiceName, SessionName, UnixMillis, UserId,
 };
 
-pub use token::{MAX_PACKED_BYTES, MAX_TOKEN_LEN, PADDING, open, seal};
+pub use token::{MAX_PACKED_BYTES, MAX_TOKEN_LEN, PADDING, decrypt, encrypt};
 
 /// The content of a session token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -155,7 +155,8 @@ impl Session {
         if self.expires <= now {
             return Err(Rejection::ExpiredToken);
         }
-        let principal = self.dependencies_are_valid(view).then(|| self.holder(view)).flatten();
+        let principal =
+            self.dependencies_are_valid(view).then(|| self.live_principal(view)).flatten();
         principal.ok_or(Rejection::InvalidToken)
     }
 
@@ -193,7 +194,7 @@ impl Session {
     }
 
     /// Returns the principal, unless the principal was deleted or its sessions were revoked.
-    fn holder(&self, view: &View) -> Option<Principal> {
+    fn live_principal(&self, view: &View) -> Option<Principal> {
         let account = self.account;
         let (principal, valid_after) = match &self.holder {
             Holder::Root => {

@@ -36,7 +36,7 @@ pub struct Credentials {
 ///
 /// # Errors
 /// The session is too large for the format, or a cryptographic operation failed.
-pub fn seal(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> {
+pub fn encrypt(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> {
     let content = encoding::write(session).ok_or_else(messages::internal)?;
     let sealed = keyring.seal_value(Purpose::Token, AAD, &content);
     let sealed = sealed.map_err(|_| messages::internal())?;
@@ -55,7 +55,10 @@ pub const PADDING: char = '=';
 ///
 /// # Errors
 /// The secret cannot be derived. A token that this Region did not issue gives `Ok(None)`.
-pub fn open(keyring: &Keyring, token: &str) -> Result<Option<(Session, Zeroizing<String>)>, Error> {
+pub fn decrypt(
+    keyring: &Keyring,
+    token: &str,
+) -> Result<Option<(Session, Zeroizing<String>)>, Error> {
     let token = token.trim_end_matches(PADDING);
     let opened = || {
         let sealed =
@@ -84,7 +87,7 @@ impl Session {
 
     /// Returns the size of the policies and tags, which [`MAX_PACKED_BYTES`] limits; `None` if they
     /// do not fit the format.
-    pub fn packed_bytes(&self) -> Option<usize> {
+    pub fn packed_len(&self) -> Option<usize> {
         encoding::encode_policies_and_tags(self).map(|packed| packed.len())
     }
 }
@@ -131,7 +134,7 @@ mod tests {
     }
 
     /// Returns a provider with the longest possible issuer.
-    fn provider() -> Option<Provider> {
+    fn longest_provider() -> Option<Provider> {
         let arn = format!("arn:aws:iam::111122223333:oidc-provider/{}", "p".repeat(247));
         let id = "AOIPQ3EGVXKZ7N2YH5W40".parse().unwrap();
         Some(Provider { id, arn: arn.parse().unwrap() })
@@ -142,7 +145,7 @@ mod tests {
         session(Holder::Role { id, session: "ci-1".parse().unwrap() })
     }
 
-    fn forwarded() -> Session {
+    fn forwarded_session() -> Session {
         let issuer = SourceAccessKey { id: "AKIAIOSFODNN7SERVICE".parse().unwrap(), version: 4 };
         let service = "s3.amazonaws.com".parse().unwrap();
         Session { via: Some(ViaService { service, issuer }), ..role_session() }
@@ -154,10 +157,10 @@ mod tests {
         let user = Holder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
         let plain = Session { issuer: None, chained: false, ..session(Holder::Root) };
         let subject = "system:serviceaccount:a:b".to_owned();
-        let federated = Session { provider: provider(), subject, ..role_session() };
-        for session in [role_session(), session(user), plain, federated, forwarded()] {
-            let made = seal(&keyring, &session).unwrap();
-            let (opened, secret) = open(&keyring, &made.token).unwrap().unwrap();
+        let federated = Session { provider: longest_provider(), subject, ..role_session() };
+        for session in [role_session(), session(user), plain, federated, forwarded_session()] {
+            let made = encrypt(&keyring, &session).unwrap();
+            let (opened, secret) = decrypt(&keyring, &made.token).unwrap().unwrap();
             assert_eq!(opened, session);
             assert_eq!(secret, made.secret);
             assert_eq!((secret.len(), made.access_key_id.as_str().len()), (40, 20));
@@ -168,7 +171,7 @@ mod tests {
     #[test]
     fn each_token_has_its_own_secret_access_key() {
         let keyring = keyring();
-        let [one, two] = [(); 2].map(|()| seal(&keyring, &role_session()).unwrap());
+        let [one, two] = [(); 2].map(|()| encrypt(&keyring, &role_session()).unwrap());
         assert_ne!(one.token, two.token);
         assert_ne!(one.secret, two.secret);
     }
@@ -176,24 +179,24 @@ mod tests {
     #[test]
     fn tampered_truncated_and_foreign_tokens_are_rejected() {
         let keyring = keyring();
-        let token = seal(&keyring, &role_session()).unwrap().token;
+        let token = encrypt(&keyring, &role_session()).unwrap().token;
         for at in 0..token.len() {
             let mut bytes = token.clone().into_bytes();
             bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
             let changed = String::from_utf8(bytes).unwrap();
-            assert!(open(&keyring, &changed).unwrap().is_none(), "{at}");
-            assert!(open(&keyring, &token[..at]).unwrap().is_none(), "{at}");
+            assert!(decrypt(&keyring, &changed).unwrap().is_none(), "{at}");
+            assert!(decrypt(&keyring, &token[..at]).unwrap().is_none(), "{at}");
         }
-        assert!(open(&self::keyring(), &token).unwrap().is_none());
+        assert!(decrypt(&self::keyring(), &token).unwrap().is_none());
         let other = keyring.seal_value(Purpose::Token, b"grant token", b"x").unwrap();
-        assert!(open(&keyring, &URL_SAFE_NO_PAD.encode(other)).unwrap().is_none());
-        assert!(open(&keyring, &"A".repeat(MAX_TOKEN_LEN + 1)).unwrap().is_none());
+        assert!(decrypt(&keyring, &URL_SAFE_NO_PAD.encode(other)).unwrap().is_none());
+        assert!(decrypt(&keyring, &"A".repeat(MAX_TOKEN_LEN + 1)).unwrap().is_none());
     }
 
     #[test]
     fn malformed_session_encodings_are_rejected() {
-        let content = encoding::write(&forwarded()).unwrap();
-        assert_eq!(encoding::read(&content), Some(forwarded()));
+        let content = encoding::write(&forwarded_session()).unwrap();
+        assert_eq!(encoding::read(&content), Some(forwarded_session()));
         for length in 0..content.len() {
             assert_eq!(encoding::read(&content[..length]), None, "{length}");
         }
@@ -214,11 +217,11 @@ mod tests {
             *session = name.parse().unwrap();
         }
         session.source_identity = name;
-        (session.provider, session.subject) = (provider(), "s".repeat(255));
-        let rest = session.packed_bytes().unwrap() - session.policy.len();
+        (session.provider, session.subject) = (longest_provider(), "s".repeat(255));
+        let rest = session.packed_len().unwrap() - session.policy.len();
         session.policy = "x".repeat(MAX_PACKED_BYTES - rest);
-        assert_eq!(session.packed_bytes(), Some(MAX_PACKED_BYTES));
-        let made = seal(&keyring(), &session).unwrap();
+        assert_eq!(session.packed_len(), Some(MAX_PACKED_BYTES));
+        let made = encrypt(&keyring(), &session).unwrap();
         assert!(made.token.len() <= MAX_TOKEN_LEN);
     }
 }

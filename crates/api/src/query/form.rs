@@ -13,22 +13,22 @@ use super::Params;
 
 /// The parameters whose names share a prefix.
 #[derive(Default)]
-pub(super) struct Node<'a> {
+pub(super) struct FormNode<'a> {
     /// The value of the parameter whose name is exactly the prefix.
     text: Option<&'a str>,
     /// The other parameters: the rest of each name, and the value.
     descendants: Vec<(&'a str, &'a str)>,
 }
 
-impl<'a> Node<'a> {
+impl<'a> FormNode<'a> {
     /// Returns the node that holds all parameters of a request.
     pub(super) fn root(params: &'a Params) -> Self {
         Self { text: None, descendants: params.iter().collect() }
     }
 
     /// Groups the parameters by the next segment of their names. Unread nodes are never split.
-    fn children(self) -> BTreeMap<&'a str, Node<'a>> {
-        let mut children: BTreeMap<_, Node<'a>> = BTreeMap::new();
+    fn children(self) -> BTreeMap<&'a str, FormNode<'a>> {
+        let mut children: BTreeMap<_, FormNode<'a>> = BTreeMap::new();
         for (name, value) in self.descendants {
             match name.split_once('.') {
                 None => children.entry(name).or_default().text = Some(value),
@@ -49,7 +49,7 @@ impl<'a> Node<'a> {
     }
 
     /// Returns the items of a list. An empty list is sent as a parameter without a value.
-    fn items(self) -> Result<Vec<Node<'a>>, Malformed> {
+    fn items(self) -> Result<Vec<FormNode<'a>>, Malformed> {
         match self.text {
             Some("") if self.descendants.is_empty() => return Ok(Vec::new()),
             Some(_) => return Err(Malformed(None)),
@@ -95,7 +95,7 @@ impl de::Error for Malformed {
     }
 }
 
-impl<'de> IntoDeserializer<'de, Malformed> for Node<'de> {
+impl<'de> IntoDeserializer<'de, Malformed> for FormNode<'de> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -104,7 +104,7 @@ impl<'de> IntoDeserializer<'de, Malformed> for Node<'de> {
 }
 
 /// Defines deserializer methods that parse a leaf as the expected type.
-macro_rules! parsed {
+macro_rules! parse_leaves {
     ($($method:ident => $visit:ident,)+) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
             visitor.$visit(self.leaf()?.parse().map_err(|_| Malformed(None))?)
@@ -112,7 +112,7 @@ macro_rules! parsed {
     };
 }
 
-impl<'de> Deserializer<'de> for Node<'de> {
+impl<'de> Deserializer<'de> for FormNode<'de> {
     type Error = Malformed;
 
     /// Reads a timestamp, the only type that has several formats.
@@ -125,7 +125,7 @@ impl<'de> Deserializer<'de> for Node<'de> {
         visitor.visit_i64(date.unix_timestamp())
     }
 
-    parsed! {
+    parse_leaves! {
         deserialize_bool => visit_bool,
         deserialize_i32 => visit_i32,
     }

@@ -88,22 +88,22 @@ pub fn policy_exists(name: impl Display) -> Fault {
 
 /// The user cannot be deleted while it has access keys.
 pub fn has_access_keys() -> Fault {
-    conflict("Cannot delete entity, must delete access keys first.")
+    delete_conflict("Cannot delete entity, must delete access keys first.")
 }
 
 /// The user, group or role cannot be deleted while it has inline policies.
 pub fn has_inline_policies() -> Fault {
-    conflict("Cannot delete entity, must delete policies first.")
+    delete_conflict("Cannot delete entity, must delete policies first.")
 }
 
 /// The user, group or role cannot be deleted while managed policies are attached to it.
 pub fn has_attached_policies() -> Fault {
-    conflict("Cannot delete entity, must detach all policies first.")
+    delete_conflict("Cannot delete entity, must detach all policies first.")
 }
 
 /// The group still has users, or the user is still in groups, and so cannot be deleted.
 pub fn has_memberships() -> Fault {
-    conflict("Cannot delete entity, must remove users from group first.")
+    delete_conflict("Cannot delete entity, must remove users from group first.")
 }
 
 /// An AWS managed policy, which cannot be changed.
@@ -119,7 +119,7 @@ pub fn invalid_encoded_message() -> Fault {
 }
 
 /// The caller of `GetFederationToken` is not a user with an access key.
-pub fn only_users_federate() -> Fault {
+pub fn federation_requires_user() -> Fault {
     let text = "Only a user with an access key can call GetFederationToken.";
     Fault::new(FaultCode::AccessDenied, text)
 }
@@ -137,12 +137,12 @@ pub fn invalid_simulated_policy(reason: impl Display) -> Fault {
 
 /// The managed policy cannot be deleted while it is attached.
 pub fn policy_attached() -> Fault {
-    conflict("Cannot delete a policy attached to entities.")
+    delete_conflict("Cannot delete a policy attached to entities.")
 }
 
 /// The managed policy cannot be deleted while it has versions other than the default.
 pub fn policy_has_versions() -> Fault {
-    conflict(
+    delete_conflict(
         "This policy has more than one version. Before you delete a policy, you must delete the \
          policy's versions. The default version is deleted with the policy.",
     )
@@ -150,7 +150,7 @@ pub fn policy_has_versions() -> Fault {
 
 /// The default version of a managed policy cannot be deleted.
 pub fn cannot_delete_default_version() -> Fault {
-    conflict("Cannot delete the default version of a policy.")
+    delete_conflict("Cannot delete the default version of a policy.")
 }
 
 /// The request would exceed a quota, such as `AccessKeysPerUser`.
@@ -178,12 +178,12 @@ pub fn too_many_tags() -> Fault {
 
 /// Two tags have the same key, ignoring case.
 pub fn duplicate_tags() -> Fault {
-    invalid("Duplicate tag keys found. Please note that Tag keys are case insensitive.")
+    invalid_input("Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 }
 
 /// A tag key has the reserved prefix `aws:`.
 pub fn reserved_tag() -> Fault {
-    invalid("Tag keys that start with 'aws:' are reserved.")
+    invalid_input("Tag keys that start with 'aws:' are reserved.")
 }
 
 /// The name in the request member `member` is invalid.
@@ -265,7 +265,7 @@ pub fn forwarded_request_replayed() -> Fault {
 }
 
 /// The caller forwards a request, but is not a service.
-pub fn only_services_forward(principal: impl Display) -> Fault {
+pub fn forward_requires_service(principal: impl Display) -> Fault {
     let text = format!(
         "User: {principal} is not authorized to perform: sts:GetForwardAccessToken because it is \
          no service"
@@ -344,7 +344,7 @@ pub fn invalid_issuer() -> Fault {
 
 /// The thumbprints are not hexadecimal digests, or there are too many.
 pub fn invalid_thumbprints() -> Fault {
-    invalid("Thumbprint list must be at most five SHA-1 digests in hexadecimal digits.")
+    invalid_input("Thumbprint list must be at most five SHA-1 digests in hexadecimal digits.")
 }
 
 /// The web identity token is malformed or cannot be accepted.
@@ -383,7 +383,7 @@ fn exists(text: String) -> Fault {
     Fault::new(FaultCode::EntityAlreadyExists, text)
 }
 
-fn conflict(text: &'static str) -> Fault {
+fn delete_conflict(text: &'static str) -> Fault {
     Fault::new(FaultCode::DeleteConflict, text)
 }
 
@@ -391,6 +391,6 @@ fn limit_exceeded(text: String) -> Fault {
     Fault::new(FaultCode::LimitExceeded, text)
 }
 
-fn invalid(text: &'static str) -> Fault {
+fn invalid_input(text: &'static str) -> Fault {
     Fault::new(FaultCode::InvalidInput, text)
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::form::Node;
+use super::form::FormNode;
 use super::{Fault, FaultCode, Params};
 use crate::Message;
 use crate::value::{read_object, validate, write_elements};
@@ -19,7 +19,7 @@ use crate::xml::{Xml, reply};
 pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
     // Enumerations are strings in forms, as in JSON.
     let mut violations = Violations::new(Wire::AwsJson);
-    let message: M = match read_object(Node::root(params), &mut violations) {
+    let message: M = match read_object(FormNode::root(params), &mut violations) {
         Ok(message) => message,
         Err(malformed) => {
             let text = violations.into_decode_error_or(malformed.0);

@@ -20,7 +20,7 @@ impl Value for Bytes {
         _: &'static ValueShape,
         violations: &mut Violations,
     ) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(Base64 { violations })
+        deserializer.deserialize_str(Base64Visitor { violations })
     }
 
     fn write<S: Serializer>(&self, _: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
@@ -41,11 +41,11 @@ impl Value for Bytes {
 }
 
 /// Reads base64, strictly: no white space, no missing padding, no stray bits.
-struct Base64<'a> {
+struct Base64Visitor<'a> {
     violations: &'a mut Violations,
 }
 
-impl Visitor<'_> for Base64<'_> {
+impl Visitor<'_> for Base64Visitor<'_> {
     type Value = Bytes;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -25,7 +25,7 @@ impl<V: Value> Value for Vec<V> {
         violations: &mut Violations,
     ) -> Result<Self, D::Error> {
         let marker = std::marker::PhantomData;
-        deserializer.deserialize_seq(List { shape: item(shape), violations, marker })
+        deserializer.deserialize_seq(ListVisitor { shape: item(shape), violations, marker })
     }
 
     fn write<S: Serializer>(&self, shape: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
@@ -75,7 +75,7 @@ impl Value for BTreeMap<String, String> {
         _: &'static ValueShape,
         violations: &mut Violations,
     ) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Map { violations })
+        deserializer.deserialize_map(MapVisitor { violations })
     }
 
     fn write<S: Serializer>(&self, _: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
@@ -120,13 +120,13 @@ impl<V: Value> Serialize for SerializeValue<'_, V> {
 }
 
 /// Reads one value with its shape.
-struct Item<'a, V> {
+struct ItemSeed<'a, V> {
     shape: &'static ValueShape,
     violations: &'a mut Violations,
     marker: std::marker::PhantomData<V>,
 }
 
-impl<'de, V: Value> DeserializeSeed<'de> for Item<'_, V> {
+impl<'de, V: Value> DeserializeSeed<'de> for ItemSeed<'_, V> {
     type Value = V;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<V, D::Error> {
@@ -135,13 +135,13 @@ impl<'de, V: Value> DeserializeSeed<'de> for Item<'_, V> {
 }
 
 /// Reads a list whose items have this shape.
-struct List<'a, V> {
+struct ListVisitor<'a, V> {
     shape: &'static ValueShape,
     violations: &'a mut Violations,
     marker: std::marker::PhantomData<V>,
 }
 
-impl<'de, V: Value> Visitor<'de> for List<'_, V> {
+impl<'de, V: Value> Visitor<'de> for ListVisitor<'_, V> {
     type Value = Vec<V>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -153,7 +153,7 @@ impl<'de, V: Value> Visitor<'de> for List<'_, V> {
         let mut values = Vec::new();
         loop {
             violations.enter_item(values.len());
-            let item = Item { shape, violations: &mut *violations, marker };
+            let item = ItemSeed { shape, violations: &mut *violations, marker };
             let next = list.next_element_seed(item)?;
             violations.leave();
             match next {
@@ -211,11 +211,11 @@ impl Visitor<'_> for TextVisitor {
 }
 
 /// Reads a map, in which no key may occur twice.
-struct Map<'a> {
+struct MapVisitor<'a> {
     violations: &'a mut Violations,
 }
 
-impl<'de> Visitor<'de> for Map<'_> {
+impl<'de> Visitor<'de> for MapVisitor<'_> {
     type Value = BTreeMap<String, String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -195,6 +195,6 @@ struct DebugValue<'a, V>(&'a V, &'a ValueShape);
 
 impl<V: Value> fmt::Debug for DebugValue<'_, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.1.hidden() { f.write_str("***") } else { self.0.fmt_debug(self.1, f) }
+        if self.1.is_secret() { f.write_str("***") } else { self.0.fmt_debug(self.1, f) }
     }
 }

@@ -74,7 +74,7 @@ impl Value for i32 {
         violations: &mut Violations,
     ) -> Result<Self, D::Error> {
         match shape.kind {
-            Kind::Enum(of) => deserializer.deserialize_str(EnumText { shape: of(), violations }),
+            Kind::Enum(of) => deserializer.deserialize_str(EnumVisitor { shape: of(), violations }),
             _ => Self::deserialize(deserializer),
         }
     }
@@ -96,10 +96,10 @@ impl Value for i32 {
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
         match shape.kind {
             Kind::Enum(of) if of().text(*self).is_none() => {
-                violations.unknown_number(of(), *self);
+                violations.reject_enum_number(of(), *self);
             }
             Kind::Enum(_) => {}
-            _ => violations.number(shape, *self),
+            _ => violations.check_range(shape, *self),
         }
     }
 
@@ -119,12 +119,12 @@ impl Value for i32 {
 }
 
 /// Reads the text of an enumeration as its number.
-struct EnumText<'a> {
+struct EnumVisitor<'a> {
     shape: &'static EnumShape,
     violations: &'a mut Violations,
 }
 
-impl Visitor<'_> for EnumText<'_> {
+impl Visitor<'_> for EnumVisitor<'_> {
     type Value = i32;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -133,7 +133,7 @@ impl Visitor<'_> for EnumText<'_> {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<i32, E> {
         Ok(self.shape.number(text).unwrap_or_else(|| {
-            self.violations.unknown_text(self.shape, text);
+            self.violations.reject_enum_name(self.shape, text);
             UNKNOWN
         }))
     }

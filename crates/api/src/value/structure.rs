@@ -19,7 +19,7 @@ pub(crate) fn read_object<'de, M: Members, D: Deserializer<'de>>(
     deserializer: D,
     violations: &mut Violations,
 ) -> Result<M, D::Error> {
-    deserializer.deserialize_map(Object { violations, marker: PhantomData })
+    deserializer.deserialize_map(ObjectVisitor { violations, marker: PhantomData })
 }
 
 /// Writes a message as a JSON object.
@@ -27,7 +27,7 @@ pub(crate) fn write_object<M: Members, S: Serializer>(
     message: &M,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    let mut writer = Writer(serializer.serialize_map(None)?);
+    let mut writer = JsonWriter(serializer.serialize_map(None)?);
     message.visit(&mut writer)?;
     writer.0.end()
 }
@@ -39,7 +39,7 @@ pub(crate) fn write_elements<M: Members>(message: &M, xml: &mut Xml) {
 
 /// Records every violation in a message.
 pub(crate) fn validate<M: Members>(message: &M, violations: &mut Violations) {
-    let Ok(()) = message.visit(&mut Checker(violations));
+    let Ok(()) = message.visit(&mut Validator(violations));
 }
 
 /// Normalises a protobuf message to match JSON decoding: an enum value of 0 becomes absent.
@@ -87,9 +87,9 @@ impl<M: Members> Value for M {
     }
 }
 
-struct Writer<S>(S);
+struct JsonWriter<S>(S);
 
-impl<S: SerializeMap> Visit for Writer<S> {
+impl<S: SerializeMap> Visit for JsonWriter<S> {
     type Error = S::Error;
 
     fn member<F: Field>(&mut self, shape: &'static MemberShape, field: &F) -> Result<(), S::Error> {
@@ -119,9 +119,9 @@ impl Visit for ElementWriter<'_> {
     }
 }
 
-struct Checker<'a>(&'a mut Violations);
+struct Validator<'a>(&'a mut Violations);
 
-impl Visit for Checker<'_> {
+impl Visit for Validator<'_> {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -132,7 +132,7 @@ impl Visit for Checker<'_> {
         self.0.enter(shape.path);
         match field.get() {
             Some(value) => value.check(&shape.value, self.0),
-            None if shape.required => self.0.missing(),
+            None if shape.required => self.0.record_missing(),
             None => {}
         }
         self.0.leave();
@@ -177,12 +177,12 @@ impl Assign for Normaliser {
 }
 
 /// Reads an object member by member.
-struct Object<'a, M> {
+struct ObjectVisitor<'a, M> {
     violations: &'a mut Violations,
     marker: PhantomData<M>,
 }
 
-impl<'de, M: Members> Visitor<'de> for Object<'_, M> {
+impl<'de, M: Members> Visitor<'de> for ObjectVisitor<'_, M> {
     type Value = M;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -193,7 +193,7 @@ impl<'de, M: Members> Visitor<'de> for Object<'_, M> {
         let members = M::shape().members;
         let mut message = M::default();
         let mut seen = 0_u64;
-        while let Some(index) = map.next_key_seed(Key(members))? {
+        while let Some(index) = map.next_key_seed(MemberIndex(members))? {
             let bit = if index < members.len() { 1 << index } else { 0 };
             if seen & bit != 0 {
                 self.violations.enter(members[index].path);
@@ -208,9 +208,9 @@ impl<'de, M: Members> Visitor<'de> for Object<'_, M> {
 }
 
 /// Reads a member's name as its index. An unknown name gives an index past the end.
-struct Key(&'static [MemberShape]);
+struct MemberIndex(&'static [MemberShape]);
 
-impl<'de> DeserializeSeed<'de> for Key {
+impl<'de> DeserializeSeed<'de> for MemberIndex {
     type Value = usize;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<usize, D::Error> {
@@ -218,7 +218,7 @@ impl<'de> DeserializeSeed<'de> for Key {
     }
 }
 
-impl Visitor<'_> for Key {
+impl Visitor<'_> for MemberIndex {
     type Value = usize;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

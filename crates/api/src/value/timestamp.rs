@@ -24,7 +24,7 @@ impl Value for Timestamp {
         _: &'static ValueShape,
         violations: &mut Violations,
     ) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(EpochSeconds { violations })
+        deserializer.deserialize_any(TimestampVisitor { violations })
     }
 
     fn write<S: Serializer>(&self, _: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
@@ -45,7 +45,7 @@ impl Value for Timestamp {
     fn check(&self, _: &ValueShape, violations: &mut Violations) {
         let valid_nanos = (0..1_000_000_000).contains(&self.nanos);
         if !valid_nanos || !(MIN_SECONDS..=MAX_SECONDS).contains(&self.seconds) {
-            violations.invalid_timestamp();
+            violations.reject_timestamp();
         }
     }
 
@@ -63,11 +63,11 @@ fn iso8601(seconds: i64) -> String {
 }
 
 /// Reads a number of seconds, whole or with a fraction.
-struct EpochSeconds<'a> {
+struct TimestampVisitor<'a> {
     violations: &'a mut Violations,
 }
 
-impl EpochSeconds<'_> {
+impl TimestampVisitor<'_> {
     fn at_millis<E: de::Error>(self, millis: i128) -> Result<Timestamp, E> {
         let seconds = i64::try_from(millis.div_euclid(1000)).unwrap_or(i64::MAX);
         if !(MIN_SECONDS..=MAX_SECONDS).contains(&seconds) {
@@ -78,7 +78,7 @@ impl EpochSeconds<'_> {
     }
 }
 
-impl Visitor<'_> for EpochSeconds<'_> {
+impl Visitor<'_> for TimestampVisitor<'_> {
     type Value = Timestamp;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

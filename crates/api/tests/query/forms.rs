@@ -87,11 +87,11 @@ fn has_empty_structure(value: &Value) -> bool {
 
 #[test]
 fn forms_decode_like_the_equivalent_json() {
-    struct Compared {
+    struct FormComparer {
         accepted: usize,
     }
 
-    impl Visitor for Compared {
+    impl Visitor for FormComparer {
         fn operation<I: Message + PartialEq, O: Message>(&mut self, name: &'static str) {
             let mut runner = TestRunner::new(Config::with_cases(100));
             let accepted = std::cell::Cell::new(0);
@@ -123,13 +123,13 @@ fn forms_decode_like_the_equivalent_json() {
         }
     }
 
-    let mut compared = Compared { accepted: 0 };
+    let mut compared = FormComparer { accepted: 0 };
     operations::each_operation(&mut compared);
     assert!(compared.accepted > 100, "only {} forms were valid", compared.accepted);
 }
 
 /// Decodes a form and, if that succeeds, checks that the message is valid in other formats too.
-fn read<I: Message + PartialEq>(params: &Params) {
+fn check_decoding<I: Message + PartialEq>(params: &Params) {
     match query::decode::<I>(params) {
         Ok(message) => {
             let json = encode(Wire::AwsJson, &message);
@@ -181,10 +181,10 @@ fn arbitrary_forms_decode_or_return_a_client_error() {
     let result = runner.run(&pairs, |pairs| {
         let pairs: Vec<_> = pairs.into_iter().filter(|(name, _)| !name.is_empty()).collect();
         let params = form(&pairs);
-        read::<iam::CreateUserRequest>(&params);
-        read::<iam::TagPolicyRequest>(&params);
-        read::<iam::UntagUserRequest>(&params);
-        read::<iam::ListPoliciesRequest>(&params);
+        check_decoding::<iam::CreateUserRequest>(&params);
+        check_decoding::<iam::TagPolicyRequest>(&params);
+        check_decoding::<iam::UntagUserRequest>(&params);
+        check_decoding::<iam::ListPoliciesRequest>(&params);
         Ok(())
     });
     result.unwrap();
@@ -196,6 +196,6 @@ fn deeply_nested_and_very_long_forms_do_not_panic() {
     let many: Vec<_> = (1..=1000).map(|i| (format!("Tags.member.{i}.Key"), "k".into())).collect();
     let alone = vec![(deep, "x".to_owned())];
     for pairs in [alone, many] {
-        read::<iam::CreateUserRequest>(&form(&pairs));
+        check_decoding::<iam::CreateUserRequest>(&form(&pairs));
     }
 }

@@ -118,15 +118,15 @@ pub fn message<M: Members>(json: &Value) -> M {
     let mut message = M::default();
     for (index, MemberShape { name, .. }) in M::shape().members.iter().enumerate() {
         if let Some(value) = json.get(name) {
-            message.assign(index, Filler(value)).unwrap();
+            message.assign(index, JsonAssigner(value)).unwrap();
         }
     }
     message
 }
 
-struct Filler<'a>(&'a Value);
+struct JsonAssigner<'a>(&'a Value);
 
-impl Assign for Filler<'_> {
+impl Assign for JsonAssigner<'_> {
     type Error = serde_json::Error;
 
     fn member<F: Field>(

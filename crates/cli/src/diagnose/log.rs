@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use keystead_config::is_path;
+use keystead_config::is_plausible_path;
 use keystead_config::redact::{self, REDACTED};
 use serde_json::Value;
 use tokio::process::Command;
@@ -48,12 +48,12 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
     let (mut last, mut after_panic) = (VecDeque::new(), false);
     for line in log.split(b'\n') {
         let line = String::from_utf8_lossy(&line?).into_owned();
-        let line = without_prefix(line.trim_start_matches('\u{feff}').trim());
+        let line = strip_source_name(line.trim_start_matches('\u{feff}').trim());
         if line.starts_with('{') {
             let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
             last.extend(serde_json::from_str(line).ok().filter(is_entry));
         } else if after_panic || has_plain_prefix(line) {
-            last.push_back(without_long_words(&redact::text(line)).into());
+            last.push_back(redact_long_words(&redact::text(line)).into());
         }
         after_panic = line.starts_with(PANIC_PREFIX);
         if last.len() > MAX_LINES {
@@ -68,7 +68,7 @@ fn has_plain_prefix(line: &str) -> bool {
 }
 
 /// Removes the name that Docker Compose and syslog put before each line.
-fn without_prefix(line: &str) -> &str {
+fn strip_source_name(line: &str) -> &str {
     if line.starts_with('{') || has_plain_prefix(line) {
         return line;
     }
@@ -77,9 +77,11 @@ fn without_prefix(line: &str) -> &str {
 }
 
 /// Redacts long words: an earlier run may have logged a secret that is no longer configured.
-fn without_long_words(line: &str) -> String {
+fn redact_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
-        word.len() < LONG_WORD_LEN || word.contains(".rs:") || is_path(word.trim_end_matches(':'))
+        word.len() < LONG_WORD_LEN
+            || word.contains(".rs:")
+            || is_plausible_path(word.trim_end_matches(':'))
     };
     let words = line.split(' ').map(|word| if is_plain(word) { word } else { REDACTED });
     words.collect::<Vec<_>>().join(" ")

@@ -32,7 +32,7 @@ pub fn system_info() -> Value {
 }
 
 /// Returns one line for each file that the configuration names or that its directories contain.
-pub fn files(config: &Config) -> Vec<String> {
+pub fn describe_files(config: &Config) -> Vec<String> {
     let mut paths = vec![config.audit.clone()];
     paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret).cloned());
     paths.extend(config.tls.iter().flat_map(|(chain, key)| [chain.clone(), key.clone()]));
@@ -45,7 +45,7 @@ pub fn files(config: &Config) -> Vec<String> {
                 .flat_map(|path| [vec![path.clone()], list_directory(path)].concat()),
         );
     }
-    paths.iter().map(|path| describe(path)).collect()
+    paths.iter().map(|path| describe_file(path)).collect()
 }
 
 fn list_directory(folder: &Path) -> Vec<PathBuf> {
@@ -55,7 +55,7 @@ fn list_directory(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn describe(path: &Path) -> String {
+fn describe_file(path: &Path) -> String {
     let name = path.display();
     match fs::metadata(path) {
         Ok(file) => {

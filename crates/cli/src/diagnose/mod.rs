@@ -13,7 +13,7 @@ use clap::Args;
 use http::{Request, Uri};
 use http_body_util::Full;
 use keystead_aws_client::transport::send;
-use keystead_config::{Config, Redacted};
+use keystead_config::{Config, RedactedConfig};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -44,11 +44,11 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         Ok(config) => Ok(node_report(&config).await),
         Err(error) => Err(error),
     };
-    let (settings, redacted, log) = match Redacted::load(path) {
+    let (settings, redacted, log) = match RedactedConfig::load(path) {
         Ok(redacted) => (Ok(json!(redacted.settings)), redacted, log),
         Err(error) => {
             let why = "left out: it may quote settings that cannot be read to redact them";
-            (Err(error), Redacted::default(), Err(anyhow::anyhow!(why)))
+            (Err(error), RedactedConfig::default(), Err(anyhow::anyhow!(why)))
         }
     };
     let mut report = json!({
@@ -76,7 +76,7 @@ async fn node_report(config: &Config) -> Value {
     );
     json!({
         "Warnings": config.warnings(),
-        "Files": machine::files(config),
+        "Files": machine::describe_files(config),
         "Status": value_or_error(status),
         "Cluster": value_or_error(cluster),
         "Seals": value_or_error(seals),
@@ -106,7 +106,7 @@ fn value_or_error(found: Result<Value>) -> Value {
     found.unwrap_or_else(|error| json!({ "Error": format!("{error:#}").lines().next() }))
 }
 
-fn scrub(value: &mut Value, redacted: &Redacted) {
+fn scrub(value: &mut Value, redacted: &RedactedConfig) {
     match value {
         Value::String(text) => *text = redacted.scrub(text),
         Value::Array(items) => items.iter_mut().for_each(|item| scrub(item, redacted)),

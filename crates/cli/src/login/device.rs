@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{Request, Uri};
 use http_body_util::Full;
 use keystead_aws_client::text;
-use keystead_aws_client::transport::{form, send};
+use keystead_aws_client::transport::{encode_form, send};
 use serde_json::Value;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -19,9 +19,9 @@ use crate::output::escaped;
 const DEVICE_CODE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The default polling interval (RFC 8628, section 3.2), and the increase after `slow_down`
 /// (section 3.5).
-const INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest polling interval, whatever the issuer requests.
-const MAX_INTERVAL: Duration = Duration::from_secs(60);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest time for the sign-in, whatever the issuer allows.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
@@ -77,26 +77,26 @@ impl Issuer {
         let asked = client().chain([("scope", scope)]);
         let (status, device) = post(&self.device_authorization, asked).await?;
         ensure!(status == 200, "{} refuses: {}", self.name, error_message(&device));
-        let code = Zeroizing::new(required(&device, "device_code")?.to_owned());
+        let code = Zeroizing::new(required_string(&device, "device_code")?.to_owned());
         print_sign_in_instructions(&device)?;
         let seconds = |name: &str| device[name].as_u64().map(Duration::from_secs);
-        let mut interval = seconds("interval").unwrap_or(INTERVAL);
+        let mut interval = seconds("interval").unwrap_or(POLL_INTERVAL);
         let until =
             Instant::now() + seconds("expires_in").unwrap_or(SIGN_IN_TIMEOUT).min(SIGN_IN_TIMEOUT);
         loop {
-            tokio::time::sleep(interval.min(MAX_INTERVAL)).await;
+            tokio::time::sleep(interval.min(MAX_POLL_INTERVAL)).await;
             ensure!(Instant::now() < until, "the sign-in timed out; run the command again");
             let asked =
                 client().chain([("grant_type", DEVICE_CODE_GRANT_TYPE), ("device_code", &code)]);
             let Ok((status, answer)) = post(&self.token, asked).await else {
                 // Section 3.5: poll less often after a connection failure.
-                interval = interval.max(INTERVAL) * 2;
+                interval = interval.max(POLL_INTERVAL) * 2;
                 continue;
             };
             match (status, text(&answer, "error")) {
                 (200, _) => return id_token(&answer),
                 (_, "authorization_pending") => {}
-                (_, "slow_down") => interval += INTERVAL,
+                (_, "slow_down") => interval += POLL_INTERVAL,
                 (_, "access_denied") => bail!("the sign-in was refused at {}", self.name),
                 (_, "expired_token") => bail!("the sign-in timed out; run the command again"),
                 _ => bail!("{} refuses: {}", self.name, error_message(&answer)),
@@ -106,7 +106,7 @@ impl Issuer {
 }
 
 fn id_token(answer: &Value) -> Result<Zeroizing<String>> {
-    let token = required(answer, "id_token").context(
+    let token = required_string(answer, "id_token").context(
         "the issuer returned no ID token; check that --scope contains openid and that the client \
         may request it",
     )?;
@@ -115,7 +115,8 @@ fn id_token(answer: &Value) -> Result<Zeroizing<String>> {
 
 /// Prints the sign-in URL and the user code to standard error.
 fn print_sign_in_instructions(device: &Value) -> Result<()> {
-    let (at, code) = (required(device, "verification_uri")?, required(device, "user_code")?);
+    let (at, code) =
+        (required_string(device, "verification_uri")?, required_string(device, "user_code")?);
     let mut to = std::io::stderr();
     writeln!(to, "To sign in, open {} and enter the code {}.", escaped(at), escaped(code))?;
     if let Some(complete) = device["verification_uri_complete"].as_str() {
@@ -131,7 +132,7 @@ async fn post<'a>(
     let request = Request::post(at)
         .header("accept", "application/json")
         .header("content-type", "application/x-www-form-urlencoded")
-        .body(Full::new(Bytes::from(form(parameters))))?;
+        .body(Full::new(Bytes::from(encode_form(parameters))))?;
     let response = send(at, request).await?;
     // Some error responses are web pages instead of JSON.
     Ok((response.status().as_u16(), serde_json::from_slice(response.body()).unwrap_or_default()))
@@ -145,7 +146,7 @@ fn parse_secure_url(url: &str) -> Result<Uri> {
     }
 }
 
-fn required<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
+fn required_string<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
     answer[name].as_str().with_context(|| format!("the issuer's answer has no {name}"))
 }
 

@@ -49,7 +49,7 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     let issuer = Issuer::discover(&arguments.issuer).await?;
     let token = issuer.sign_in(&arguments.client_id, secret, &arguments.scope).await?;
     let credentials = Role::from(arguments.role).assume(&token).await?;
-    profile.put(&credentials)?;
+    profile.save_credentials(&credentials)?;
     let until = credentials["Expiration"].as_str().unwrap_or_default();
     output::text(&format!("Profile {} is signed in until {until}.", arguments.profile))
 }

@@ -14,7 +14,7 @@ use crate::secret::confirm;
 
 /// Arguments of `keystead region fail-over`.
 #[derive(Args)]
-pub struct Arguments {
+pub struct FailOverArguments {
     #[command(flatten)]
     region: RegionArguments,
     /// The lost Region.
@@ -32,8 +32,8 @@ pub struct Arguments {
 }
 
 /// Shows what a failover changes and may lose, and performs it after confirmation.
-pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let Arguments { region, lost, keys, yes, output } = arguments;
+pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
+    let FailOverArguments { region, lost, keys, yes, output } = arguments;
     let request = proto::FailOverRequest {
         region: region.name(),
         lost: lost.to_string(),

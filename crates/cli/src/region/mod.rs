@@ -26,7 +26,7 @@ pub enum RegionCommand {
     #[command(subcommand)]
     Peer(PeerCommand),
     /// Fail over from a lost Region: promote replica keys here whose primary key was there.
-    FailOver(fail_over::Arguments),
+    FailOver(fail_over::FailOverArguments),
     /// List changes that a failover discarded, and replicas that another Region refused.
     Report(ShowRegionArguments),
     /// Show the replication lag and connection errors of each peer Region.
@@ -100,7 +100,7 @@ async fn card(arguments: RegionArguments) -> Result<()> {
     let card = arguments.connect().await?.api().show_region(request).await.into_message()?;
     let card = Card {
         region: card.region,
-        cluster_id: cluster_id(&card.cluster_id),
+        cluster_id: format_cluster_id(&card.cluster_id),
         identity: STANDARD.encode(card.identity),
         authority: STANDARD.encode(card.authority),
     };
@@ -120,20 +120,20 @@ fn read_card(path: &Path) -> Result<proto::RegionCard> {
     })
 }
 
-fn cluster_id(bytes: &[u8]) -> String {
+fn format_cluster_id(bytes: &[u8]) -> String {
     bytes.try_into().map(|bytes| ClusterId::new(bytes).to_string()).unwrap_or_default()
 }
 
-async fn peers(arguments: &RegionArguments) -> Result<proto::ListRegionPeersResponse> {
+async fn fetch_peers(arguments: &RegionArguments) -> Result<proto::ListRegionPeersResponse> {
     let request = proto::ListRegionPeersRequest { region: arguments.name() };
     Ok(arguments.connect().await?.api().list_region_peers(request).await.into_message()?)
 }
 
 async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
-    let rows = peers(&region).await?.peers.into_iter().map(|peer| {
+    let rows = fetch_peers(&region).await?.peers.into_iter().map(|peer| {
         json!({
             "Region": peer.region,
-            "ClusterId": cluster_id(&peer.cluster_id),
+            "ClusterId": format_cluster_id(&peer.cluster_id),
             "Endpoints": peer.endpoints.join(" "),
             "Added": UnixMillis(peer.added_ms).to_string(),
         })
@@ -143,7 +143,7 @@ async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Re
 }
 
 async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
-    let found = peers(&region).await?;
+    let found = fetch_peers(&region).await?;
     if output == Output::Table && found.leader.as_ref() != Some(&found.node) {
         let leader = found.leader.as_deref().unwrap_or("nobody that it knows");
         line(&format!("{} answers; {leader} leads, and carries what waits", found.node))?;
@@ -154,7 +154,7 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
             "Waiting": peer.waiting,
             "OldestSeconds": std::time::Duration::from_millis(peer.oldest_ms).as_secs_f64(),
             "Heard": peer.heard_ms.map(|heard| UnixMillis(heard).to_string()),
-            "State": state(&peer),
+            "State": peer_state(&peer),
             "Since": peer.silent_since_ms.map(|since| UnixMillis(since).to_string()),
             "LastError": peer.failure,
         })
@@ -163,7 +163,7 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
     output::print_rows(output, "Peers", &columns, rows.collect())
 }
 
-fn state(peer: &proto::RegionPeer) -> &'static str {
+fn peer_state(peer: &proto::RegionPeer) -> &'static str {
     if peer.silent_since_ms.is_some() {
         "not reached"
     } else if peer.asked {

@@ -26,18 +26,18 @@ impl Tree {
     /// Returns a randomly chosen BER encoding.
     fn ber(&self, rng: &mut fastrand::Rng) -> Vec<u8> {
         match self {
-            Self::Primitive(tag, bytes) => definite(*tag, bytes, rng),
+            Self::Primitive(tag, bytes) => encode_definite(*tag, bytes, rng),
             Self::Octets(bytes) => octets(bytes, rng, 3),
             Self::Bits(unused, bytes) if rng.bool() => {
                 let (first, last) = bytes.split_at(rng.usize(..=bytes.len()));
                 let pieces = [
-                    definite(BIT_STRING, &[&[0], first].concat(), rng),
-                    definite(BIT_STRING, &[&[*unused], last].concat(), rng),
+                    encode_definite(BIT_STRING, &[&[0], first].concat(), rng),
+                    encode_definite(BIT_STRING, &[&[*unused], last].concat(), rng),
                 ];
                 constructed(BIT_STRING | CONSTRUCTED, &pieces.concat(), rng)
             }
             Self::Bits(unused, bytes) => {
-                definite(BIT_STRING, &[&[*unused], &bytes[..]].concat(), rng)
+                encode_definite(BIT_STRING, &[&[*unused], &bytes[..]].concat(), rng)
             }
             Self::Constructed(tag, parts) => {
                 let parts: Vec<u8> = parts.iter().flat_map(|part| part.ber(rng)).collect();
@@ -49,7 +49,7 @@ impl Tree {
 
 fn octets(bytes: &[u8], rng: &mut fastrand::Rng, depth: usize) -> Vec<u8> {
     if depth == 0 || rng.bool() {
-        return definite(OCTET_STRING, bytes, rng);
+        return encode_definite(OCTET_STRING, bytes, rng);
     }
     let pieces: Vec<u8> = match bytes {
         [] => Vec::new(),
@@ -64,11 +64,11 @@ fn octets(bytes: &[u8], rng: &mut fastrand::Rng, depth: usize) -> Vec<u8> {
 fn constructed(tag: u8, contents: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
     match rng.bool() {
         true => [&[tag, 0x80], contents, &END_OF_CONTENTS].concat(),
-        false => definite(tag, contents, rng),
+        false => encode_definite(tag, contents, rng),
     }
 }
 
-fn definite(tag: u8, contents: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
+fn encode_definite(tag: u8, contents: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
     let len = contents.len().to_be_bytes();
     let header = match contents.len() {
         short @ 0..=0x7f if rng.bool() => vec![tag, u8::try_from(short).unwrap()],
@@ -108,13 +108,13 @@ fn tree() -> impl Strategy<Value = Tree> {
 }
 
 /// Generates the fields of a `PrivateKeyInfo` and, separately, its private key.
-fn parts() -> impl Strategy<Value = (Vec<Tree>, Tree)> {
+fn pkcs8_parts() -> impl Strategy<Value = (Vec<Tree>, Tree)> {
     (prop::collection::vec(tree(), 2..4), tree())
 }
 
 proptest! {
     #[test]
-    fn every_ber_encoding_converts_to_the_same_der((mut parts, key) in parts(), seed: u64) {
+    fn every_ber_encoding_converts_to_the_same_der((mut parts, key) in pkcs8_parts(), seed: u64) {
         let rng = &mut fastrand::Rng::with_seed(seed);
         let mut same = parts.clone();
         parts.insert(2, Tree::Octets(key.der()));
@@ -133,7 +133,7 @@ proptest! {
     /// If damaged BER is accepted at all, the output is DER.
     #[test]
     fn conversion_to_der_is_idempotent(
-        (mut parts, key) in parts(),
+        (mut parts, key) in pkcs8_parts(),
         seed: u64,
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
     ) {

@@ -16,7 +16,7 @@ use crate::{ber, digest, kbkdf};
 pub use self::binding::MaterialBinding;
 pub use self::pair::DataKeyPair;
 pub use crate::error::MaterialError;
-pub use crate::family::{EcKey, Ed25519Key, HmacKey, MlDsaKey, MlKemKey, RsaKey};
+pub use crate::key_types::{EcKey, Ed25519Key, HmacKey, MlDsaKey, MlKemKey, RsaKey};
 
 const ID_LABEL: &str = "keystead.v1.material-id";
 
@@ -69,7 +69,7 @@ impl KeyMaterial {
     }
 
     /// Imports key material in AWS's formats: 32 bytes for a symmetric key; for HMAC, at least the
-    /// length of the hash and at most [`MAX_HMAC_KEY`](crate::spec::MAX_HMAC_KEY) bytes; PKCS#8, in
+    /// length of the hash and at most [`MAX_HMAC_KEY_LEN`](crate::spec::MAX_HMAC_KEY) bytes; PKCS#8, in
     /// BER or DER, for RSA and for elliptic curves (RFC 5915 with a named curve). Other specs
     /// cannot be imported.
     ///
@@ -92,12 +92,12 @@ impl KeyMaterial {
     /// [`MaterialError`].
     pub fn from_fixture(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         /// The smallest block size of the hashes. HMAC itself pads its key with zeros to a block.
-        const BLOCK: usize = 64;
+        const BLOCK_LEN: usize = 64;
         match kind_of(spec)? {
             _ if bytes.is_empty() => Err(MaterialError::Malformed),
             kind::SYMMETRIC if bytes.len() != 32 => Self::import(spec, &digest::sha256(bytes)),
-            kind::HMAC if bytes.len() < BLOCK => {
-                Self::import(spec, &Zeroizing::new([bytes, &[0; BLOCK]].concat())[..BLOCK])
+            kind::HMAC if bytes.len() < BLOCK_LEN => {
+                Self::import(spec, &Zeroizing::new([bytes, &[0; BLOCK_LEN]].concat())[..BLOCK_LEN])
             }
             kind::EC => EcKey::from_any_der(spec, bytes).map(Self::Ec),
             _ => Self::import(spec, bytes),
@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn material_id_depends_on_secret_key_id_and_multi_region_flag() {
+    fn material_id_changes_with_the_secret_or_key_id_or_multi_region_flag() {
         let material = |byte| KeyMaterial::Symmetric(Key32::from_bytes(&[byte; 32]).unwrap());
         let id = |material: &KeyMaterial, key: KeyId| {
             material.id(&key, KeySpec::SymmetricDefault).unwrap()

@@ -149,7 +149,7 @@ impl KeyMaterial {
         let spec = spec::of(self.spec());
         let entry = spec.encapsulation(algorithm).ok_or(OperationError::Unsupported)?;
         match self {
-            Self::MlKem(key) => key.decapsulate(entry.ciphertext, ciphertext),
+            Self::MlKem(key) => key.decapsulate(entry.ciphertext_len, ciphertext),
             _ => Err(OperationError::Unsupported),
         }
     }

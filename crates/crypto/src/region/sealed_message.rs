@@ -55,11 +55,11 @@ impl Receiver {
         &self.public
     }
 
-    /// Decrypts a message that was sealed with the associated data `bound`.
+    /// Decrypts a message that was sealed with the associated data `aad`.
     ///
     /// # Errors
     /// [`OpenError`] for every failure.
-    pub fn open(self, bound: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+    pub fn open(self, aad: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let (ciphertext, rest) = message.split_at_checked(KEM_CIPHERTEXT_LEN).ok_or(OpenError)?;
         let (sender, sealed) = rest.split_at_checked(CURVE_KEY_LEN).ok_or(OpenError)?;
         let kem = self.kem.decapsulate(KEM_ALGORITHM, ciphertext).map_err(|_| OpenError)?;
@@ -70,7 +70,7 @@ impl Receiver {
         if !sealed.starts_with(&HEADER) {
             return Err(OpenError);
         }
-        committing::open(key.expose(), LABEL, HEADER.len(), bound, sealed)
+        committing::open(key.expose(), LABEL, HEADER.len(), aad, sealed)
     }
 }
 
@@ -80,13 +80,13 @@ impl fmt::Debug for Receiver {
     }
 }
 
-/// Encrypts a message to the public keys `receiver`, with `bound` as associated data.
+/// Encrypts a message to the public keys `receiver`, with `aad` as associated data.
 ///
 /// # Errors
 /// [`OperationError::InvalidPublicKey`] if `receiver` is invalid, or an error of the library.
 pub fn seal_message(
     receiver: &[u8],
-    bound: &[u8],
+    aad: &[u8],
     plaintext: &[u8],
 ) -> Result<Vec<u8>, OperationError> {
     let invalid = OperationError::InvalidPublicKey;
@@ -97,7 +97,7 @@ pub fn seal_message(
     let (ciphertext, sender) = (&encapsulated.ciphertext, public(&own)?);
     let transcript: [&[u8]; 3] = [receiver, ciphertext, sender];
     let key = message_key(&encapsulated.shared_secret, &agreed, &transcript)?;
-    let sealed = committing::seal(key.expose(), LABEL, &HEADER, bound, plaintext)?;
+    let sealed = committing::seal(key.expose(), LABEL, &HEADER, aad, plaintext)?;
     Ok([ciphertext, sender, &sealed].concat())
 }
 

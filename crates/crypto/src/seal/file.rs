@@ -8,7 +8,7 @@ use std::path::Path;
 use super::{Kind, Seal, SealError};
 use crate::secret::Key32;
 
-const LEN: u64 = 32;
+const KEY_LEN: u64 = 32;
 const MODE: u32 = 0o400;
 
 /// Creates a seal file, which must not exist yet, and returns its seal once the file is on disk.
@@ -74,9 +74,9 @@ fn problem_with(metadata: &fs::Metadata) -> Option<String> {
         Some(format!("belongs to user {owner}; it must belong to user {us} or to root"))
     } else if mode != MODE {
         Some(format!("has mode {mode:04o} and must have 0400; run chmod 0400 on it"))
-    } else if metadata.len() != LEN {
+    } else if metadata.len() != KEY_LEN {
         let len = metadata.len();
-        Some(format!("has {len} bytes and must have {LEN}; restore it from its copy"))
+        Some(format!("has {len} bytes and must have {KEY_LEN}; restore it from its copy"))
     } else {
         None
     }

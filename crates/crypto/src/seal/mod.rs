@@ -106,7 +106,7 @@ pub fn newest_epoch(sealed: &[SealedRoot]) -> u32 {
 pub enum SealError {
     /// The root key was wrapped by another seal.
     #[error(
-        "wrong seal: here the root key is sealed by {sealed_by}, not by {this}. If a seal was \
+        "wrong seal: here the root key is sealed by {sealed_by}, not by {tried}. If a seal was \
         replaced while this node was down, configure the old one, too, or empty the data directory \
         and let the node join again"
     )]
@@ -114,14 +114,14 @@ pub enum SealError {
         /// The seals that wrapped the root key.
         sealed_by: String,
         /// The seals that were tried.
-        this: String,
+        tried: String,
     },
     /// The wrapped root key is damaged or belongs to another cluster.
     #[error("cannot open the root key with seal {0}: it is damaged or belongs to another cluster")]
     Damaged(String),
     /// There is no seal to try.
     #[error("no seal is available to open the root key")]
-    None,
+    NoSeal,
     /// The seal file cannot be read or written.
     #[error("seal file {}: {cause}", path.display())]
     File {
@@ -255,7 +255,7 @@ impl Seal {
     pub fn unwrap(&self, sealed: &SealedRoot, cluster: ClusterId) -> Result<RootKey, SealError> {
         if !self.matches(sealed) {
             let sealed_by = sealed.seal_id.clone();
-            return Err(SealError::WrongSeal { sealed_by, this: self.id.clone() });
+            return Err(SealError::WrongSeal { sealed_by, tried: self.id.clone() });
         }
         let damaged = || SealError::Damaged(self.id.clone());
         let binding = binding(cluster, &sealed.seal_id);
@@ -284,10 +284,10 @@ pub fn unseal(
     }
     let listed = |ids: Vec<&str>| ids.join(", ");
     Err(failure.unwrap_or_else(|| match seals {
-        [] => SealError::None,
+        [] => SealError::NoSeal,
         _ => SealError::WrongSeal {
             sealed_by: listed(sealed.iter().map(|sealed| &*sealed.seal_id).collect()),
-            this: listed(seals.iter().map(Seal::id).collect()),
+            tried: listed(seals.iter().map(Seal::id).collect()),
         },
     }))
 }

@@ -29,7 +29,7 @@ use crate::{constant_time_eq, kbkdf};
 const VERSION: u8 = 1;
 const CHECK_LABEL: &str = "keystead.v1.share-check";
 const CHECK_LEN: usize = 16;
-const DIGEST_LEN: usize = 4;
+const CHECKSUM_LEN: usize = 4;
 const KEY_LEN: usize = 32;
 
 /// A share that cannot be used.
@@ -37,7 +37,7 @@ const KEY_LEN: usize = 32;
 pub enum ShareError {
     /// The text is not a share, or has been mistyped.
     #[error("not a valid share; check it for typing errors")]
-    Text,
+    Malformed,
     /// The share belongs to a seal that the cluster does not have.
     #[error("this share belongs to seal {0}, which this node does not know")]
     OtherSeal(String),
@@ -62,7 +62,7 @@ pub enum ShareError {
         "invalid number of shares: at least 2 must be needed, and at most as many as exist (255 or \
         fewer)"
     )]
-    Numbers,
+    InvalidThreshold,
 }
 
 /// One share of a seal's key.
@@ -79,18 +79,18 @@ impl Share {
     /// [`SealError::Share`] or [`SealError::Crypto`].
     pub fn parse(text: &str) -> Result<Self, SealError> {
         let text = Zeroizing::new(text.split_whitespace().collect::<String>().to_lowercase());
-        let (head, digits) = text.rsplit_once('-').ok_or(ShareError::Text)?;
-        let (seal_id, number) = head.rsplit_once('-').ok_or(ShareError::Text)?;
-        let bytes = read_hex(digits).ok_or(ShareError::Text)?;
-        let (values, digest) = bytes.split_at_checked(KEY_LEN).ok_or(ShareError::Text)?;
-        let number = number.parse().map_err(|_| ShareError::Text)?;
+        let (head, digits) = text.rsplit_once('-').ok_or(ShareError::Malformed)?;
+        let (seal_id, number) = head.rsplit_once('-').ok_or(ShareError::Malformed)?;
+        let bytes = read_hex(digits).ok_or(ShareError::Malformed)?;
+        let (values, digest) = bytes.split_at_checked(KEY_LEN).ok_or(ShareError::Malformed)?;
+        let number = number.parse().map_err(|_| ShareError::Malformed)?;
         if number == 0
             || Kind::of(seal_id) != Some(Kind::Shares)
             || digest != checksum(head, values)
         {
-            return Err(ShareError::Text.into());
+            return Err(ShareError::Malformed.into());
         }
-        let values = values.first_chunk().ok_or(ShareError::Text)?;
+        let values = values.first_chunk().ok_or(ShareError::Malformed)?;
         Ok(Self { seal_id: seal_id.to_owned(), number, values: Key32::from_bytes(values)? })
     }
 
@@ -129,8 +129,8 @@ impl Share {
         if sealed.seal_id != seal_id {
             return Err(ShareError::OtherSeal(seal_id).into());
         }
-        let ShareScheme { checks, .. } = ShareScheme::read(sealed)?;
-        let expected = checks.chunks_exact(CHECK_LEN).nth(usize::from(number) - 1);
+        let ShareScheme { check_values, .. } = ShareScheme::read(sealed)?;
+        let expected = check_values.chunks_exact(CHECK_LEN).nth(usize::from(number) - 1);
         let known = check_value(number, &self.values)?;
         if expected.is_some_and(|expected| constant_time_eq(expected, &known)) {
             return Ok(());
@@ -152,7 +152,7 @@ pub struct ShareScheme<'a> {
     pub needed: u8,
     /// How many shares exist.
     pub count: u8,
-    checks: &'a [u8],
+    check_values: &'a [u8],
 }
 
 impl<'a> ShareScheme<'a> {
@@ -162,11 +162,11 @@ impl<'a> ShareScheme<'a> {
     /// [`SealError::Damaged`].
     pub fn read(sealed: &'a SealedRoot) -> Result<Self, SealError> {
         match sealed.parameters.as_slice() {
-            [VERSION, needed, count, checks @ ..]
+            [VERSION, needed, count, check_values @ ..]
                 if (2..=*count).contains(needed)
-                    && checks.len() == usize::from(*count) * CHECK_LEN =>
+                    && check_values.len() == usize::from(*count) * CHECK_LEN =>
             {
-                Ok(Self { needed: *needed, count: *count, checks })
+                Ok(Self { needed: *needed, count: *count, check_values })
             }
             _ => Err(SealError::Damaged(sealed.seal_id.clone())),
         }
@@ -176,10 +176,10 @@ impl<'a> ShareScheme<'a> {
 /// Creates a seal and `count` shares, any `needed` of which recover its key. No copy is kept.
 ///
 /// # Errors
-/// [`ShareError::Numbers`] or [`SealError::Crypto`].
+/// [`ShareError::InvalidThreshold`] or [`SealError::Crypto`].
 pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
     if needed < 2 || needed > count {
-        return Err(ShareError::Numbers.into());
+        return Err(ShareError::InvalidThreshold.into());
     }
     let coefficients = (0..needed).map(|_| Key32::generate()).collect::<Result<Vec<_>, _>>()?;
     let values = (1..=count).map(|number| evaluate_polynomials(number, &coefficients));
@@ -272,17 +272,17 @@ fn invert(a: u8) -> u8 {
     multiply(power, power)
 }
 
-fn checksum(head: &str, values: &[u8]) -> [u8; DIGEST_LEN] {
+fn checksum(head: &str, values: &[u8]) -> [u8; CHECKSUM_LEN] {
     let text = Zeroizing::new([head.as_bytes(), b"-", values].concat());
     let [a, b, c, d, ..] = sha256(&text);
     [a, b, c, d]
 }
 
 fn read_hex(digits: &str) -> Option<Zeroizing<Vec<u8>>> {
-    if digits.len() != 2 * (KEY_LEN + DIGEST_LEN) {
+    if digits.len() != 2 * (KEY_LEN + CHECKSUM_LEN) {
         return None;
     }
-    let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_LEN + DIGEST_LEN));
+    let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_LEN + CHECKSUM_LEN));
     for pair in digits.as_bytes().chunks_exact(2) {
         let digit = |at: usize| char::from(pair[at]).to_digit(16);
         bytes.push(u8::try_from((digit(0)? << 4) | digit(1)?).ok()?);

@@ -3,7 +3,7 @@ use std::iter;
 use std::ops::Range;
 
 use keystead_crypto::OpenError;
-use keystead_crypto::blob::{self, EncryptError, MAX_PLAINTEXT, OVERHEAD, ParsedBlob};
+use keystead_crypto::blob::{self, EncryptError, MAX_PLAINTEXT_LEN, OVERHEAD, ParsedBlob};
 use keystead_crypto::context::CanonicalContext;
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use proptest::prelude::*;
@@ -32,7 +32,7 @@ fn ciphertext_round_trips_and_contains_its_key_id() {
     for multi_region in [false, true] {
         let key_id = KeyId::new(KEY, multi_region);
         let id = material(1).id(&key_id, KeySpec::SymmetricDefault).unwrap();
-        for len in [1, 32, MAX_PLAINTEXT] {
+        for len in [1, 32, MAX_PLAINTEXT_LEN] {
             let plaintext = vec![0x5a; len];
             let bytes = encrypt(1, key_id, &context(&[("a", "b")]), &plaintext);
             assert_eq!(bytes.len(), len + 120);
@@ -47,12 +47,12 @@ fn ciphertext_round_trips_and_contains_its_key_id() {
 #[test]
 fn lengths_outside_the_limits_are_rejected() {
     let (key_id, id) = (KeyId::new(KEY, false), MaterialId::new([2; 32]));
-    for plaintext in [vec![], vec![0; MAX_PLAINTEXT + 1]] {
+    for plaintext in [vec![], vec![0; MAX_PLAINTEXT_LEN + 1]] {
         let result =
             blob::encrypt(&material(1), &key_id, &id, &CanonicalContext::empty(), &plaintext);
         assert_eq!(result, Err(EncryptError::Length));
     }
-    let mut bytes = encrypt(1, key_id, &CanonicalContext::empty(), &[0; MAX_PLAINTEXT]);
+    let mut bytes = encrypt(1, key_id, &CanonicalContext::empty(), &[0; MAX_PLAINTEXT_LEN]);
     bytes.push(0);
     assert!(ParsedBlob::parse(&bytes).is_err());
     assert!(ParsedBlob::parse(&bytes[..OVERHEAD]).is_err());
@@ -124,7 +124,7 @@ fn ciphertext_matches_the_reference_implementation() {
         key: &[1; 32],
         label: LABEL,
         salted_header: &bytes[..60],
-        bound: context.bytes(),
+        binding: context.bytes(),
         iv: bytes[92..104].try_into().unwrap(),
         plaintext: b"plain",
     };
@@ -140,7 +140,7 @@ fn valid_tag_with_a_wrong_commitment_is_rejected() {
         key: &[1; 32],
         label: LABEL,
         salted_header: &bytes[..60],
-        bound: context.bytes(),
+        binding: context.bytes(),
         iv: [9; 12],
         plaintext: b"forged",
     };

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use keystead_crypto::spec::{self, Signing, Spec, Use};
+use keystead_crypto::spec::{self, Signing, Spec, Usage};
 use keystead_types::KeySpec;
 
 const DOCUMENT: &str = "../../docs/cryptography.md";
@@ -40,11 +40,12 @@ fn table() -> String {
     );
     for &key_spec in KeySpec::ALL {
         let spec = spec::of(key_spec);
-        if !spec.supported() {
+        if !spec.is_supported() {
             writeln!(table, "| `{key_spec}` | – | not supported | – | – | – | – |").unwrap();
         }
-        for (usage, algorithm, input, output) in spec.uses.iter().flat_map(rows) {
-            let (public_key, pairs) = (yes_or_no(spec.public_key), yes_or_no(spec.data_key_pair));
+        for (usage, algorithm, input, output) in spec.usages.iter().flat_map(rows) {
+            let (public_key, pairs) =
+                (yes_or_no(spec.public_key), yes_or_no(spec.has_data_key_pair));
             let Spec { key_spec, .. } = spec;
             writeln!(
                 table,
@@ -59,49 +60,53 @@ fn table() -> String {
 
 type Row = (&'static str, &'static str, String, String);
 
-fn rows(of: &Use) -> Vec<Row> {
+fn rows(of: &Usage) -> Vec<Row> {
     let usage = of.usage().as_str();
     let row = |algorithm, input, output| (usage, algorithm, input, output);
     match of {
-        Use::EncryptDecrypt(all) => {
+        Usage::EncryptDecrypt(all) => {
             let each = all.iter().map(|one| {
-                let input = format!("plaintext to {}", one.max_plaintext);
-                row(one.algorithm.as_str(), input, format!("ciphertext {}", one.max_ciphertext))
+                let input = format!("plaintext to {}", one.max_plaintext_len);
+                row(one.algorithm.as_str(), input, format!("ciphertext {}", one.max_ciphertext_len))
             });
             each.collect()
         }
-        Use::SignVerify(all) => {
+        Usage::SignVerify(all) => {
             let each = all.iter().map(|one| {
-                let output = format!("signature {}", one.max_signature);
-                row(one.algorithm.as_str(), messages(one), output)
+                let output = format!("signature {}", one.max_signature_len);
+                row(one.algorithm.as_str(), message_types(one), output)
             });
             each.collect()
         }
-        Use::GenerateVerifyMac(all) => {
+        Usage::GenerateVerifyMac(all) => {
             let each = all.iter().map(|one| {
-                let input = format!("message; key {}", one.key);
-                row(one.algorithm.as_str(), input, format!("MAC {}", one.mac))
+                let input = format!("message; key {}", one.key_len);
+                row(one.algorithm.as_str(), input, format!("MAC {}", one.mac_len))
             });
             each.collect()
         }
-        Use::KeyAgreement(all) => {
+        Usage::KeyAgreement(all) => {
             let each = all.iter().map(|one| {
-                let output = format!("shared secret {}", one.shared_secret);
+                let output = format!("shared secret {}", one.shared_secret_len);
                 row(one.algorithm.as_str(), "public key of the other".to_owned(), output)
             });
             each.collect()
         }
-        Use::EncapsulateDecapsulate(all) => {
+        Usage::EncapsulateDecapsulate(all) => {
             let each = all.iter().map(|one| {
-                let input = format!("ciphertext {}", one.ciphertext);
-                row(one.algorithm.as_str(), input, format!("shared secret {}", one.shared_secret))
+                let input = format!("ciphertext {}", one.ciphertext_len);
+                row(
+                    one.algorithm.as_str(),
+                    input,
+                    format!("shared secret {}", one.shared_secret_len),
+                )
             });
             each.collect()
         }
     }
 }
 
-fn messages(of: &Signing) -> String {
+fn message_types(of: &Signing) -> String {
     let each = of.messages.iter().map(|message| match message.length {
         Some(length) => format!("`{}` {length}", message.message_type),
         None => format!("`{}`", message.message_type),

@@ -16,7 +16,7 @@ fn documented_format_decrypts_and_tampering_is_rejected() {
         key: &key,
         label: "keystead.v1.store",
         salted_header: &[&header[..], &[4; 24]].concat(),
-        bound: context.bytes(),
+        binding: context.bytes(),
         iv: [5; 12],
         plaintext: b"secret",
     };

@@ -51,7 +51,7 @@ fn matches_the_reference_implementation_and_checks_the_commitment() {
         key: &[1; 32],
         label: "keystead.v1.value",
         salted_header: &sealed[..32],
-        bound: b"place",
+        binding: b"place",
         iv: sealed[64..76].try_into().unwrap(),
         plaintext: b"value",
     };

@@ -13,11 +13,11 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::material::KeyMaterial;
 use keystead_types::{KeyId, KeySpec};
 
-use crate::reference::{Message, gcm_opens};
+use crate::reference::{Message, gcm_accepts};
 use crate::{context, damaged, material};
 
 const LABEL: &str = "keystead.v1.sym";
-const BLOBS: usize = 100;
+const BLOB_COUNT: usize = 100;
 /// The offsets at which the header, the salt, the commitment and the IV end.
 const HEADER_END: usize = 36;
 const SALT_END: usize = 60;
@@ -42,8 +42,8 @@ impl Sealed {
     }
 
     /// Whether `bytes` decrypts with this ciphertext's key material and context.
-    fn opens(&self, bytes: &[u8]) -> bool {
-        opens(&material(self.key_byte), &self.context, bytes)
+    fn decrypts(&self, bytes: &[u8]) -> bool {
+        decrypts(&material(self.key_byte), &self.context, bytes)
     }
 
     /// Names the check that rejects `bytes` under this ciphertext's key material and context.
@@ -58,7 +58,7 @@ impl Sealed {
         }
         let (aes_key, commitment) = keys(self.key_byte, &bytes[..SALT_END], &self.context);
         let aad = [&bytes[..COMMITMENT_END], self.context.bytes()].concat();
-        let tag = gcm_opens(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..]);
+        let tag = gcm_accepts(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..]);
         match (commitment == bytes[SALT_END..COMMITMENT_END], tag) {
             (false, false) => "commitment and tag",
             (false, true) => "commitment alone",
@@ -68,17 +68,17 @@ impl Sealed {
     }
 }
 
-fn opens(material: &KeyMaterial, context: &CanonicalContext, bytes: &[u8]) -> bool {
+fn decrypts(material: &KeyMaterial, context: &CanonicalContext, bytes: &[u8]) -> bool {
     ParsedBlob::parse(bytes).is_ok_and(|blob| blob::decrypt(material, &blob, context).is_ok())
 }
 
 fn keys(key_byte: u8, salted_header: &[u8], context: &CanonicalContext) -> (Vec<u8>, Vec<u8>) {
-    let bound = context.bytes();
+    let binding = context.bytes();
     Message {
         key: &[key_byte; 32],
         label: LABEL,
         salted_header,
-        bound,
+        binding,
         iv: [0; 12],
         plaintext: &[],
     }
@@ -93,11 +93,11 @@ fn print_counts(what: &str, refused: &BTreeMap<&str, usize>) {
 fn corrupted_ciphertexts_are_rejected() {
     let mut rng = Rng::with_seed(1);
     let mut refused = BTreeMap::new();
-    for number in 0..BLOBS {
+    for number in 0..BLOB_COUNT {
         let sealed = Sealed::new(&mut rng, (number % 7) as u8 + 1, number + 1);
-        assert!(sealed.opens(&sealed.bytes));
+        assert!(sealed.decrypts(&sealed.bytes));
         for bytes in damaged(&sealed.bytes) {
-            assert!(!sealed.opens(&bytes), "{}", hex::encode(&bytes));
+            assert!(!sealed.decrypts(&bytes), "{}", hex::encode(&bytes));
             *refused.entry(sealed.rejecting_check(&bytes)).or_default() += 1;
         }
     }
@@ -126,10 +126,10 @@ fn ciphertexts_spliced_from_two_others_are_rejected() {
                 }
                 for place in [one, other] {
                     if bytes == place.bytes {
-                        assert!(place.opens(&bytes));
+                        assert!(place.decrypts(&bytes));
                         continue;
                     }
-                    assert!(!place.opens(&bytes));
+                    assert!(!place.decrypts(&bytes));
                     *refused.entry(place.rejecting_check(&bytes)).or_default() += 1;
                 }
             }
@@ -152,13 +152,13 @@ fn commitment_rejects_gcm_ciphertexts_valid_under_two_keys() {
         let aad = [&bytes[..COMMITMENT_END], first.context.bytes()].concat();
         let gcm = [1, 2].map(|key_byte| {
             let (aes_key, _) = keys(key_byte, &bytes[..SALT_END], &first.context);
-            gcm_opens(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..])
+            gcm_accepts(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..])
         });
         under_both += usize::from(gcm == [true, true]);
         assert_eq!(gcm, [true, true], "number {number} is no collision");
         // The ciphertext commits to the first key, so it is valid under that key.
-        assert!(opens(&material(1), &first.context, &bytes));
-        accepted += usize::from(opens(&material(2), &first.context, &bytes));
+        assert!(decrypts(&material(1), &first.context, &bytes));
+        accepted += usize::from(decrypts(&material(2), &first.context, &bytes));
     }
     println!(
         "AES-GCM opens {under_both} of 1000 under two keys; accepted under the second: {accepted}"

@@ -169,14 +169,14 @@ const QINV: usize = 8;
 
 impl RsaComponents {
     fn of(pkcs8: &[u8]) -> Self {
-        let (info, _) = contents(pkcs8);
-        let (_, info) = contents(info);
-        let (_, info) = contents(info);
-        let (key, _) = contents(info);
-        let (mut numbers, _) = contents(key);
+        let (info, _) = split_element(pkcs8);
+        let (_, info) = split_element(info);
+        let (_, info) = split_element(info);
+        let (key, _) = split_element(info);
+        let (mut numbers, _) = split_element(key);
         let mut all = Vec::new();
         while !numbers.is_empty() {
-            let (number, rest) = contents(numbers);
+            let (number, rest) = split_element(numbers);
             all.push(number.to_vec());
             numbers = rest;
         }
@@ -198,7 +198,7 @@ impl RsaComponents {
     }
 }
 
-fn contents(bytes: &[u8]) -> (&[u8], &[u8]) {
+fn split_element(bytes: &[u8]) -> (&[u8], &[u8]) {
     let (len, header) = match bytes[1] {
         0x81 => (usize::from(bytes[2]), 3),
         0x82 => (usize::from(u16::from_be_bytes([bytes[2], bytes[3]])), 4),

@@ -12,8 +12,8 @@ use keystead_types::{
 use proptest::prelude::*;
 
 /// A P-256 key with explicit curve parameters (OpenSSL's `-param_enc explicit`), as PKCS#8.
-/// `EXPLICIT_PUBLIC` is its public key.
-const EXPLICIT_PRIVATE: &str = "308201790201003082010306072a8648ce3d02013081f7020101302c06072a8648ce3d0101022100\
+/// `EXPLICIT_CURVE_SPKI` is its public key.
+const EXPLICIT_CURVE_PKCS8: &str = "308201790201003082010306072a8648ce3d02013081f7020101302c06072a8648ce3d0101022100\
     ffffffff00000001000000000000000000000000ffffffffffffffffffffffff305b0420ffffffff\
     00000001000000000000000000000000fffffffffffffffffffffffc04205ac635d8aa3a93e7b3eb\
     bd55769886bc651d06b0cc53b0f63bce3c3e27d2604b031500c49d360886e704936a6678e1139d26\
@@ -23,7 +23,7 @@ const EXPLICIT_PRIVATE: &str = "308201790201003082010306072a8648ce3d02013081f702
     769818f6ede276505880e0cebb5d282755c2e26520323e923a2d713c3e21e1a14403420004ac7ca7\
     2a60fc9c5b8aa2f98c4d6a556045bcbfb0addad8e755b8ddb1ffe290ecf6caf82dbf1fee026ab73d\
     53cbddf4df3e2d6605225b411b7f73fc4f4a02e39e";
-const EXPLICIT_PUBLIC: &str = "3082014b3082010306072a8648ce3d02013081f7020101302c06072a8648ce3d0101022100ffffff\
+const EXPLICIT_CURVE_SPKI: &str = "3082014b3082010306072a8648ce3d02013081f7020101302c06072a8648ce3d0101022100ffffff\
     ff00000001000000000000000000000000ffffffffffffffffffffffff305b0420ffffffff000000\
     01000000000000000000000000fffffffffffffffffffffffc04205ac635d8aa3a93e7b3ebbd5576\
     9886bc651d06b0cc53b0f63bce3c3e27d2604b031500c49d360886e704936a6678e1139d26b7819f\
@@ -43,8 +43,8 @@ static MATERIALS: LazyLock<Vec<KeyMaterial>> = LazyLock::new(|| {
 #[test]
 fn explicit_curve_parameters_are_rejected() {
     let spec = KeySpec::EccNistP256;
-    let private = hex::decode(EXPLICIT_PRIVATE).unwrap();
-    let public = hex::decode(EXPLICIT_PUBLIC).unwrap();
+    let private = hex::decode(EXPLICIT_CURVE_PKCS8).unwrap();
+    let public = hex::decode(EXPLICIT_CURVE_SPKI).unwrap();
     assert_eq!(KeyMaterial::import(spec, &private).unwrap_err(), MaterialError::Malformed);
     let invalid = OperationError::InvalidPublicKey;
     assert_eq!(PublicKey::parse(spec, &public).unwrap_err(), invalid);
@@ -53,7 +53,7 @@ fn explicit_curve_parameters_are_rejected() {
 }
 
 /// Generates bytes that are almost a valid key.
-fn bytes() -> impl Strategy<Value = Vec<u8>> {
+fn near_valid_key() -> impl Strategy<Value = Vec<u8>> {
     let keys: Vec<Vec<u8>> = MATERIALS
         .iter()
         .flat_map(|material| {
@@ -75,7 +75,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn malformed_input_never_panics(bytes in bytes(), kind in 0..9u8) {
+    fn malformed_input_never_panics(bytes in near_valid_key(), kind in 0..9u8) {
         for &spec in KeySpec::ALL {
             if let Ok(key) = PublicKey::parse(spec, &bytes) {
                 prop_assert_eq!(key.der(), &bytes[..]);

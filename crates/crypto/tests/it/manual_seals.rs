@@ -8,7 +8,7 @@ use keystead_types::ClusterId;
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 
 /// Generates a root key and wraps it with `seal`.
-fn wrapped(seal: &Seal) -> (RootKey, SealedRoot) {
+fn sealed_root(seal: &Seal) -> (RootKey, SealedRoot) {
     let root = RootKey::generate().unwrap();
     let sealed = seal.wrap(&root, CLUSTER).unwrap();
     (root, sealed)
@@ -21,9 +21,9 @@ fn assert_opens(seal: &Seal, sealed: &SealedRoot, root: &RootKey) {
     assert!(two.open_value(Purpose::Backup, b"", &value).is_ok());
 }
 
-fn split(needed: u8, count: u8) -> (Vec<Share>, RootKey, SealedRoot) {
+fn new_shares(needed: u8, count: u8) -> (Vec<Share>, RootKey, SealedRoot) {
     let (seal, shares) = shares::create(needed, count).unwrap();
-    let (root, sealed) = wrapped(&seal);
+    let (root, sealed) = sealed_root(&seal);
     (shares, root, sealed)
 }
 
@@ -31,13 +31,13 @@ fn texts(shares: &[Share]) -> Vec<String> {
     shares.iter().map(|share| share.to_text().to_string()).collect()
 }
 
-fn read(texts: &[&String]) -> Vec<Share> {
+fn parse_shares(texts: &[&String]) -> Vec<Share> {
     texts.iter().map(|text| Share::parse(text).unwrap()).collect()
 }
 
 #[test]
 fn any_three_of_five_shares_unseal_but_two_do_not() {
-    let (shares, root, sealed) = split(3, 5);
+    let (shares, root, sealed) = new_shares(3, 5);
     let texts = texts(&shares);
     let mut opened = 0;
     for chosen in 0..1u32 << 5 {
@@ -47,7 +47,7 @@ fn any_three_of_five_shares_unseal_but_two_do_not() {
             .filter(|(at, _)| chosen >> at & 1 == 1)
             .map(|(_, t)| t)
             .collect();
-        let combined = shares::combine(&read(&some), &sealed);
+        let combined = shares::combine(&parse_shares(&some), &sealed);
         if some.len() < 3 {
             let too_few = ShareError::TooFew { given: some.len(), needed: 3 };
             assert!(matches!(combined, Err(SealError::Share(error)) if error == too_few));
@@ -61,15 +61,15 @@ fn any_three_of_five_shares_unseal_but_two_do_not() {
 
 #[test]
 fn duplicate_shares_count_once() {
-    let (shares, _, sealed) = split(2, 3);
+    let (shares, _, sealed) = new_shares(2, 3);
     let text = shares[1].to_text().to_string();
-    let twice = shares::combine(&read(&[&text, &text]), &sealed);
+    let twice = shares::combine(&parse_shares(&[&text, &text]), &sealed);
     assert!(matches!(twice, Err(SealError::Share(ShareError::TooFew { given: 1, needed: 2 }))));
 }
 
 #[test]
 fn corrupted_shares_are_detected() {
-    let (shares, _, sealed) = split(3, 5);
+    let (shares, _, sealed) = new_shares(3, 5);
     let texts = texts(&shares);
     let mut random = fastrand::Rng::with_seed(9);
     for round in 0..1000 {
@@ -81,7 +81,10 @@ fn corrupted_shares_are_detected() {
         }
         text[at] = other;
         let text = String::from_utf8(text).unwrap();
-        assert!(matches!(Share::parse(&text), Err(SealError::Share(ShareError::Text))), "{text}");
+        assert!(
+            matches!(Share::parse(&text), Err(SealError::Share(ShareError::Malformed))),
+            "{text}"
+        );
     }
     // Case and white space are ignored, because people write shares down and type them.
     let spaced = format!(" {}\n", texts[0].to_uppercase().replace('-', " - "));
@@ -90,8 +93,8 @@ fn corrupted_shares_are_detected() {
 
 #[test]
 fn verify_rejects_a_share_of_another_seal() {
-    let (shares, _, sealed) = split(2, 2);
-    let (_, _, other) = split(2, 2);
+    let (shares, _, sealed) = new_shares(2, 2);
+    let (_, _, other) = new_shares(2, 2);
     let error = shares[0].verify(&other).unwrap_err();
     assert!(error.to_string().contains(&sealed.seal_id), "{error}");
     // This share has the seal's id, but belongs to another seal.
@@ -113,9 +116,9 @@ fn with_seal_id(share: &Share, seal_id: &str) -> String {
 fn share_threshold_must_be_between_2_and_the_share_count() {
     for (needed, count) in [(0, 0), (1, 1), (1, 5), (3, 2), (0, 255)] {
         let error = shares::create(needed, count).unwrap_err();
-        assert!(matches!(error, SealError::Share(ShareError::Numbers)));
+        assert!(matches!(error, SealError::Share(ShareError::InvalidThreshold)));
     }
-    let (shares, root, sealed) = split(255, 255);
+    let (shares, root, sealed) = new_shares(255, 255);
     assert_eq!(ShareScheme::read(&sealed).unwrap().needed, 255);
     assert_opens(&shares::combine(&shares, &sealed).unwrap(), &sealed, &root);
 }
@@ -124,7 +127,7 @@ fn share_threshold_must_be_between_2_and_the_share_count() {
 fn only_the_correct_passphrase_unseals() {
     let seal = passphrase::create("correct horse battery").unwrap();
     assert_eq!(Kind::of(seal.id()), Some(Kind::Passphrase));
-    let (root, sealed) = wrapped(&seal);
+    let (root, sealed) = sealed_root(&seal);
     assert_opens(&passphrase::open("correct horse battery", &sealed).unwrap(), &sealed, &root);
     let wrong = passphrase::open("correct horse batterz", &sealed).unwrap_err();
     assert!(matches!(wrong, SealError::WrongPassphrase(_)));
@@ -136,10 +139,10 @@ fn only_the_correct_passphrase_unseals() {
 #[test]
 fn truncated_or_excessive_seal_parameters_are_rejected() {
     let (seal, (_, division)) = (passphrase::create("correct horse battery").unwrap(), {
-        let (shares, _, sealed) = split(2, 3);
+        let (shares, _, sealed) = new_shares(2, 3);
         (shares, sealed)
     });
-    let (_, sealed) = wrapped(&seal);
+    let (_, sealed) = sealed_root(&seal);
     for length in 0..sealed.parameters.len() {
         let cut = SealedRoot { parameters: sealed.parameters[..length].to_vec(), ..sealed.clone() };
         assert!(matches!(passphrase::open("x", &cut), Err(SealError::Damaged(_))));
@@ -155,6 +158,6 @@ fn truncated_or_excessive_seal_parameters_are_rejected() {
 
 #[test]
 fn debug_shows_no_share() {
-    let (shares, ..) = split(2, 2);
+    let (shares, ..) = new_shares(2, 2);
     assert_eq!(format!("{:?}", shares[1]), format!("Share({}, 2)", shares[1].seal_id()));
 }

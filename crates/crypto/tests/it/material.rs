@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use keystead_crypto::material::{DataKeyPair, KeyMaterial, MaterialError};
 use keystead_crypto::public::PublicKey;
-use keystead_crypto::spec::{self, Use};
+use keystead_crypto::spec::{self, Usage};
 use keystead_crypto::{OpenError, OperationError, digest};
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, KeyId, KeySpec,
@@ -13,7 +13,7 @@ use keystead_types::{
 
 /// Key material of each spec, generated once because RSA keys are slow to generate.
 static MATERIALS: LazyLock<Vec<KeyMaterial>> = LazyLock::new(|| {
-    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).supported());
+    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).is_supported());
     supported.map(|&spec| KeyMaterial::generate(spec).unwrap()).collect()
 });
 
@@ -120,8 +120,8 @@ fn check_signature(
     let sign = |message| material.sign(algorithm, message_type, message);
     let signature = sign(message).unwrap();
     let ecdsa = matches!(material, KeyMaterial::Ec(_));
-    assert!(signature.len() == entry.max_signature || ecdsa, "{algorithm}");
-    assert!(signature.len() <= entry.max_signature);
+    assert!(signature.len() == entry.max_signature_len || ecdsa, "{algorithm}");
+    assert!(signature.len() <= entry.max_signature_len);
 
     let key = PublicKey::parse(material.spec(), material.public_key().unwrap().der()).unwrap();
     let verify =
@@ -183,13 +183,13 @@ fn key_material_can_be_used_concurrently() {
 
 fn run_each_operation(material: &KeyMaterial) {
     let der = material.public_key().unwrap().der();
-    for entry in spec::of(material.spec()).uses {
+    for entry in spec::of(material.spec()).usages {
         match entry {
-            Use::EncryptDecrypt(all) => {
+            Usage::EncryptDecrypt(all) => {
                 let ciphertext = material.encrypt(all[0].algorithm, b"plaintext").unwrap();
                 assert_eq!(*material.decrypt(all[0].algorithm, &ciphertext).unwrap(), b"plaintext");
             }
-            Use::SignVerify(all) => {
+            Usage::SignVerify(all) => {
                 for message in all[0].messages {
                     let input = vec![7; message.length.unwrap_or(10)];
                     let (algorithm, message_type) = (all[0].algorithm, message.message_type);
@@ -197,13 +197,13 @@ fn run_each_operation(material: &KeyMaterial) {
                     material.verify(algorithm, message_type, &input, &signed).unwrap();
                 }
             }
-            Use::KeyAgreement(all) => assert!(material.agree(all[0].algorithm, der).is_ok()),
-            Use::EncapsulateDecapsulate(all) => {
+            Usage::KeyAgreement(all) => assert!(material.agree(all[0].algorithm, der).is_ok()),
+            Usage::EncapsulateDecapsulate(all) => {
                 let made = material.encapsulate(all[0].algorithm).unwrap();
                 let secret = material.decapsulate(all[0].algorithm, &made.ciphertext).unwrap();
                 assert_eq!(secret, made.shared_secret);
             }
-            Use::GenerateVerifyMac(_) => unreachable!("no MAC key is asked"),
+            Usage::GenerateVerifyMac(_) => unreachable!("no MAC key is asked"),
         }
     }
 }
@@ -234,13 +234,13 @@ fn rsa_encrypts_up_to_the_maximum_plaintext_length() {
                 assert_eq!(material.decrypt(algorithm, &[0; 256]).unwrap_err(), unsupported);
                 continue;
             };
-            let longest = vec![7; entry.max_plaintext];
+            let longest = vec![7; entry.max_plaintext_len];
             for plaintext in [&b""[..], b"x", &longest] {
                 let ciphertext = material.encrypt(algorithm, plaintext).unwrap();
-                assert_eq!(ciphertext.len(), entry.max_ciphertext);
+                assert_eq!(ciphertext.len(), entry.max_ciphertext_len);
                 assert_eq!(*material.decrypt(algorithm, &ciphertext).unwrap(), plaintext);
             }
-            let longer = vec![7; entry.max_plaintext + 1];
+            let longer = vec![7; entry.max_plaintext_len + 1];
             assert_eq!(material.encrypt(algorithm, &longer).unwrap_err(), OperationError::Length);
         }
     }
@@ -274,9 +274,9 @@ fn macs_have_the_specified_length_and_truncated_macs_are_rejected() {
                 assert_eq!(material.verify_mac(algorithm, b"", b"").unwrap_err(), unsupported);
                 continue;
             };
-            assert_eq!(material.encode().len(), 1 + entry.key);
+            assert_eq!(material.encode().len(), 1 + entry.key_len);
             let mac = material.mac(algorithm, b"message").unwrap();
-            assert_eq!(mac.len(), entry.mac);
+            assert_eq!(mac.len(), entry.mac_len);
             assert_eq!(material.verify_mac(algorithm, b"message", &mac), Ok(()));
             let invalid = Err(OperationError::InvalidMac);
             assert_eq!(material.verify_mac(algorithm, b"massage", &mac), invalid);
@@ -298,13 +298,13 @@ fn ecdh_derives_a_shared_secret_and_rejects_invalid_peer_keys() {
         };
         let peer = KeyMaterial::generate(material.spec()).unwrap();
         let secret = material.agree(ecdh, &public(&peer)).unwrap();
-        assert_eq!(secret.len(), entry.shared_secret);
+        assert_eq!(secret.len(), entry.shared_secret_len);
         assert_eq!(secret, peer.agree(ecdh, &public(material)).unwrap());
 
         let spki = public(&peer);
         let others = MATERIALS.iter().filter(|other| other.spec() != material.spec());
         let others = others.filter_map(|other| other.public_key()).map(|key| key.der().to_vec());
-        let point = spki[spki.len() - 2 * entry.shared_secret - 1..].to_vec();
+        let point = spki[spki.len() - 2 * entry.shared_secret_len - 1..].to_vec();
         for bad in others.chain([point, spki[..spki.len() - 1].to_vec(), Vec::new()]) {
             assert_eq!(material.agree(ecdh, &bad).unwrap_err(), OperationError::InvalidPublicKey);
         }
@@ -321,8 +321,8 @@ fn ml_kem_recovers_the_secret_only_with_the_right_key_and_ciphertext() {
             continue;
         };
         let made = material.encapsulate(ml_kem).unwrap();
-        assert_eq!(made.ciphertext.len(), entry.ciphertext);
-        assert_eq!(made.shared_secret.len(), entry.shared_secret);
+        assert_eq!(made.ciphertext.len(), entry.ciphertext_len);
+        assert_eq!(made.shared_secret.len(), entry.shared_secret_len);
         assert_eq!(material.decapsulate(ml_kem, &made.ciphertext).unwrap(), made.shared_secret);
 
         let other = KeyMaterial::generate(material.spec()).unwrap();
@@ -348,7 +348,7 @@ fn data_key_pairs_are_generated_only_for_supported_specs() {
         if matches!(spec, KeySpec::Rsa3072 | KeySpec::Rsa4096) {
             continue;
         }
-        if !spec::of(spec).data_key_pair {
+        if !spec::of(spec).has_data_key_pair {
             assert_eq!(DataKeyPair::generate(spec).unwrap_err(), MaterialError::Unsupported(spec));
             continue;
         }

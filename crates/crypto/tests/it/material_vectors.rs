@@ -3,19 +3,19 @@
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::public::PublicKey;
-use keystead_crypto::spec::{self, Use};
+use keystead_crypto::spec::{self, Usage};
 use keystead_types::{ClusterId, KeyAgreementAlgorithm, KeySpec, MessageType};
 use serde_json::{Value, json};
 
 use crate::vectors::{
-    KEY_IDS, binding, file_seal, key_id, keyring, list, read, sequential_bytes, text, unhex,
+    KEY_IDS, binding, file_seal, key_id, keyring, list, read_vectors, sequential_bytes, text, unhex,
 };
 
 const ECDH: KeyAgreementAlgorithm = KeyAgreementAlgorithm::Ecdh;
 
 #[test]
 fn stored_key_material_decodes_with_unchanged_ids() {
-    for vector in read("material") {
+    for vector in read_vectors("material") {
         let spec: KeySpec = text(&vector["spec"]).parse().unwrap();
         let encoded = unhex(&vector["encoded"]);
         let material = KeyMaterial::decode(spec, &encoded).unwrap();
@@ -25,14 +25,14 @@ fn stored_key_material_decodes_with_unchanged_ids() {
         let public = material.public_key().map(PublicKey::der).map(hex::encode);
         assert_eq!(public.as_deref(), vector["public_key"].as_str());
         for made in list(&vector["made"]) {
-            check(&material, made);
+            check_output(&material, made);
         }
     }
 }
 
 #[test]
 fn stored_wrapped_material_still_unwraps() {
-    for vector in read("wrapped_material") {
+    for vector in read_vectors("wrapped_material") {
         let keyring = keyring(&vector);
         for wrap in list(&vector["materials"]) {
             let material = keyring.unwrap_material(&binding(wrap), &unhex(&wrap["wrapped"]));
@@ -42,7 +42,7 @@ fn stored_wrapped_material_still_unwraps() {
 }
 
 /// Checks a recorded output of the key material.
-fn check(material: &KeyMaterial, made: &Value) {
+fn check_output(material: &KeyMaterial, made: &Value) {
     let algorithm = text(&made["algorithm"]);
     let bytes = |name: &str| unhex(&made[name]);
     match text(&made["what"]) {
@@ -75,7 +75,7 @@ fn check(material: &KeyMaterial, made: &Value) {
 /// Generates key material of every spec except the symmetric one, which has its own vectors. Adds
 /// an HMAC key that is longer than the hash, as an imported key may be.
 fn generate() -> Vec<KeyMaterial> {
-    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).supported());
+    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).is_supported());
     let others = supported.filter(|&&spec| spec != KeySpec::SymmetricDefault);
     let mut materials: Vec<_> = others.map(|&spec| KeyMaterial::generate(spec).unwrap()).collect();
     materials.push(KeyMaterial::import(KeySpec::Hmac256, &[0x5c; 128]).unwrap());
@@ -92,16 +92,16 @@ pub(crate) fn materials() -> Vec<Value> {
             "encoded": hex::encode(&*material.encode()),
             "id": material.id(&key_id.parse().unwrap(), spec).unwrap().to_string(),
             "public_key": material.public_key().map(|key| hex::encode(key.der())),
-            "made": spec::of(spec).uses.iter().flat_map(|one| make(&material, one)).collect::<Vec<_>>(),
+            "made": spec::of(spec).usages.iter().flat_map(|one| outputs(&material, one)).collect::<Vec<_>>(),
         })
     };
     generate().into_iter().enumerate().map(vector).collect()
 }
 
 /// Produces one output of each kind that the key usage allows.
-fn make(material: &KeyMaterial, one: &Use) -> Vec<Value> {
+fn outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
     match one {
-        Use::EncryptDecrypt(all) => {
+        Usage::EncryptDecrypt(all) => {
             let make = |entry: &spec::Encryption| {
                 let ciphertext = material.encrypt(entry.algorithm, b"plaintext").unwrap();
                 json!({
@@ -113,10 +113,10 @@ fn make(material: &KeyMaterial, one: &Use) -> Vec<Value> {
             };
             all.iter().map(make).collect()
         }
-        Use::SignVerify(all) => {
+        Usage::SignVerify(all) => {
             all.iter().flat_map(|entry| make_signatures(material, entry)).collect()
         }
-        Use::GenerateVerifyMac(all) => {
+        Usage::GenerateVerifyMac(all) => {
             let make = |entry: &spec::Mac| {
                 let mac = material.mac(entry.algorithm, b"message").unwrap();
                 json!({
@@ -128,7 +128,7 @@ fn make(material: &KeyMaterial, one: &Use) -> Vec<Value> {
             };
             all.iter().map(make).collect()
         }
-        Use::KeyAgreement(_) => {
+        Usage::KeyAgreement(_) => {
             let peer = KeyMaterial::generate(material.spec()).unwrap();
             let peer = peer.public_key().unwrap().der();
             vec![json!({
@@ -138,7 +138,7 @@ fn make(material: &KeyMaterial, one: &Use) -> Vec<Value> {
                 "secret": hex::encode(&*material.agree(ECDH, peer).unwrap()),
             })]
         }
-        Use::EncapsulateDecapsulate(all) => {
+        Usage::EncapsulateDecapsulate(all) => {
             let make = |entry: &spec::Encapsulation| {
                 let made = material.encapsulate(entry.algorithm).unwrap();
                 json!({
@@ -168,7 +168,7 @@ fn make_signatures(material: &KeyMaterial, entry: &spec::Signing) -> Vec<Value> 
     entry.messages.iter().map(make).collect()
 }
 
-pub(crate) fn wrapped() -> Value {
+pub(crate) fn wrapped_materials() -> Value {
     let seal = file_seal(&sequential_bytes());
     let cluster = ClusterId::new(*b"a vector cluster");
     let root = RootKey::generate().unwrap();
@@ -183,7 +183,7 @@ pub(crate) fn wrapped() -> Value {
             "key_id": KEY_IDS[0],
             "material_id": material.id(&KEY_IDS[0].parse().unwrap(), spec).unwrap().to_string(),
             "spec": spec.as_str(),
-            "usage": spec::of(spec).uses[0].usage().as_str(),
+            "usage": spec::of(spec).usages[0].usage().as_str(),
             "origin": "AWS_KMS",
             "encoded": hex::encode(&*material.encode()),
         });

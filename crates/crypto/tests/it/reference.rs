@@ -10,7 +10,7 @@ pub struct Message<'a> {
     pub label: &'a str,
     /// The header followed by the salt.
     pub salted_header: &'a [u8],
-    pub bound: &'a [u8],
+    pub binding: &'a [u8],
     pub iv: [u8; 12],
     pub plaintext: &'a [u8],
 }
@@ -25,7 +25,7 @@ impl Message<'_> {
     /// Encrypts the message with a valid tag but the given commitment.
     pub fn seal_with_commitment(&self, commitment: &[u8]) -> Vec<u8> {
         let (aes_key, _) = self.keys();
-        let aad = [self.salted_header, commitment, self.bound].concat();
+        let aad = [self.salted_header, commitment, self.binding].concat();
         let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &aes_key).unwrap());
         let mut ciphertext = self.plaintext.to_vec();
         let iv = Nonce::assume_unique_for_key(self.iv);
@@ -40,7 +40,7 @@ impl Message<'_> {
             self.label.as_bytes(),
             &[0],
             self.salted_header,
-            digest::digest(&digest::SHA384, self.bound).as_ref(),
+            digest::digest(&digest::SHA384, self.binding).as_ref(),
             &512u32.to_be_bytes(),
         ]
         .concat();
@@ -51,7 +51,7 @@ impl Message<'_> {
 }
 
 /// Whether plain AES-GCM, without the commitment check, accepts the ciphertext and tag.
-pub fn gcm_opens(key: &[u8], iv: &[u8], aad: &[u8], sealed: &[u8]) -> bool {
+pub fn gcm_accepts(key: &[u8], iv: &[u8], aad: &[u8], sealed: &[u8]) -> bool {
     let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).unwrap());
     let iv = Nonce::try_assume_unique_for_key(iv).unwrap();
     cipher.open_in_place(iv, Aad::from(aad), &mut sealed.to_vec()).is_ok()

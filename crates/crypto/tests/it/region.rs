@@ -3,7 +3,7 @@
 use keystead_crypto::region::{Receiver, RegionIdentity, RegionKeys, seal_message};
 
 #[test]
-fn signature_is_bound_to_the_region_label_and_message() {
+fn signature_fails_with_another_key_label_or_message() {
     let identity = RegionIdentity::generate().unwrap();
     let identity = RegionIdentity::decode(&identity.encode().unwrap()).unwrap();
     let keys = RegionKeys::parse(&identity.public().unwrap()).unwrap();
@@ -35,7 +35,7 @@ fn both_ecdsa_and_ml_dsa_signatures_must_verify() {
 }
 
 #[test]
-fn sealed_message_decrypts_only_with_its_receiver_and_binding() {
+fn sealed_message_decrypts_only_with_the_right_key_and_aad() {
     let receiver = Receiver::generate().unwrap();
     let message = seal_message(receiver.public(), b"bound", b"for your eyes").unwrap();
     let other = Receiver::generate().unwrap();

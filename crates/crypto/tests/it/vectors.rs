@@ -39,14 +39,14 @@ const LABELS: [(&str, Label); 4] = [
 
 #[test]
 fn contexts_keep_their_canonical_form() {
-    for vector in read("context") {
+    for vector in read_vectors("context") {
         assert_eq!(hex::encode(context(&vector["pairs"]).bytes()), text(&vector["bytes"]));
     }
 }
 
 #[test]
 fn key_material_ids_match_the_stored_vectors() {
-    for vector in read("material_id") {
+    for vector in read_vectors("material_id") {
         let spec: KeySpec = text(&vector["spec"]).parse().unwrap();
         let id = material(&vector["material"]).id(&key_id(&vector), spec).unwrap();
         assert_eq!(id.to_string(), text(&vector["id"]));
@@ -55,7 +55,7 @@ fn key_material_ids_match_the_stored_vectors() {
 
 #[test]
 fn stored_ciphertexts_still_decrypt() {
-    for vector in read("blob_v1") {
+    for vector in read_vectors("blob_v1") {
         let bytes = unhex(&vector["blob"]);
         let parsed = ParsedBlob::parse(&bytes).unwrap();
         assert_eq!(parsed.key_id(), key_id(&vector));
@@ -68,7 +68,7 @@ fn stored_ciphertexts_still_decrypt() {
 
 #[test]
 fn stored_envelopes_still_decrypt() {
-    for vector in read("envelope") {
+    for vector in read_vectors("envelope") {
         let label = LABELS.iter().find(|(name, _)| *name == text(&vector["label"])).unwrap().1;
         let sealed = unhex(&vector["envelope"]);
         let key = Key32::from_bytes(&array(&vector["key"])).unwrap();
@@ -80,7 +80,7 @@ fn stored_envelopes_still_decrypt() {
 
 #[test]
 fn stored_key_hierarchy_still_decrypts_with_its_seal() {
-    for vector in read("hierarchy") {
+    for vector in read_vectors("hierarchy") {
         let keyring = keyring(&vector);
         for wrap in list(&vector["materials"]) {
             let wrapped = unhex(&wrap["wrapped"]);
@@ -126,7 +126,7 @@ fn write_missing_vectors() {
     write("envelope", envelopes);
     write("hierarchy", || vec![hierarchy()]);
     write("material", material_vectors::materials);
-    write("wrapped_material", || vec![material_vectors::wrapped()]);
+    write("wrapped_material", || vec![material_vectors::wrapped_materials()]);
 }
 
 fn contexts() -> Vec<Value> {
@@ -254,7 +254,7 @@ fn path(name: &str) -> PathBuf {
     PathBuf::from(format!("../../tests/vectors/{name}.json"))
 }
 
-pub(crate) fn read(name: &str) -> Vec<Value> {
+pub(crate) fn read_vectors(name: &str) -> Vec<Value> {
     let vectors = serde_json::from_slice::<Vec<Value>>(&fs::read(path(name)).unwrap()).unwrap();
     assert!(!vectors.is_empty());
     vectors

@@ -9,19 +9,19 @@ use crate::tally::Tally;
 /// A curve, with its field size in bytes and its object identifier in DER.
 struct Curve {
     spec: KeySpec,
-    field: usize,
+    field_len: usize,
     oid: &'static [u8],
 }
 
 const P256: Curve = Curve {
     spec: KeySpec::EccNistP256,
-    field: 32,
+    field_len: 32,
     oid: &[0x06, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7],
 };
 const P384: Curve =
-    Curve { spec: KeySpec::EccNistP384, field: 48, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x22] };
+    Curve { spec: KeySpec::EccNistP384, field_len: 48, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x22] };
 const P521: Curve =
-    Curve { spec: KeySpec::EccNistP521, field: 66, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x23] };
+    Curve { spec: KeySpec::EccNistP521, field_len: 66, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x23] };
 
 /// Of Wycheproof's "acceptable" vectors, compressed points are accepted. Encodings other than DER
 /// and explicit curve parameters are rejected.
@@ -48,7 +48,7 @@ fn ecdh_with_a_point() {
     ] {
         run(&mut tally, name, &curve, |point| {
             let algorithm = sequence(&[ID_EC_PUBLIC_KEY, curve.oid].concat());
-            let bits = tagged(0x03, &[&[0], point].concat());
+            let bits = tlv(0x03, &[&[0], point].concat());
             sequence(&[algorithm, bits].concat())
         });
     }
@@ -72,18 +72,18 @@ const ID_EC_PUBLIC_KEY: &[u8] = &[0x06, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
 fn private_key(curve: &Curve, scalar: &[u8]) -> KeyMaterial {
     let zeros = scalar.iter().take_while(|&&byte| byte == 0).count();
     let scalar = &scalar[zeros..];
-    let padded = [&vec![0; curve.field - scalar.len()][..], scalar].concat();
-    let ec_private_key = sequence(&[&[0x02, 1, 1][..], &tagged(0x04, &padded)].concat());
+    let padded = [&vec![0; curve.field_len - scalar.len()][..], scalar].concat();
+    let ec_private_key = sequence(&[&[0x02, 1, 1][..], &tlv(0x04, &padded)].concat());
     let algorithm = sequence(&[ID_EC_PUBLIC_KEY, curve.oid].concat());
-    let pkcs8 = [&[0x02, 1, 0][..], &algorithm, &tagged(0x04, &ec_private_key)].concat();
+    let pkcs8 = [&[0x02, 1, 0][..], &algorithm, &tlv(0x04, &ec_private_key)].concat();
     KeyMaterial::import(curve.spec, &sequence(&pkcs8)).unwrap()
 }
 
 fn sequence(contents: &[u8]) -> Vec<u8> {
-    tagged(0x30, contents)
+    tlv(0x30, contents)
 }
 
-fn tagged(tag: u8, contents: &[u8]) -> Vec<u8> {
+fn tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
     let len = u8::try_from(contents.len()).unwrap();
     let header: &[u8] = if len < 128 { &[tag, len] } else { &[tag, 0x81, len] };
     [header, contents].concat()

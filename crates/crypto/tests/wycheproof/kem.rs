@@ -91,7 +91,7 @@ fn decapsulation_from_the_expanded_key() {
         TestName::MlKem1024SemiExpandedDecaps,
     ] {
         for _ in 0..TestSet::load(name).unwrap().number_of_tests {
-            tally.skipped("expanded private keys are not read");
+            tally.skip("expanded private keys are not read");
         }
     }
     tally.finish((0, 0), (0, 0), &[], &[("expanded private keys are not read", 27)]);

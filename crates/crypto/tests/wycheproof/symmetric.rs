@@ -20,7 +20,7 @@ fn hmac() {
     ] {
         for test in mac::TestSet::load(name).unwrap().test_groups.iter().flat_map(|g| &g.tests) {
             let Ok(key) = KeyMaterial::import(spec, &test.key) else {
-                tally.skipped("AWS KMS has no keys shorter than the hash or above 128 bytes");
+                tally.skip("AWS KMS has no keys shorter than the hash or above 128 bytes");
                 continue;
             };
             let verified = key.verify_mac(algorithm, &test.msg, &test.tag).is_ok();
@@ -50,7 +50,7 @@ fn aes_key_wrapping() {
     let padded = keywrap::TestSet::load(keywrap::TestName::AesKeyWrapWithPadding).unwrap();
     for test in padded.test_groups.iter().flat_map(|group| &group.tests) {
         let Ok(key) = test.key[..].try_into() else {
-            tally.skipped("AWS KMS unwraps with 256-bit keys only");
+            tally.skip("AWS KMS unwraps with 256-bit keys only");
             continue;
         };
         let unwrapped = wrap::unwrap_padded(key, &test.ct).ok();
@@ -60,7 +60,7 @@ fn aes_key_wrapping() {
     }
     let unpadded = keywrap::TestSet::load(keywrap::TestName::AesKeyWrap).unwrap();
     for _ in 0..unpadded.number_of_tests {
-        tally.skipped("AWS KMS has no key wrapping without padding");
+        tally.skip("AWS KMS has no key wrapping without padding");
     }
     tally.finish(
         (25, 69),
@@ -82,11 +82,11 @@ fn aes_gcm_in_aws_lc() {
     for group in set.test_groups {
         for test in &group.tests {
             if group.key_size != 256 {
-                tally.skipped("AES keys here have 256 bits");
+                tally.skip("AES keys here have 256 bits");
                 continue;
             }
             let Ok(nonce) = Nonce::try_assume_unique_for_key(&test.nonce) else {
-                tally.skipped("IVs here have 96 bits");
+                tally.skip("IVs here have 96 bits");
                 continue;
             };
             let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &test.key).unwrap());

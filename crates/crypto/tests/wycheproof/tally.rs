@@ -27,7 +27,7 @@ impl Tally {
     }
 
     /// Counts a vector that is skipped, by reason.
-    pub(crate) fn skipped(&mut self, reason: &'static str) {
+    pub(crate) fn skip(&mut self, reason: &'static str) {
         *self.skipped.entry(reason).or_default() += 1;
     }
 

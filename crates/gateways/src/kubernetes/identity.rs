@@ -11,7 +11,7 @@ use http::Uri;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioExecutor;
 use keystead_api::{Message, Wire};
-use keystead_aws_client::transport::{explain, tls_config};
+use keystead_aws_client::transport::{explain_error, tls_config};
 use keystead_aws_client::{Client, ServiceError};
 use keystead_net::cause::describe;
 use keystead_net::{client, tls};
@@ -63,7 +63,7 @@ async fn call_grpc<I: Message, O: Message>(
         anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")
     };
     let stream =
-        client::connect(config, node.clone()).await.map_err(|error| explain(node, error))?;
+        client::connect(config, node.clone()).await.map_err(|error| explain_error(node, error))?;
     let handshake = http2::handshake(TokioExecutor::new(), stream).await;
     let (mut sender, connection) = handshake.map_err(|error| broken(&error))?;
     let mut ends_with_the_call = JoinSet::new();

@@ -8,5 +8,5 @@ mod plugin;
 pub mod socket;
 
 pub use identity::Identity;
-pub use nodes::Nodes;
+pub use nodes::FailoverClient;
 pub use plugin::Plugin;

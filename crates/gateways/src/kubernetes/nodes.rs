@@ -18,17 +18,17 @@ const HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The pause after all nodes have failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-pub struct Nodes {
+pub struct FailoverClient {
     urls: Vec<Uri>,
     identity: Identity,
     /// The index of the node that answered last, which is tried first.
-    preferred: AtomicUsize,
+    preferred_index: AtomicUsize,
 }
 
-impl Nodes {
+impl FailoverClient {
     /// `urls` must not be empty.
     pub fn new(urls: Vec<Uri>, identity: Identity) -> Self {
-        Self { urls, identity, preferred: AtomicUsize::new(0) }
+        Self { urls, identity, preferred_index: AtomicUsize::new(0) }
     }
 
     /// Calls a read-only operation, and retries until success, a permanent error or the deadline.
@@ -37,7 +37,7 @@ impl Nodes {
         input: &I,
         deadline: Instant,
     ) -> Result<O, Status> {
-        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.urls.len());
+        let (first, count) = (self.preferred_index.load(Ordering::Relaxed), self.urls.len());
         let attempt = |at: usize| async move {
             (at, self.identity.call(&self.urls[at], input.clone()).await)
         };
@@ -56,7 +56,7 @@ impl Nodes {
             };
             let error = match result {
                 Ok(output) => {
-                    self.preferred.store(at, Ordering::Relaxed);
+                    self.preferred_index.store(at, Ordering::Relaxed);
                     return Ok(output);
                 }
                 Err(error) => error,

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tonic::service::Routes;
 use tonic::{Code, Request, Response, Status};
 
-use super::nodes::Nodes;
+use super::nodes::FailoverClient;
 use v2::key_management_service_server::{KeyManagementService, KeyManagementServiceServer};
 
 #[allow(clippy::all, unused_qualifications, reason = "generated")]
@@ -21,16 +21,16 @@ mod v2 {
 /// Kubernetes' limit for a ciphertext and for a key id.
 const MAX_FIELD_BYTES: usize = 1024;
 /// Keeps ciphertexts below `MAX_FIELD_BYTES` for every kind of key. API servers send 32 bytes.
-const MAX_PLAINTEXT: usize = 768;
+const MAX_PLAINTEXT_BYTES: usize = 768;
 /// The size limit of a request, with room for the 32 kB of annotations that Kubernetes allows.
-const MAX_REQUEST: usize = 64 * 1024;
+const MAX_REQUEST_BYTES: usize = 64 * 1024;
 /// The encryption context key that prevents the plugin from decrypting other applications' data.
 const CLUSTER_CONTEXT_KEY: &str = "kubernetes-cluster";
 /// Separates the key's ARN from the key material id in a Kubernetes key id.
-const SEPARATOR: char = '#';
+const KEY_ID_SEPARATOR: char = '#';
 
 pub struct Plugin {
-    nodes: Nodes,
+    nodes: FailoverClient,
     key: String,
     context: BTreeMap<String, String>,
     timeout: Duration,
@@ -39,14 +39,14 @@ pub struct Plugin {
 }
 
 impl Plugin {
-    pub fn new(nodes: Nodes, key: String, cluster: String, timeout: Duration) -> Self {
+    pub fn new(nodes: FailoverClient, key: String, cluster: String, timeout: Duration) -> Self {
         let context = BTreeMap::from([(CLUSTER_CONTEXT_KEY.to_owned(), cluster)]);
         Self { nodes, key, context, timeout, healthy_key_id: Mutex::default() }
     }
 
     pub fn into_service(self: Arc<Self>) -> Routes {
         Routes::new(
-            KeyManagementServiceServer::from_arc(self).max_decoding_message_size(MAX_REQUEST),
+            KeyManagementServiceServer::from_arc(self).max_decoding_message_size(MAX_REQUEST_BYTES),
         )
     }
 
@@ -81,7 +81,7 @@ impl Plugin {
         v2::EncryptRequest { plaintext, uid }: v2::EncryptRequest,
         deadline: Instant,
     ) -> Result<v2::EncryptResponse, Status> {
-        check_length("plaintext", plaintext.len(), MAX_PLAINTEXT)?;
+        check_length("plaintext", plaintext.len(), MAX_PLAINTEXT_BYTES)?;
         let input = kms::EncryptRequest {
             key_id: Some(self.key.clone()),
             plaintext: Some(plaintext.into()),
@@ -95,7 +95,7 @@ impl Plugin {
         let blob = ParsedBlob::parse(output.ciphertext_blob())
             .map_err(|_| log_failure(Status::internal("the endpoint is not Keystead")))?;
         let material = hex::encode(blob.material_id_prefix());
-        let key_id = format!("{}{SEPARATOR}{material}", output.key_id());
+        let key_id = format!("{}{KEY_ID_SEPARATOR}{material}", output.key_id());
         Ok(v2::EncryptResponse { ciphertext: output.ciphertext_blob().to_vec(), key_id })
     }
 
@@ -113,7 +113,7 @@ impl Plugin {
             encryption_context: self.context.clone(),
             ..Default::default()
         };
-        let key = key_id.split(SEPARATOR).next().unwrap_or_default();
+        let key = key_id.split(KEY_ID_SEPARATOR).next().unwrap_or_default();
         let output =
             self.nodes.call(&input, deadline).await.map_err(|status| match status.code() {
                 Code::InvalidArgument => Status::invalid_argument(format!(

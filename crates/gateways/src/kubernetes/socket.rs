@@ -13,15 +13,18 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 /// The longest socket path on Linux.
-const MAX_PATH: usize = 107;
+const MAX_PATH_BYTES: usize = 107;
 
 /// Parses a socket path, with or without the `unix://` of the API server's configuration.
-pub fn path(text: &str) -> Result<PathBuf> {
+pub fn parse_path(text: &str) -> Result<PathBuf> {
     let text = text.trim().trim_start_matches("unix://");
     let is_abstract = text.trim_start_matches('/').starts_with('@');
     ensure!(!is_abstract, "every user could connect to an abstract socket; use a path");
     let path = std::path::absolute(text)?;
-    ensure!(path.as_os_str().len() <= MAX_PATH, "a socket's path has at most {MAX_PATH} bytes");
+    ensure!(
+        path.as_os_str().len() <= MAX_PATH_BYTES,
+        "a socket's path has at most {MAX_PATH_BYTES} bytes"
+    );
     Ok(path)
 }
 

@@ -13,19 +13,19 @@ type Credential = (String, Zeroizing<String>);
 
 pub struct Credentials {
     path: PathBuf,
-    known: RwLock<Vec<Credential>>,
+    entries: RwLock<Vec<Credential>>,
 }
 
 impl Credentials {
     pub fn load(path: PathBuf) -> Result<Self> {
-        Ok(Self { known: RwLock::new(read(&path)?), path })
+        Ok(Self { entries: RwLock::new(read(&path)?), path })
     }
 
     /// Reads the file again. If it is invalid, the current credentials are kept.
     pub fn reload(&self) {
         match read(&self.path) {
             Ok(new) => {
-                *self.known.write().unwrap_or_else(PoisonError::into_inner) = new;
+                *self.entries.write().unwrap_or_else(PoisonError::into_inner) = new;
                 tracing::info!("SIGHUP: the credentials were read again");
             }
             Err(error) => {
@@ -46,8 +46,8 @@ impl Credentials {
         // Clear the access key id, because its prefix does not indicate a session as it does in
         // IAM.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        known.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
+        let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
+        entries.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
             let key = SigningKey::derive(secret, claim.scope_date, claim.region, claim.service);
             sigv4::verify(request, &without_id, &key, clock::now(), &expect).is_ok()
         })

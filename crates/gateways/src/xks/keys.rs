@@ -27,7 +27,7 @@ type XksResult<T> = Result<T, ErrorResponse>;
 
 pub struct Keys {
     /// The id or ARN of each key, by its XksKeyId.
-    pub names: BTreeMap<String, String>,
+    pub key_ids: BTreeMap<String, String>,
     pub kms: Kms,
     pub version: &'static str,
 }
@@ -35,8 +35,8 @@ pub struct Keys {
 impl Keys {
     /// Rejects keys of the wrong spec. Ignores failed calls, so that an outage or a revoked key
     /// does not prevent startup.
-    pub async fn check(&self) -> Result<()> {
-        for key in self.names.values() {
+    pub async fn check_key_specs(&self) -> Result<()> {
+        for key in self.key_ids.values() {
             match self.describe(key).await {
                 Ok(found) => ensure!(
                     found["KeySpec"] == HMAC_KEY_SPEC,
@@ -53,12 +53,12 @@ impl Keys {
 
     pub fn find(&self, name: &str) -> XksResult<&str> {
         require(xks::is_key_id(name), "a key id has 1 to 128 letters, digits, '.', '_' or '-'")?;
-        Ok(self.names.get(name).ok_or(KeyNotFoundException)?)
+        Ok(self.key_ids.get(name).ok_or(KeyNotFoundException)?)
     }
 
     /// Checks health with DescribeKey, which needs a quorum and valid credentials of the proxy.
     pub async fn health(&self) -> xks::Health {
-        let key = self.names.values().next().map_or("", String::as_str);
+        let key = self.key_ids.values().next().map_or("", String::as_str);
         let health_status = match self.describe(key).await.map_err(|error| error.error_name) {
             Ok(_) => HealthStatus::Active,
             Err(DependencyTimeoutException | InternalException) => HealthStatus::Unavailable,
@@ -97,7 +97,7 @@ impl Keys {
         let mut metadata =
             random::bytes::<{ xks::MAX_METADATA_BYTES }>().or(Err(InternalException))?;
         metadata[0] = VERSION;
-        let (aes, mut text) = (self.derive(key, &metadata).await?, plaintext.clone());
+        let (aes, mut text) = (self.derive_aes_key(key, &metadata).await?, plaintext.clone());
         let (iv, tag) =
             gcm::encrypt(&aes, &gcm_aad(&aad, &metadata), &mut text).or(Err(InternalException))?;
         let parts = xks::Ciphertext {
@@ -126,7 +126,7 @@ impl Keys {
             parts.metadata().len() <= xks::MAX_METADATA_BYTES,
             "metadata has at most 20 bytes",
         )?;
-        let aes = self.derive(key, parts.metadata()).await?;
+        let aes = self.derive_aes_key(key, parts.metadata()).await?;
         let plaintext = decrypt_parts(&aes, &aad, &parts).ok_or(InvalidCiphertextException)?;
         Ok(xks::Decrypted { plaintext: Blob(plaintext) })
     }
@@ -137,7 +137,7 @@ impl Keys {
     }
 
     /// Derives one message's AES key. It is never cached, so a disabled key stops working at once.
-    async fn derive(&self, key: &str, metadata: &[u8]) -> XksResult<Zeroizing<Vec<u8>>> {
+    async fn derive_aes_key(&self, key: &str, metadata: &[u8]) -> XksResult<Zeroizing<Vec<u8>>> {
         let message = Blob([DERIVATION_LABEL, metadata].concat());
         let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
         let output =
@@ -149,7 +149,7 @@ impl Keys {
 
 fn check_request(algorithm: &str, text: &[u8], aad: &[u8]) -> XksResult<()> {
     require(algorithm == xks::AES_GCM, "encryptionAlgorithm must be AES_GCM")?;
-    if text.len() > xks::MAX_TEXT_BYTES || aad.len() > xks::MAX_AAD {
+    if text.len() > xks::MAX_TEXT_BYTES || aad.len() > xks::MAX_AAD_BYTES {
         let limits = "a text has at most 4300 bytes, and additional data at most 8192";
         return Err(UnsupportedOperationException.with_message(limits));
     }

@@ -39,13 +39,13 @@ impl Kms {
             if !code.is_some_and(|code| STALE_CREDENTIAL_ERRORS.contains(&code)) {
                 return result;
             }
-            self.renew(&client).await?.call_pooled(&self.pool, operation, &input).await
+            self.reload_client(&client).await?.call_pooled(&self.pool, operation, &input).await
         };
         tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
     }
 
     /// Reloads the credentials, unless another request has already replaced the failed ones.
-    async fn renew(&self, failed: &Arc<Client>) -> Result<Arc<Client>> {
+    async fn reload_client(&self, failed: &Arc<Client>) -> Result<Arc<Client>> {
         let mut current = self.client.lock().await;
         if Arc::ptr_eq(&current, failed) {
             *current = Arc::new(Client::from_environment(self.endpoint.as_deref()).await?);

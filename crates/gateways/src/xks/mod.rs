@@ -4,11 +4,11 @@
 //! cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
 
 mod credentials;
-mod front;
 mod keys;
 mod kms;
+mod service;
 
 pub use credentials::Credentials;
-pub use front::XksService;
 pub use keys::Keys;
 pub use kms::Kms;
+pub use service::XksService;

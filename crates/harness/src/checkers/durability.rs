@@ -20,7 +20,7 @@ pub fn check(history: &[Operation], final_reads: &[Operation], nodes: usize) -> 
     }
     let mut verdict = Verdict::default();
     for (key, key_history) in keys {
-        if !key_history.acknowledged {
+        if !key_history.has_acked_write {
             continue;
         }
         let states: Vec<_> = (0..nodes).map(|node| observed.get(&(key, node)).copied()).collect();
@@ -42,9 +42,9 @@ pub fn check(history: &[Operation], final_reads: &[Operation], nodes: usize) -> 
 /// The timing of the last mutations of a key.
 #[derive(Default)]
 struct KeyHistory {
-    acknowledged: bool,
-    enabling: LastMutations,
-    disabling: LastMutations,
+    has_acked_write: bool,
+    last_enables: LastMutations,
+    last_disables: LastMutations,
 }
 
 /// The times of the last mutations of one kind.
@@ -59,8 +59,8 @@ struct LastMutations {
 impl KeyHistory {
     fn record(&mut self, operation: &Operation) {
         let last = match operation.possible_effect() {
-            Some(KeyState::Enabled) => &mut self.enabling,
-            Some(KeyState::Disabled) => &mut self.disabling,
+            Some(KeyState::Enabled) => &mut self.last_enables,
+            Some(KeyState::Disabled) => &mut self.last_disables,
             _ => return,
         };
         last.latest_possible_effect =
@@ -68,7 +68,7 @@ impl KeyHistory {
         if operation.effect().is_some() {
             last.latest_acked_invocation =
                 last.latest_acked_invocation.max(Some(operation.invoked));
-            self.acknowledged = true;
+            self.has_acked_write = true;
         }
     }
 
@@ -76,8 +76,8 @@ impl KeyHistory {
     fn lost_mutation(&self, state: KeyState) -> Option<&'static str> {
         let (this, other, what) = match state {
             KeyState::Absent => return Some("the creation"),
-            KeyState::Enabled => (&self.enabling, &self.disabling, "a DisableKey"),
-            KeyState::Disabled => (&self.disabling, &self.enabling, "an EnableKey"),
+            KeyState::Enabled => (&self.last_enables, &self.last_disables, "a DisableKey"),
+            KeyState::Disabled => (&self.last_disables, &self.last_enables, "an EnableKey"),
         };
         // A mutation is lost if all mutations to `state` preceded an acknowledged opposite one.
         (this.latest_possible_effect < other.latest_acked_invocation).then_some(what)
@@ -92,10 +92,10 @@ mod tests {
 
     /// Returns the violations when both nodes report the final state `end`.
     fn violations(operations: &[Operation], end: KeyState) -> Vec<String> {
-        check(&history(operations), &[observed(0, end), observed(1, end)], 2).violations
+        check(&history(operations), &[final_read(0, end), final_read(1, end)], 2).violations
     }
 
-    fn observed(node: usize, state: KeyState) -> Operation {
+    fn final_read(node: usize, state: KeyState) -> Operation {
         Operation { node, ..saw_state(Describe, 1000, 1001, state) }
     }
 
@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn all_nodes_must_report_the_same_state() {
         let operations = history(&[unknown_outcome(Disable, 10)]);
-        let (enabled, disabled) = (observed(0, KeyState::Enabled), observed(1, KeyState::Disabled));
+        let (enabled, disabled) =
+            (final_read(0, KeyState::Enabled), final_read(1, KeyState::Disabled));
         assert_eq!(check(&operations, &[enabled.clone(), disabled], 2).violations.len(), 1);
         let silent = check(&operations, &[enabled], 2).violations;
         assert_eq!(silent[0], "node 1 tells nothing about key");

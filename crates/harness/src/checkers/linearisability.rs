@@ -24,7 +24,7 @@ const MAX_CONFIGURATIONS: usize = 1 << 20;
 /// The limit on operations in flight: the number of bits in [`Configuration::linearised`].
 const MAX_IN_FLIGHT: usize = 128;
 /// The number of completed operations that are shown with a violation.
-const MAX_SHOWN: usize = 8;
+const MAX_SHOWN_OPS: usize = 8;
 
 /// Searches for a valid order of each key's operations.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -45,7 +45,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 }
 
 /// Returns the key's state after `operation`, or `None` if its response contradicts `state`.
-fn step(state: KeyState, operation: &Operation) -> Option<KeyState> {
+fn state_after(state: KeyState, operation: &Operation) -> Option<KeyState> {
     match (operation.observed, operation.kind) {
         (Observed::State(observed), _) => (observed == state).then_some(state),
         (_, Kind::Create) => (state == KeyState::Absent).then_some(KeyState::Enabled),
@@ -71,9 +71,9 @@ fn linearise(operations: &[&Operation]) -> Result<(), String> {
     let mut slots = vec![0; operations.len()];
     for (_, is_return, number) in events {
         if is_return {
-            search.complete(slots[number])?;
+            search.record_return(slots[number])?;
         } else {
-            slots[number] = search.begin(operations[number])?;
+            slots[number] = search.record_invocation(operations[number])?;
         }
     }
     Ok(())
@@ -92,11 +92,11 @@ impl Configuration {
         self.linearised & bit(slot) != 0
     }
 
-    fn with(self, slot: usize, state: KeyState) -> Self {
+    fn with_slot(self, slot: usize, state: KeyState) -> Self {
         Self { state, linearised: self.linearised | bit(slot) }
     }
 
-    fn without(self, slot: usize) -> Self {
+    fn without_slot(self, slot: usize) -> Self {
         Self { linearised: self.linearised & !bit(slot), ..self }
     }
 }
@@ -123,7 +123,7 @@ impl<'a> Search<'a> {
     }
 
     /// Records the invocation of an operation and returns its slot.
-    fn begin(&mut self, operation: &'a Operation) -> Result<usize, String> {
+    fn record_invocation(&mut self, operation: &'a Operation) -> Result<usize, String> {
         let free = self
             .in_flight_slots
             .iter()
@@ -142,12 +142,12 @@ impl<'a> Search<'a> {
     }
 
     /// Records an operation's return, keeping only the configurations that linearise the operation.
-    fn complete(&mut self, slot: usize) -> Result<(), String> {
+    fn record_return(&mut self, slot: usize) -> Result<(), String> {
         let mut todo: Vec<_> = self.configurations.drain().collect();
         let (mut seen, mut remaining) = (HashSet::new(), HashSet::new());
         while let Some(configuration) = todo.pop() {
             if configuration.is_linearised(slot) {
-                remaining.insert(configuration.without(slot));
+                remaining.insert(configuration.without_slot(slot));
             } else if seen.insert(configuration) {
                 self.extend(configuration, &mut todo);
             }
@@ -186,8 +186,8 @@ impl<'a> Search<'a> {
             }
         }
         for (slot, operation) in next {
-            if let Some(state) = step(configuration.state, operation) {
-                to.push(self.with_reads(configuration.with(slot, state)));
+            if let Some(state) = state_after(configuration.state, operation) {
+                to.push(self.with_reads(configuration.with_slot(slot, state)));
             }
         }
     }
@@ -195,9 +195,10 @@ impl<'a> Search<'a> {
     /// Returns `configuration` after linearising every in-flight read that matches its state.
     fn with_reads(&self, configuration: Configuration) -> Configuration {
         let fitting = self.in_flight().filter(|(_, operation)| {
-            operation.kind.effect().is_none() && step(configuration.state, operation).is_some()
+            operation.kind.effect().is_none()
+                && state_after(configuration.state, operation).is_some()
         });
-        fitting.fold(configuration, |so_far, (slot, _)| so_far.with(slot, configuration.state))
+        fitting.fold(configuration, |so_far, (slot, _)| so_far.with_slot(slot, configuration.state))
     }
 
     fn in_flight(&self) -> impl Iterator<Item = (usize, &'a Operation)> {
@@ -206,8 +207,13 @@ impl<'a> Search<'a> {
     }
 
     fn describe_violation(&self, operation: &Operation) -> String {
-        let before =
-            self.completed.iter().rev().take(MAX_SHOWN).rev().map(|before| format!("\n  {before}"));
+        let before = self
+            .completed
+            .iter()
+            .rev()
+            .take(MAX_SHOWN_OPS)
+            .rev()
+            .map(|before| format!("\n  {before}"));
         let in_flight = self.in_flight().map(|(_, other)| format!("\n  {other}"));
         format!(
             "no order explains {operation}; completed before:{}\nunder way:{}",

@@ -69,7 +69,7 @@ pub struct Suspect {
     /// When the response arrived.
     pub returned: u64,
     /// The violation to report if nothing explains the index.
-    pub text: String,
+    pub violation: String,
 }
 
 /// Numbers of uses, by timing and outcome.
@@ -115,7 +115,7 @@ pub fn check(race: &Race) -> Findings {
             UseOutcome::Done if later && one.mutation => found.suspects.push(Suspect {
                 invoked: one.invoked,
                 returned: one.returned,
-                text: race.describe(one, "applied after the revocation"),
+                violation: race.describe(one, "applied after the revocation"),
             }),
             UseOutcome::Done if later => {
                 found.violations.push(race.describe(one, "done in a state without the right"));
@@ -138,9 +138,9 @@ impl Findings {
     }
 
     /// Turns unexplained suspects into violations and returns the number of explained ones.
-    pub fn resolve(&mut self, explained: impl Fn(&Suspect) -> bool) -> usize {
+    pub fn resolve_suspects(&mut self, explained: impl Fn(&Suspect) -> bool) -> usize {
         let (open, unexplained): (Vec<_>, Vec<_>) = self.suspects.drain(..).partition(explained);
-        self.violations.extend(unexplained.into_iter().map(|suspect| suspect.text));
+        self.violations.extend(unexplained.into_iter().map(|suspect| suspect.violation));
         open.len()
     }
 }
@@ -153,7 +153,7 @@ impl Race {
     fn describe(&self, one: &Use, what: &str) -> String {
         let milliseconds = |time: u64| time as f64 / 1e6;
         let (from, to) = (milliseconds(self.invoked), milliseconds(self.acknowledged));
-        let index = Index(self.index);
+        let index = IndexSuffix(self.index);
         format!("{one}: {what}; {} lasted from {from:.3} to {to:.3} ms{index}", self.kind)
     }
 }
@@ -163,13 +163,17 @@ impl fmt::Display for Use {
         let milliseconds = |time: u64| time as f64 / 1e6;
         let (from, to) = (milliseconds(self.invoked), milliseconds(self.returned));
         let (operation, node) = (self.operation, self.node);
-        write!(f, "{operation} through node {node}, {from:.3} to {to:.3} ms{}", Index(self.index))
+        write!(
+            f,
+            "{operation} through node {node}, {from:.3} to {to:.3} ms{}",
+            IndexSuffix(self.index)
+        )
     }
 }
 
-struct Index(Option<u64>);
+struct IndexSuffix(Option<u64>);
 
-impl fmt::Display for Index {
+impl fmt::Display for IndexSuffix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.map_or(Ok(()), |index| write!(f, " at index {index}"))
     }
@@ -251,12 +255,12 @@ mod tests {
     fn mutation_after_revocation_is_a_violation_unless_explained() {
         let late = mutating(race(15, 30, UseOutcome::Done, 101));
         let mut found = check(&late);
-        assert_eq!((found.violations.len(), found.resolve(|_| true)), (0, 1));
+        assert_eq!((found.violations.len(), found.resolve_suspects(|_| true)), (0, 1));
         let mut found = check(&late);
         let lasted = |suspect: &Suspect| suspect.returned - suspect.invoked > 15;
-        assert_eq!((found.resolve(lasted), found.violations.len()), (0, 1));
+        assert_eq!((found.resolve_suspects(lasted), found.violations.len()), (0, 1));
         let mut early = check(&mutating(race(15, 30, UseOutcome::Done, 99)));
-        assert_eq!((early.resolve(|_| false), early.violations.len()), (0, 0));
+        assert_eq!((early.resolve_suspects(|_| false), early.violations.len()), (0, 0));
     }
 
     #[test]

@@ -68,10 +68,10 @@ pub async fn run(options: &Options) -> Result<Outcome> {
          searched for; {} data keys; {} aliases and {} ciphertexts kept",
         seen.request_ids.len(),
         seen.interrupted_requests,
-        trail.lines,
+        trail.line_count,
         trail.truncated_lines,
         scanner.count(),
-        seen.data_keys,
+        seen.data_key_count,
         seen.aliases.len(),
         seen.ciphertexts.len(),
     );
@@ -86,22 +86,23 @@ struct Progress {
     replies: AtomicUsize,
     /// The number of times the node has been killed.
     kills: AtomicU64,
-    finished: AtomicUsize,
+    workers_done: AtomicUsize,
 }
 
 async fn kill_at_random(node: &mut Node, options: &Options, progress: &Progress) -> Result<u64> {
     let mut rng = Rng::with_seed(options.common.seed ^ 0x6b69_6c6c);
-    while progress.finished.load(Ordering::Relaxed) < CONNECTIONS {
+    while progress.workers_done.load(Ordering::Relaxed) < CONNECTIONS {
         let pause = Duration::from_millis(rng.u64(options.kill_every / 20..=options.kill_every));
         let until = Instant::now() + pause;
-        while Instant::now() < until && progress.finished.load(Ordering::Relaxed) < CONNECTIONS {
+        while Instant::now() < until && progress.workers_done.load(Ordering::Relaxed) < CONNECTIONS
+        {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         if progress.replies.load(Ordering::Relaxed) >= options.requests {
             continue;
         }
         if !node.is_alive() {
-            bail!("the node ended by itself:\n{}", node.last_lines());
+            bail!("the node ended by itself:\n{}", node.log_tail());
         }
         progress.kills.fetch_add(1, Ordering::Relaxed);
         node.restart().await?;
@@ -115,7 +116,7 @@ struct Observations {
     request_ids: Vec<String>,
     interrupted_requests: usize,
     secrets: Vec<Vec<u8>>,
-    data_keys: usize,
+    data_key_count: usize,
     aliases: Vec<String>,
     /// Pairs of a ciphertext and its expected plaintext, both in base64.
     ciphertexts: Vec<(String, String)>,
@@ -126,7 +127,7 @@ impl Observations {
         self.request_ids.extend(other.request_ids);
         self.interrupted_requests += other.interrupted_requests;
         self.secrets.extend(other.secrets);
-        self.data_keys += other.data_keys;
+        self.data_key_count += other.data_key_count;
         self.aliases.extend(other.aliases);
         self.ciphertexts.extend(other.ciphertexts);
     }
@@ -151,18 +152,18 @@ impl Worker {
     async fn run(mut self, requests: usize) -> Result<Observations> {
         let outcome = self.work(requests).await;
         // A failed worker also counts as finished, so that the kill loop does not wait for it.
-        self.progress.finished.fetch_add(1, Ordering::Relaxed);
+        self.progress.workers_done.fetch_add(1, Ordering::Relaxed);
         outcome.map(|()| self.seen)
     }
 
     async fn work(&mut self, requests: usize) -> Result<()> {
-        self.new_key().await?;
+        self.create_key().await?;
         while self.progress.replies.load(Ordering::Relaxed) < requests {
             match self.rng.u8(..20) {
                 0..6 => self.encrypt().await?,
                 6..11 => self.decrypt().await?,
-                11..15 => self.data_key().await?,
-                15..17 => self.alias().await?,
+                11..15 => self.generate_data_key().await?,
+                15..17 => self.create_alias().await?,
                 17 => {
                     self.call("DescribeKey", json!({ "KeyId": self.key })).await?;
                 }
@@ -178,7 +179,7 @@ impl Worker {
         Ok(())
     }
 
-    async fn new_key(&mut self) -> Result<()> {
+    async fn create_key(&mut self) -> Result<()> {
         loop {
             let input = json!({ "Description": format!("worker {}", self.number) });
             if let Some(reply) = self.call("CreateKey", input).await? {
@@ -218,7 +219,7 @@ impl Worker {
         Ok(())
     }
 
-    async fn data_key(&mut self) -> Result<()> {
+    async fn generate_data_key(&mut self) -> Result<()> {
         let input =
             json!({ "KeyId": self.key, "KeySpec": "AES_256", "EncryptionContext": context() });
         let Some(reply) = self.call("GenerateDataKey", input).await? else { return Ok(()) };
@@ -226,14 +227,14 @@ impl Worker {
         let text = |name: &str| output[name].as_str().map(str::to_owned).context("no data key");
         let (blob, plaintext) = (text("CiphertextBlob")?, text("Plaintext")?);
         self.seen.secrets.push(STANDARD.decode(&plaintext)?);
-        self.seen.data_keys += 1;
+        self.seen.data_key_count += 1;
         self.seen.ciphertexts.push((blob, plaintext));
         Ok(())
     }
 
-    async fn alias(&mut self) -> Result<()> {
+    async fn create_alias(&mut self) -> Result<()> {
         if self.alias_count % ALIASES_PER_KEY == ALIASES_PER_KEY - 1 {
-            self.new_key().await?;
+            self.create_key().await?;
         }
         self.alias_count += 1;
         let name = format!("alias/worker-{}/{}", self.number, self.alias_count);
@@ -312,7 +313,7 @@ fn scanner_for(node: &Node, seen: &Observations) -> Result<SecretScanner> {
 
 /// A summary of the audit trail.
 struct AuditTrail {
-    lines: usize,
+    line_count: usize,
     truncated_lines: usize,
     requests: HashMap<String, usize>,
     leaks: Vec<String>,
@@ -321,11 +322,11 @@ struct AuditTrail {
 impl AuditTrail {
     fn read(path: &Path, scanner: &SecretScanner) -> Result<Self> {
         let mut trail =
-            Self { lines: 0, truncated_lines: 0, requests: HashMap::new(), leaks: Vec::new() };
+            Self { line_count: 0, truncated_lines: 0, requests: HashMap::new(), leaks: Vec::new() };
         let file = std::fs::File::open(path).context("open the audit trail")?;
         for line in BufReader::new(file).split(b'\n') {
             let line = line?;
-            trail.lines += 1;
+            trail.line_count += 1;
             if scanner.find(&line).is_some() {
                 trail.leaks.push(String::from_utf8_lossy(&line).into_owned());
             }

@@ -23,7 +23,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
-use super::{Common, Outcome, decision, run_workers};
+use super::{Common, Outcome, decision_cost, run_workers};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
 
@@ -51,7 +51,7 @@ pub struct Options {
 
 /// Arguments of `bare-server`, which the benchmark starts as a child process.
 #[derive(Debug, Args)]
-pub struct BareOptions {
+pub struct BareServerOptions {
     /// Size of the response body, in bytes.
     #[arg(long)]
     body: usize,
@@ -66,7 +66,7 @@ pub struct BareOptions {
 /// A server or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
-    let encrypt = Encrypt::prepare(node.target()).await?;
+    let encrypt = EncryptCall::prepare(node.target()).await?;
     let bare = BareServer::start(&encrypt.reply)?;
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {
@@ -97,11 +97,15 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Measures the cost of a key policy of ten conditional statements against the default policy.
-async fn measure_policy_cost(node: &Node, plain: &Encrypt, options: &Options) -> Result<String> {
-    let guarded = Encrypt::prepare(node.target()).await?;
+async fn measure_policy_cost(
+    node: &Node,
+    plain: &EncryptCall,
+    options: &Options,
+) -> Result<String> {
+    let guarded = EncryptCall::prepare(node.target()).await?;
     let account = guarded.key.split(':').nth(4).context("a key without an account")?;
-    let decision = decision::nanoseconds_per_decision(account)?;
-    let policy = decision::ten_statement_policy(account).to_string();
+    let decision = decision_cost::nanoseconds_per_decision(account)?;
+    let policy = decision_cost::ten_statement_policy(account).to_string();
     let input = json!({ "KeyId": guarded.key, "Policy": policy });
     Client::new(node.target().clone()).ok("PutKeyPolicy", &input).await?;
     let (mut with, mut without) = (Vec::new(), Vec::new());
@@ -119,7 +123,7 @@ async fn measure_policy_cost(node: &Node, plain: &Encrypt, options: &Options) ->
 }
 
 /// Returns the node's CPU time per Encrypt, in microseconds.
-async fn cpu_time_per_call(node: &Node, encrypt: &Encrypt, options: &Options) -> Result<f64> {
+async fn cpu_time_per_call(node: &Node, encrypt: &EncryptCall, options: &Options) -> Result<f64> {
     let before = node.cpu_seconds()?;
     let rate = http_rate(node.target().address, &encrypt.request()?, options).await?;
     let used = node.cpu_seconds()? - before;
@@ -130,7 +134,7 @@ async fn cpu_time_per_call(node: &Node, encrypt: &Encrypt, options: &Options) ->
 ///
 /// # Errors
 /// There is no free port.
-pub async fn serve_bare(options: &BareOptions) -> Result<()> {
+pub async fn serve_bare(options: &BareServerOptions) -> Result<()> {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
     writeln!(std::io::stdout(), "{}", listener.local_addr()?)?;
     let mut response = Response::new(Full::new(Bytes::from(vec![b' '; options.body])));
@@ -160,13 +164,13 @@ struct Round {
 }
 
 /// The Encrypt call that is measured.
-struct Encrypt {
+struct EncryptCall {
     target: Target,
     key: String,
     reply: Reply,
 }
 
-impl Encrypt {
+impl EncryptCall {
     async fn prepare(target: &Target) -> Result<Self> {
         let mut client = Client::new(target.clone());
         let output = client.ok("CreateKey", &json!({})).await?;
@@ -252,7 +256,7 @@ async fn http_rate(
     Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }
 
-async fn grpc_rate(encrypt: &Encrypt, options: &Options) -> Result<f64> {
+async fn grpc_rate(encrypt: &EncryptCall, options: &Options) -> Result<f64> {
     let target = &encrypt.target;
     let endpoint = Endpoint::from_shared(format!("http://{}", target.address))?;
     let token = format!("Bearer {}:{}", target.access_key_id, target.secret_access_key);

@@ -35,7 +35,7 @@ const READ_BARRIER_BENCH_TIME: Duration = Duration::from_secs(5);
 const NODES: usize = 3;
 /// How long a cluster may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The length of each written value, in characters: the maximum for a tag value.
 const VALUE_LEN: usize = 256;
 
@@ -147,7 +147,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     }
     for round in 1..=options.rounds {
         print_progress(&format!("round {round} of {}", options.rounds));
-        bench.round(&fixture, keystead.as_ref(), etcd.as_ref()).await?;
+        bench.run_round(&fixture, keystead.as_ref(), etcd.as_ref()).await?;
     }
     let Bench { measured, mut outcome, .. } = bench;
     outcome.summary = measured.summary(options, etcd.as_ref().map(|etcd| etcd.version.as_str()));
@@ -156,7 +156,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 impl Bench<'_> {
-    async fn round(
+    async fn run_round(
         &mut self,
         fixture: &Fixture,
         keystead: Option<&Keystead>,
@@ -164,7 +164,7 @@ impl Bench<'_> {
     ) -> Result<()> {
         let took = disk::sync_milliseconds(fixture.root.path())?;
         print_progress(&format!("fdatasync of 4 KiB: p50 {took:.2} ms"));
-        self.measured.sync(took);
+        self.measured.record_sync(took);
         for route in WriteRoute::ALL {
             if let Some(cluster) = keystead {
                 self.write(System::Keystead, cluster, route).await?;
@@ -174,8 +174,8 @@ impl Bench<'_> {
             }
         }
         if let Some(cluster) = keystead {
-            self.encrypt(cluster, false).await?;
-            self.encrypt(cluster, true).await?;
+            self.measure_encrypt(cluster, false).await?;
+            self.measure_encrypt(cluster, true).await?;
         }
         Ok(())
     }
@@ -201,7 +201,7 @@ impl Bench<'_> {
         Ok(())
     }
 
-    async fn encrypt(&mut self, cluster: &Keystead, busy: bool) -> Result<()> {
+    async fn measure_encrypt(&mut self, cluster: &Keystead, busy: bool) -> Result<()> {
         let what = if busy { "Encrypt beside the writers" } else { "Encrypt alone" };
         let leader = cluster.leader().await?;
         let callers = 0..self.options.connections;
@@ -225,7 +225,7 @@ impl Bench<'_> {
             cpu.format_usage(self.time)
         ));
         self.report_violations(what, cluster, leader, &load).await?;
-        self.measured.latency(busy, latency);
+        self.measured.record_latency(busy, latency);
         Ok(())
     }
 
@@ -245,7 +245,8 @@ impl Bench<'_> {
         load: &LoadRun,
     ) -> Result<()> {
         if let Some(failure) = &load.failure {
-            self.outcome.violation(format!("{what}: {} calls failed: {failure}", load.failed));
+            self.outcome
+                .violation(format!("{what}: {} calls failed: {failure}", load.failed_calls));
         }
         let now = cluster.leader().await?;
         self.outcome.require(now == leader, || format!("{what}: another node leads now"));
@@ -289,15 +290,18 @@ impl Fixture {
         let parent = parent.canonicalize()?;
         let root = tempfile::Builder::new().prefix("cluster-").tempdir_in(parent)?;
         let (server_ca, clients) = (Authority::new("servers")?, Authority::new("clients")?);
-        let client = clients.client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
+        let client = clients.issue_client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
         let fixture = Self { root, server_ca, client };
         fs::write(fixture.file("clients.crt"), clients.pem())?;
-        write(&fixture.server_ca.server([Ipv4Addr::LOCALHOST.into()])?, &fixture.file("tls"))?;
+        write(
+            &fixture.server_ca.issue_server([Ipv4Addr::LOCALHOST.into()])?,
+            &fixture.file("tls"),
+        )?;
         Ok(fixture)
     }
 
     /// Creates a folder for one of the clusters.
-    fn folder(&self, name: &str) -> Result<PathBuf> {
+    fn create_folder(&self, name: &str) -> Result<PathBuf> {
         let folder = self.file(name);
         fs::create_dir(&folder)?;
         Ok(folder)

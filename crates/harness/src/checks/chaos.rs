@@ -56,8 +56,8 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-chaos-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
-    let (seed, began) = (options.common.seed, Instant::now());
-    let workload = Workload::start(&cluster, seed, options.think, began);
+    let (seed, run_start) = (options.common.seed, Instant::now());
+    let workload = Workload::start(&cluster, seed, options.think, run_start);
     let nemesis = Nemesis::new(&mut cluster, seed).await?;
     let time = Duration::from_secs(options.minutes * 60);
     let report =
@@ -66,13 +66,13 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
     let (restart_time, final_check) = match kill_all(&mut cluster).await {
         Ok(restart_time) => {
-            let checker = FinalChecker { cluster: &cluster, began, next_client: CLIENTS };
+            let checker = FinalChecker { cluster: &cluster, run_start, next_client: CLIENTS };
             (Ok(restart_time), checker.run(&log).await?)
         }
         Err(error) => (Err(error), FinalCheck::default()),
     };
-    let (panics, alarms) = (cluster.panics()?, cluster.divergence_alarms()?);
-    let end = ChaosRun { log, report, restart_time, final_check, panics, alarms };
+    let (panics, divergences) = (cluster.panics()?, cluster.divergence_alarms()?);
+    let end = ChaosRun { log, report, restart_time, final_check, panics, divergences };
     drop(cluster);
     history::write(&folder.path().join("history.jsonl"), &end.history())?;
     let outcome = end.evaluate(options);
@@ -101,7 +101,7 @@ struct ChaosRun {
     final_check: FinalCheck,
     panics: Vec<String>,
     /// The nodes' log lines that report diverging states.
-    alarms: Vec<String>,
+    divergences: Vec<String>,
 }
 
 impl ChaosRun {
@@ -152,7 +152,7 @@ impl ChaosRun {
         let checkers = verdicts.iter().map(|(by, verdict)| (*by, verdict.violations.clone()));
         let others = [
             ("reckoning", self.final_check.violations.clone()),
-            ("comparison of states", self.alarms.clone()),
+            ("comparison of states", self.divergences.clone()),
             ("unexpected reply", unexpected.collect()),
         ];
         checkers.chain(others).filter(|(_, what)| !what.is_empty()).collect()

@@ -58,14 +58,15 @@ pub async fn run(options: &Options) -> Result<Outcome> {
             .await?;
     modest.run().await?;
     let (mut alone, mut beside) = (Vec::new(), Vec::new());
-    let (mut done, mut refused) = (0, 0);
+    let (mut succeeded, mut throttled) = (0, 0);
     for _ in 0..ROUNDS {
-        alone.push(modest.run().await?.p99);
+        alone.push(modest.run().await?.p99_ms);
         let (measured, greedy_stats) = tokio::try_join!(modest.run(), greedy.run())?;
-        beside.push(measured.p99);
-        (done, refused) = (done + greedy_stats.done, refused + greedy_stats.refused);
-        if measured.refused > 0 {
-            bail!("{} requests of the modest account were refused", measured.refused);
+        beside.push(measured.p99_ms);
+        (succeeded, throttled) =
+            (succeeded + greedy_stats.succeeded, throttled + greedy_stats.throttled);
+        if measured.throttled > 0 {
+            bail!("{} requests of the modest account were refused", measured.throttled);
         }
     }
     let middle = |of: &[f64]| median(of.iter().copied());
@@ -73,7 +74,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let summary = format!(
         "Encrypt at {}/s, medians of {ROUNDS} rounds: p99 {:.2} ms alone, {:.2} ms while another \
          account asked {asked}/s with a quota of {quota}/s (ratio {ratio:.2}); of its requests \
-         {done} done, {refused} refused",
+         {succeeded} done, {throttled} refused",
         options.rate,
         middle(&alone),
         middle(&beside),
@@ -82,12 +83,12 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let rounds = u64::try_from(ROUNDS)?;
     // Allow a burst of one second's quota, then the refill, plus slack for a busy machine.
     let allowed = rounds * u64::from(quota) * u64::from(options.seconds + 3);
-    outcome.require(done <= allowed && refused > 0, || "the quota did not hold".into());
+    outcome.require(succeeded <= allowed && throttled > 0, || "the quota did not hold".into());
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
 }
 
-/// Encrypt calls at a fixed rate, spread evenly over several connections.
+/// A load of `Encrypt` calls at a fixed rate, spread evenly over several connections.
 pub(super) struct FixedRateLoad {
     target: Target,
     input: Value,
@@ -97,9 +98,9 @@ pub(super) struct FixedRateLoad {
 
 /// The latency and the counts of one run of the load.
 pub(super) struct LoadStats {
-    pub(super) p99: f64,
-    done: u64,
-    refused: u64,
+    pub(super) p99_ms: f64,
+    succeeded: u64,
+    throttled: u64,
 }
 
 impl FixedRateLoad {
@@ -110,12 +111,12 @@ impl FixedRateLoad {
     }
 
     pub(super) async fn run(&self) -> Result<LoadStats> {
-        let refused = Arc::new(AtomicU64::new(0));
+        let throttled = Arc::new(AtomicU64::new(0));
         let period = Duration::from_secs(1) * CONNECTIONS / self.rate;
         let mut workers = JoinSet::new();
         for number in 0..CONNECTIONS {
             let (mut client, input) = (Client::new(self.target.clone()), self.input.clone());
-            let (refused, calls) = (refused.clone(), self.rate * self.seconds / CONNECTIONS);
+            let (throttled, calls) = (throttled.clone(), self.rate * self.seconds / CONNECTIONS);
             let offset = period * number / CONNECTIONS;
             workers.spawn(async move {
                 // The first call opens the connection.
@@ -129,7 +130,7 @@ impl FixedRateLoad {
                     let due = due.tick().await;
                     match client.call("Encrypt", &input).await?.code().as_str() {
                         "OK" => times.push(due.elapsed().as_secs_f64() * 1000.0),
-                        "ThrottlingException" => _ = refused.fetch_add(1, Ordering::Relaxed),
+                        "ThrottlingException" => _ = throttled.fetch_add(1, Ordering::Relaxed),
                         code => bail!("Encrypt: {code}"),
                     }
                 }
@@ -139,7 +140,11 @@ impl FixedRateLoad {
         let times: Result<Vec<_>> = workers.join_all().await.into_iter().collect();
         let mut times = times?.concat();
         times.sort_by(f64::total_cmp);
-        let p99 = times.get(times.len() * 99 / 100).copied().unwrap_or(f64::NAN);
-        Ok(LoadStats { p99, done: times.len() as u64, refused: refused.load(Ordering::Relaxed) })
+        let p99_ms = times.get(times.len() * 99 / 100).copied().unwrap_or(f64::NAN);
+        Ok(LoadStats {
+            p99_ms,
+            succeeded: times.len() as u64,
+            throttled: throttled.load(Ordering::Relaxed),
+        })
     }
 }

@@ -43,49 +43,52 @@ pub struct Options {
 /// The node or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
-    create(node.target(), options.from).await?;
-    let few = MemoryUsage::take(&mut node, options, options.from).await?;
-    create(node.target(), options.to - options.from).await?;
-    let many = MemoryUsage::take(&mut node, options, options.to).await?;
+    create_keys(node.target(), options.from).await?;
+    let few = MemoryUsage::measure(&mut node, options, options.from).await?;
+    create_keys(node.target(), options.to - options.from).await?;
+    let many = MemoryUsage::measure(&mut node, options, options.to).await?;
 
     let keys = (options.to - options.from) as u64;
     let slope = |few: u64, many: u64| many.saturating_sub(few) / keys;
-    let (started, running) = (slope(few.started, many.started), slope(few.started, many.running));
+    let (after_restart, before_restart) = (
+        slope(few.after_restart, many.after_restart),
+        slope(few.after_restart, many.before_restart),
+    );
     let summary = format!(
-        "{started} bytes per key in a node started with its keys, {running} in the node that made \
+        "{after_restart} bytes per key in a node started with its keys, {before_restart} in the node that made \
          them; results for retries {}; {} keys: {} MiB, {} keys: {} MiB, after making them {} MiB",
         if options.settle > 600 { "forgotten" } else { "included" },
         options.from,
-        few.started >> 20,
+        few.after_restart >> 20,
         options.to,
-        many.started >> 20,
-        many.running >> 20,
+        many.after_restart >> 20,
+        many.before_restart >> 20,
     );
     let mut outcome = Outcome { summary, violations: Vec::new() };
-    outcome.require(started <= options.most, || format!("more than {} bytes", options.most));
+    outcome.require(after_restart <= options.most, || format!("more than {} bytes", options.most));
     Ok(outcome)
 }
 
 /// Resident memory in bytes.
 struct MemoryUsage {
-    running: u64,
-    started: u64,
+    before_restart: u64,
+    after_restart: u64,
 }
 
 impl MemoryUsage {
-    async fn take(node: &mut Node, options: &Options, keys: usize) -> Result<Self> {
+    async fn measure(node: &mut Node, options: &Options, keys: usize) -> Result<Self> {
         if options.settle > 0 {
             tokio::time::sleep(Duration::from_secs(options.settle)).await;
             expire_results(node.target(), keys).await?;
         }
-        let running = node.resident_bytes()?;
+        let before_restart = node.resident_bytes()?;
         node.restart().await?;
-        warm(node.target()).await?;
-        Ok(Self { running, started: node.resident_bytes()? })
+        warm_up(node.target()).await?;
+        Ok(Self { before_restart, after_restart: node.resident_bytes()? })
     }
 }
 
-async fn create(target: &Target, count: usize) -> Result<()> {
+async fn create_keys(target: &Target, count: usize) -> Result<()> {
     let left = Arc::new(AtomicUsize::new(count));
     let worker = |_| {
         let (mut client, left) = (Client::new(target.clone()), left.clone());
@@ -110,7 +113,7 @@ async fn expire_results(target: &Target, keys: usize) -> Result<()> {
     Ok(())
 }
 
-async fn warm(target: &Target) -> Result<()> {
+async fn warm_up(target: &Target) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;
     for _ in 0..WARM_UP_REQUESTS {

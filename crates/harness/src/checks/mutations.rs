@@ -25,11 +25,11 @@ use crate::{damage, grpc};
 use counts::Counts;
 
 const CONNECTIONS: usize = 16;
-const KEYS: usize = 20;
-const CIPHERTEXTS: usize = 8;
+const KEY_COUNT: usize = 20;
+const CIPHERTEXT_COUNT: usize = 8;
 const MEBIBYTE: u64 = 1 << 20;
 const MAX_SHOWN: usize = 10;
-const ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 /// Arguments of `mutations`.
 #[derive(Debug, Args)]
@@ -54,11 +54,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let known = create_resources(node.target()).await?;
     let catalogue = OperationCatalogue::new()?;
     let seed = options.common.seed;
-    let job = Arc::new(Job { target: node.target().clone(), known, catalogue, seed });
+    let job = Arc::new(Fuzzer { target: node.target().clone(), known, catalogue, seed });
     let flooded = flood_all(&node, &job, options.requests).await;
 
     let mut outcome = Outcome::default();
-    outcome.require(node.is_alive(), || format!("the node ended:\n{}", node.last_lines()));
+    outcome.require(node.is_alive(), || format!("the node ended:\n{}", node.log_tail()));
     for panic in node.panics()?.iter().take(MAX_SHOWN) {
         outcome.violation(format!("a panic: {panic}"));
     }
@@ -88,7 +88,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-struct Job {
+struct Fuzzer {
     target: Target,
     known: KnownResources,
     catalogue: OperationCatalogue,
@@ -98,9 +98,9 @@ struct Job {
 async fn create_resources(target: &Target) -> Result<KnownResources> {
     let mut client = Client::new(target.clone());
     let mut known = KnownResources::default();
-    for number in 0..2 * KEYS {
+    for number in 0..2 * KEY_COUNT {
         let key = client.create_key(&json!({})).await?;
-        if number < KEYS {
+        if number < KEY_COUNT {
             let alias = format!("alias/known-{number}");
             client.ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key })).await?;
             known.aliases.push(alias);
@@ -113,7 +113,7 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
         let input = json!({ "KeySpec": spec, "KeyUsage": usage });
         known.keys.push(client.create_key(&input).await?);
     }
-    for key in known.keys.iter().take(CIPHERTEXTS) {
+    for key in known.keys.iter().take(CIPHERTEXT_COUNT) {
         let output = client.ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
         let blob = output["CiphertextBlob"].as_str().context("no ciphertext")?;
         known.ciphertexts.push(blob.to_owned());
@@ -134,7 +134,7 @@ const EXTRA_KEY_SPECS: [(&str, &str); 8] = [
 ];
 
 /// Sends all requests. Returns the counts, and the node's memory after the first tenth.
-async fn flood_all(node: &Node, job: &Arc<Job>, requests: usize) -> Result<(Counts, u64)> {
+async fn flood_all(node: &Node, job: &Arc<Fuzzer>, requests: usize) -> Result<(Counts, u64)> {
     let tenth = requests / 10;
     let mut counts = flood(job, 0..tenth).await?;
     let before = node.resident_bytes()?;
@@ -142,7 +142,7 @@ async fn flood_all(node: &Node, job: &Arc<Job>, requests: usize) -> Result<(Coun
     Ok((counts, before))
 }
 
-async fn flood(job: &Arc<Job>, requests: std::ops::Range<usize>) -> Result<Counts> {
+async fn flood(job: &Arc<Fuzzer>, requests: std::ops::Range<usize>) -> Result<Counts> {
     let next = Arc::new(AtomicUsize::new(requests.start));
     let worker = |_| {
         let (job, next, end) = (job.clone(), next.clone(), requests.end);
@@ -153,7 +153,7 @@ async fn flood(job: &Arc<Job>, requests: std::ops::Range<usize>) -> Result<Count
     Ok(counts)
 }
 
-impl Job {
+impl Fuzzer {
     async fn work(&self, next: &AtomicUsize, end: usize) -> Result<Counts> {
         let mut json = Client::new(self.target.clone());
         let mut grpc = grpc::Client::new(self.target.clone());
@@ -191,16 +191,16 @@ impl Job {
             let other = rng.choice(["application/json", "text/plain; charset=utf-16", "*"]);
             headers.push((CONTENT_TYPE, HeaderValue::from_static(other.unwrap_or("*"))));
         }
-        let described = || described(operation.name, &body);
+        let describe = || describe(operation.name, &body);
         let signed = || self.target.signed(operation.name, body.clone(), &headers);
         let mut reply = client.send(signed()?).await;
-        for _ in 1..ATTEMPTS {
+        for _ in 1..MAX_ATTEMPTS {
             if reply.is_err() {
                 // The server may close a long-idle connection just as the request is sent.
                 reply = client.send(signed()?).await;
             }
         }
-        counts.json(operation.name, &reply.with_context(described)?, described);
+        counts.json(operation.name, &reply.with_context(describe)?, describe);
         Ok(())
     }
 
@@ -215,9 +215,9 @@ impl Job {
         let request = self.target.signed(operation.name, body.clone(), &[])?;
         let mut bytes = damage::encode_request(&request, &body);
         damage::damage(rng, &mut bytes);
-        let described = || described(operation.name, &bytes);
-        let answer = damage::send(self.target.address, &bytes).await.with_context(described)?;
-        counts.damaged(&answer, described);
+        let describe = || describe(operation.name, &bytes);
+        let answer = damage::send(self.target.address, &bytes).await.with_context(describe)?;
+        counts.damaged(&answer, describe);
         Ok(())
     }
 
@@ -232,16 +232,16 @@ impl Job {
         let other = rng.choice(keystead_api::operations()).unwrap_or(operation);
         let other_input = self.catalogue.input(rng, other.name, &self.known);
         let other = proto::encode((other.input)(), &other_input);
-        let body = proto::body(rng, (operation.input)(), input, &other);
-        let described = || format!("{} {}", operation.name, hex::encode(truncated(&body)));
-        let call = calls::call(rng, &self.target, operation.name, body.clone())?;
+        let body = proto::mutated_body(rng, (operation.input)(), input, &other);
+        let describe = || format!("{} {}", operation.name, hex::encode(truncated(&body)));
+        let call = calls::build_call(rng, &self.target, operation.name, body.clone())?;
         let mut answer = client.send(call.request.clone()).await;
-        for _ in 1..ATTEMPTS {
+        for _ in 1..MAX_ATTEMPTS {
             if answer.is_err() {
                 answer = client.send(call.request.clone()).await;
             }
         }
-        counts.grpc(operation.name, &call, &answer.with_context(described)?, described);
+        counts.grpc(operation.name, &call, &answer.with_context(describe)?, describe);
         Ok(())
     }
 
@@ -253,17 +253,17 @@ impl Job {
     ) -> Result<()> {
         let input = self.catalogue.input(rng, operation.name, &self.known);
         let body = proto::frame(&proto::encode((operation.input)(), &input));
-        let call = calls::call(rng, &self.target, operation.name, body.clone())?;
+        let call = calls::build_call(rng, &self.target, operation.name, body.clone())?;
         let bytes = damage::frames::damaged(rng, &call.request, &body);
-        let described = || described(operation.name, &bytes);
+        let describe = || describe(operation.name, &bytes);
         let answer =
-            damage::frames::send(self.target.address, &bytes).await.with_context(described)?;
-        counts.damaged(&answer, described);
+            damage::frames::send(self.target.address, &bytes).await.with_context(describe)?;
+        counts.damaged(&answer, describe);
         Ok(())
     }
 }
 
-fn described(operation: &str, bytes: &[u8]) -> String {
+fn describe(operation: &str, bytes: &[u8]) -> String {
     format!("{operation}: {}", String::from_utf8_lossy(truncated(bytes)).escape_debug())
 }
 

@@ -17,8 +17,8 @@ use crate::node::{Mode, Node};
 use crate::proxy::DropFirstReply;
 
 const CONNECTIONS: usize = 8;
-const ATTEMPTS: usize = 5;
-const PAGE: u32 = 1000;
+const MAX_ATTEMPTS: usize = 5;
+const PAGE_SIZE: u32 = 1000;
 
 /// Arguments of `retries`.
 #[derive(Debug, Args)]
@@ -82,8 +82,8 @@ async fn create_keys(
 async fn create_key(client: &mut Client, rng: &mut Rng) -> Result<(String, usize)> {
     let invocation = HeaderValue::from_str(&format!("{:032x}", rng.u128(..)))?;
     let body = Bytes::from_static(br#"{"Description":"made once"}"#);
-    for attempt in 1..=ATTEMPTS {
-        let count = HeaderValue::from_str(&format!("attempt={attempt}; max={ATTEMPTS}"))?;
+    for attempt in 1..=MAX_ATTEMPTS {
+        let count = HeaderValue::from_str(&format!("attempt={attempt}; max={MAX_ATTEMPTS}"))?;
         let headers = [
             (HeaderName::from_static("amz-sdk-invocation-id"), invocation.clone()),
             (HeaderName::from_static("amz-sdk-request"), count),
@@ -94,13 +94,14 @@ async fn create_key(client: &mut Client, rng: &mut Rng) -> Result<(String, usize
         let id = output["KeyMetadata"]["KeyId"].as_str().context("CreateKey told no id")?;
         return Ok((id.to_owned(), attempt));
     }
-    anyhow::bail!("CreateKey had no reply in {ATTEMPTS} attempts")
+    anyhow::bail!("CreateKey had no reply in {MAX_ATTEMPTS} attempts")
 }
 
 async fn list_keys(client: &mut Client) -> Result<BTreeSet<String>> {
     let (mut ids, mut marker) = (BTreeSet::new(), Value::Null);
     loop {
-        let output = client.ok("ListKeys", &json!({ "Limit": PAGE, "Marker": marker })).await?;
+        let output =
+            client.ok("ListKeys", &json!({ "Limit": PAGE_SIZE, "Marker": marker })).await?;
         for key in output["Keys"].as_array().context("ListKeys told no keys")? {
             let id = key["KeyId"].as_str().context("a key without an id")?;
             ensure!(ids.insert(id.to_owned()), "{id} is listed twice");

@@ -6,7 +6,7 @@ mod clock;
 mod iam_fixture;
 mod keys;
 mod lane;
-mod leaders;
+mod leader_changes;
 mod owner;
 mod right;
 mod session;
@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 
 use self::clock::Clock;
 use self::lane::{Lane, Results};
-use self::leaders::{LeaderChanges, LeaderDisruptor};
+use self::leader_changes::{LeaderChanges, LeaderDisruptor};
 use self::right::KINDS;
 use super::{Common, Outcome};
 use crate::checkers::race::{Counts, Suspect};
@@ -37,7 +37,7 @@ const MAX_SHOWN: usize = 10;
 /// The longest average time between leader changes. With fewer changes, a run proves little.
 const SECONDS_PER_CHANGE: f64 = 15.0;
 /// How long a node waits for the leader's response before it resends a command, in nanoseconds.
-const RESEND_AFTER: u64 = 2_000_000_000;
+const RESEND_AFTER_NS: u64 = 2_000_000_000;
 
 /// Arguments of `revocation`.
 #[derive(Debug, Args)]
@@ -65,12 +65,12 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-revocation-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
-    let tenant = cluster.add_account(TENANT).await?;
+    let tenant_key = cluster.add_account(TENANT).await?;
     let (seed, clock) = (options.common.seed, Clock::start());
     let left = Arc::new(AtomicUsize::new(options.races));
     let lane = |number: u16| {
-        let (tenant, left) = (tenant.clone(), left.clone());
-        tokio::spawn(Lane::new(&cluster, number.into(), seed, clock, tenant, left).run())
+        let (tenant_key, left) = (tenant_key.clone(), left.clone());
+        tokio::spawn(Lane::new(&cluster, number.into(), seed, clock, tenant_key, left).run())
     };
     let lanes: Vec<_> = (0..options.lanes).map(lane).collect();
     let (over, over_rx) = watch::channel(false);
@@ -109,13 +109,14 @@ impl RevocationRun {
         let changes = &self.changes;
         let explained = |suspect: &Suspect| {
             let Suspect { invoked, returned, .. } = *suspect;
-            changes.overlaps(invoked, returned) || returned.saturating_sub(invoked) >= RESEND_AFTER
+            changes.overlaps(invoked, returned)
+                || returned.saturating_sub(invoked) >= RESEND_AFTER_NS
         };
-        let open = self.results.found.resolve(explained);
+        let open = self.results.findings.resolve_suspects(explained);
         let mut outcome = Outcome { summary: self.summary(open), ..Outcome::default() };
-        let caught = &self.results.found.violations;
+        let caught = &self.results.findings.violations;
         if options.expect_caught {
-            let outlived = self.results.found.counts.after_done > 0;
+            let outlived = self.results.findings.counts.after_done > 0;
             outcome.require(outlived, || "no right outlived its revocation".into());
             outcome.summary += &format!("; violations: {}", caught.len());
             return outcome;
@@ -125,7 +126,7 @@ impl RevocationRun {
             unexpected.map(|(what, times)| format!("{what}, {times} times")).collect();
         for (sort, what) in [
             ("revocation", caught),
-            ("race", &self.results.failed),
+            ("race", &self.results.race_errors),
             ("unexpected reply", &unexpected),
             ("panic", &panics.to_vec()),
         ] {
@@ -144,7 +145,7 @@ impl RevocationRun {
     /// Checks that the run had enough races, overlaps and leader changes to prove something.
     fn check_coverage(&self, races: usize, outcome: &mut Outcome) {
         let Counts { overlapping, after_refused, mutations_done, mutations_refused, .. } =
-            self.results.found.counts;
+            self.results.findings.counts;
         for kind in KINDS {
             let times = self.results.races.get(&kind).copied().unwrap_or_default();
             let least = races / KINDS.len();
@@ -168,8 +169,8 @@ impl RevocationRun {
     }
 
     fn summary(&self, open: usize) -> String {
-        let Results { races, found, already_deleted, .. } = &self.results;
-        let counts = &found.counts;
+        let Results { races, findings, already_deleted, .. } = &self.results;
+        let counts = &findings.counts;
         let mut text = format!("{} races in {:.0} s", races.values().sum::<usize>(), self.seconds);
         for (at, (kind, times)) in races.iter().enumerate() {
             let before = if at == 0 { " (" } else { ", " };
@@ -192,10 +193,10 @@ impl RevocationRun {
             counts.mutations_refused,
             self.changes.count(),
         );
-        for (disruption, times) in &self.changes.done {
+        for (disruption, times) in &self.changes.by_disruption {
             text += &format!(", by {disruption:?} {times}").to_lowercase();
         }
-        text += &format!("; {} elections besides", self.changes.spontaneous);
+        text += &format!("; {} elections besides", self.changes.unforced_elections);
         text
     }
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::bench::median;
-use super::paced::{Latencies, PacedLoad};
+use super::paced_load::{Latencies, PacedLoad};
 use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
@@ -50,9 +50,9 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let (mut rounds, mut created) = (Vec::new(), 0);
     for _ in 0..options.rounds {
         let alone = load.measure(options.seconds).await?;
-        let creators = Creators::start(node.target(), &options.spec);
+        let creators = KeyCreators::start(node.target(), &options.spec);
         rounds.push((alone, load.measure(options.seconds).await?));
-        created += creators.end().await?;
+        created += creators.finish().await?;
     }
     let middle = |of: fn(&(Latencies, Latencies)) -> f64| median(rounds.iter().map(of));
     let ratio = middle(|(alone, beside)| beside.p99 / alone.p99);
@@ -76,12 +76,12 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Callers that create keys back to back.
-struct Creators {
+struct KeyCreators {
     tasks: JoinSet<Result<u64>>,
     stop: Arc<AtomicBool>,
 }
 
-impl Creators {
+impl KeyCreators {
     fn start(target: &Target, spec: &str) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
@@ -101,7 +101,7 @@ impl Creators {
     }
 
     /// Stops the callers and returns the number of keys created.
-    async fn end(self) -> Result<u64> {
+    async fn finish(self) -> Result<u64> {
         self.stop.store(true, Ordering::Relaxed);
         let created: Result<Vec<u64>> = self.tasks.join_all().await.into_iter().collect();
         Ok(created?.into_iter().sum())

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use keystead_api::Wire;
 
-use super::paced::PacedLoad;
+use super::paced_load::PacedLoad;
 use super::{Common, Outcome};
 use crate::cluster::{Cluster, NODES};
 

@@ -47,8 +47,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let end = Instant::now() + Duration::from_secs(seconds);
     let mut callers = JoinSet::new();
     for node in (0..NODES).cycle().take(CALLERS as usize) {
-        let pace = interval(Duration::from_secs(CALLERS.into()) / options.rate);
-        callers.spawn(call_until(end, cluster.target(node, Wire::AwsJson), pace));
+        let ticker = interval(Duration::from_secs(CALLERS.into()) / options.rate);
+        callers.spawn(call_until(end, cluster.target(node, Wire::AwsJson), ticker));
     }
     let (mut peaks, mut calls) = ([[0; PERIODS]; NODES], 0);
     let mut each_second = interval(Duration::from_secs(1));
@@ -64,7 +64,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     }
     calls += callers.join_all().await.into_iter().sum::<Result<u64>>()?;
 
-    let ratio = peaks.iter().map(growth).fold(0.0, f64::max);
+    let ratio = peaks.iter().map(growth_ratio).fold(0.0, f64::max);
     let shown = peaks.map(|peaks| peaks.map(|peak| peak.to_string()).join(", ")).join("; ");
     let summary = format!(
         "{calls} calls in {} minutes; peak MiB of each node in {PERIODS} periods: {shown} (greatest \
@@ -76,21 +76,21 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn growth(peaks: &[u64; PERIODS]) -> f64 {
+fn growth_ratio(peaks: &[u64; PERIODS]) -> f64 {
     let (before, last) = peaks.split_at(PERIODS * 2 / 3);
     let peak = |peaks: &[u64]| peaks.iter().copied().max().unwrap_or_default() as f64;
     peak(last) / peak(before)
 }
 
 /// Uses and changes one key; returns the number of calls.
-async fn call_until(end: Instant, target: Target, pace: Interval) -> Result<u64> {
-    let mut caller = PacedClient { client: Client::new(target.clone()), pace, calls: 0 };
+async fn call_until(end: Instant, target: Target, ticker: Interval) -> Result<u64> {
+    let mut caller = PacedClient { client: Client::new(target.clone()), ticker, calls: 0 };
     let created = caller.call("CreateKey", json!({})).await?;
     let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
     while Instant::now() < end {
         caller.client = Client::new(target.clone());
         for _ in 0..ROUNDS_PER_CONNECTION {
-            caller.round(key).await?;
+            caller.run_round(key).await?;
         }
     }
     Ok(caller.calls)
@@ -98,13 +98,13 @@ async fn call_until(end: Instant, target: Target, pace: Interval) -> Result<u64>
 
 struct PacedClient {
     client: Client,
-    pace: Interval,
+    ticker: Interval,
     calls: u64,
 }
 
 impl PacedClient {
     /// Runs one round. Names and contexts never repeat, so that an unbounded cache keeps growing.
-    async fn round(&mut self, key: &str) -> Result<()> {
+    async fn run_round(&mut self, key: &str) -> Result<()> {
         let name = format!("{key}-{}", self.calls);
         let (alias, context) = (format!("alias/{name}"), json!({ "round": name }));
         self.call("CreateAlias", json!({ "AliasName": alias, "TargetKeyId": key })).await?;
@@ -128,7 +128,7 @@ impl PacedClient {
     }
 
     async fn call(&mut self, operation: &str, input: Value) -> Result<Value> {
-        self.pace.tick().await;
+        self.ticker.tick().await;
         self.calls += 1;
         self.client.ok(operation, &input).await
     }

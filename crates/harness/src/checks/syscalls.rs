@@ -32,7 +32,7 @@ pub struct Options {
 }
 
 /// The request id and the log index of an acknowledged mutation.
-struct Acknowledged {
+struct AckedMutation {
     request_id: String,
     index: u64,
 }
@@ -42,7 +42,7 @@ struct Acknowledged {
 /// # Errors
 /// The node, `strace` or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    let mut node = Node::start_wrapped(&options.common.binary, Mode::Server, tracer).await?;
+    let mut node = Node::start_wrapped(&options.common.binary, Mode::Server, strace_argv).await?;
     let mut client = Client::new(node.target().clone());
     let acknowledged = run_workload(&mut client, options).await?;
     node.kill()?;
@@ -52,7 +52,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     let (mut synced, mut unsynced) = (0, 0);
     for mutation in &acknowledged {
-        match check(&calls, mutation, &audit) {
+        match check_order(&calls, mutation, &audit) {
             Ok(()) => synced += 1,
             Err(OrderViolation::Unsynced) => unsynced += 1,
             Err(OrderViolation::Other(what)) => {
@@ -77,7 +77,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Returns the `strace` command. `-D` detaches the tracer, so that the node is the direct child.
-fn tracer(folder: &Path) -> Vec<OsString> {
+fn strace_argv(folder: &Path) -> Vec<OsString> {
     let argv =
         ["strace", "-D", "-f", "-y", "-x", "-s", MAX_TRACED_BYTES, "-e", TRACED_SYSCALLS, "-o"];
     let mut argv: Vec<OsString> = argv.map(OsString::from).into();
@@ -86,13 +86,13 @@ fn tracer(folder: &Path) -> Vec<OsString> {
 }
 
 /// Alternates mutations and reads on one connection.
-async fn run_workload(client: &mut Client, options: &Options) -> Result<Vec<Acknowledged>> {
+async fn run_workload(client: &mut Client, options: &Options) -> Result<Vec<AckedMutation>> {
     let mut rng = fastrand::Rng::with_seed(options.common.seed);
     let mut acknowledged = Vec::new();
     let created = client.ok("CreateKey", &json!({})).await?;
     let key = created["KeyMetadata"]["KeyId"].clone();
     for number in 0..options.count {
-        let (operation, input) = mutation(number, &key);
+        let (operation, input) = nth_mutation(number, &key);
         let reply = client.call(operation, &input).await?;
         reply.ok().context(operation)?;
         acknowledged.push(acknowledgement(&reply)?);
@@ -106,7 +106,7 @@ async fn run_workload(client: &mut Client, options: &Options) -> Result<Vec<Ackn
     Ok(acknowledged)
 }
 
-fn mutation(number: usize, key: &Value) -> (&'static str, Value) {
+fn nth_mutation(number: usize, key: &Value) -> (&'static str, Value) {
     let alias = format!("alias/a{}", number / 6);
     match number % 6 {
         0 => ("CreateAlias", json!({ "AliasName": alias, "TargetKeyId": key })),
@@ -121,8 +121,8 @@ fn mutation(number: usize, key: &Value) -> (&'static str, Value) {
     }
 }
 
-fn acknowledgement(reply: &Reply) -> Result<Acknowledged> {
-    Ok(Acknowledged {
+fn acknowledgement(reply: &Reply) -> Result<AckedMutation> {
+    Ok(AckedMutation {
         request_id: reply.request_id().context("a reply without its id")?.to_owned(),
         index: reply.index().context("a reply without its index")?,
     })
@@ -135,8 +135,8 @@ async fn finished_trace(path: &Path) -> Result<String> {
         let trace = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
         let first = trace.split(' ').next().unwrap_or_default();
         let last = format!("{first} ");
-        let ended = |line: &&str| line.starts_with(&last) && line.contains("+++ killed by");
-        if trace.lines().rev().take(200).any(|line| ended(&line)) {
+        let end_line = |line: &&str| line.starts_with(&last) && line.contains("+++ killed by");
+        if trace.lines().rev().take(200).any(|line| end_line(&line)) {
             return Ok(trace);
         }
         if Instant::now() > deadline {
@@ -152,7 +152,11 @@ enum OrderViolation {
     Other(&'static str),
 }
 
-fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), OrderViolation> {
+fn check_order(
+    calls: &[Call],
+    mutation: &AckedMutation,
+    audit: &str,
+) -> Result<(), OrderViolation> {
     let id = mutation.request_id.as_bytes();
     let reply = calls
         .iter()
@@ -160,7 +164,7 @@ fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), Ord
         .ok_or(OrderViolation::Other("its reply is not in the trace"))?;
     let recorded = |call: &&Call| call.file == audit && contains(&call.data, id);
     let recorded = calls.iter().find(recorded);
-    if recorded.is_none_or(|call| call.ended >= reply.began) {
+    if recorded.is_none_or(|call| call.end_line >= reply.start_line) {
         return Err(OrderViolation::Other("its audit line was not written before its reply"));
     }
     // The key of a log entry's row: one length byte, then the index in eight bytes.
@@ -173,8 +177,8 @@ fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), Ord
         is_sync(call)
             && call.file == written.file
             && call.result == Some(0)
-            && call.began > written.ended
-            && call.ended < reply.began
+            && call.start_line > written.end_line
+            && call.end_line < reply.start_line
     });
     if synced { Ok(()) } else { Err(OrderViolation::Unsynced) }
 }

@@ -7,9 +7,9 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal;
-use keystead_lifecycle::boot::DATABASE;
-use keystead_raft::seams::Store;
-use keystead_raft::{Format, RocksStore, at_rest};
+use keystead_lifecycle::boot::DATABASE_DIR;
+use keystead_raft::traits::Store;
+use keystead_raft::{Format, RocksStore, offline};
 use keystead_state::Command;
 use keystead_state::proto::{PutKeyPolicy, command, outcome};
 use keystead_types::KeyId;
@@ -36,14 +36,14 @@ pub struct Options {
 /// # Errors
 /// The directory cannot be opened, or the state rejects the policy.
 pub fn run(options: Options) -> Result<()> {
-    let store = RocksStore::open(&options.data.join(DATABASE))?;
+    let store = RocksStore::open(&options.data.join(DATABASE_DIR))?;
     let format = Format::read(&store)?.context("the directory belongs to no cluster")?;
     let seals = [seal::file::open(&options.seal)?];
     let root = seal::unseal(&seals, &format.sealed_roots, format.cluster_id)?;
     let (key, policy) = (Some(options.key.into()), options.policy);
     let put = command::Operation::PutKeyPolicy(PutKeyPolicy { key, policy, lockout_check: None });
     let command = Command { authorised_at: u64::MAX, operation: Some(put), ..Command::default() };
-    let outcome = at_rest::tamper(&format, &store, Arc::new(Keyring::new(&root)?), &command)?;
+    let outcome = offline::tamper(&format, &store, Arc::new(Keyring::new(&root)?), &command)?;
     ensure!(matches!(outcome.result, Some(outcome::Result::Done(_))), "{outcome:?}");
     Ok(store.close()?)
 }

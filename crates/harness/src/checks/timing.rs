@@ -47,7 +47,7 @@ enum Corruption {
     Context,
 }
 
-const CLASSES: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corruption::Context];
+const CORRUPTIONS: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corruption::Context];
 
 /// Times rejections of the three kinds, in random order.
 ///
@@ -57,20 +57,20 @@ pub fn run(options: &Options) -> Result<Outcome> {
     let mut rng = Rng::with_seed(options.seed);
     let subject = Fixture::new()?;
     let mut times: [Vec<f64>; 3] = Default::default();
-    let mut order: Vec<usize> = (0..options.samples * CLASSES.len()).map(|at| at % 3).collect();
+    let mut order: Vec<usize> = (0..options.samples * CORRUPTIONS.len()).map(|at| at % 3).collect();
     rng.shuffle(&mut order);
     for _ in 0..1000 {
         subject.time_rejection(Corruption::Tag, &mut rng)?;
     }
     for class in order {
-        times[class].push(subject.time_rejection(CLASSES[class], &mut rng)?);
+        times[class].push(subject.time_rejection(CORRUPTIONS[class], &mut rng)?);
     }
     let mut outcome = Outcome::default();
     let mut summaries = Vec::new();
-    let samples = times.map(Sample::of);
+    let samples = times.map(SampleStats::from_times);
     for (one, other) in [(0, 1), (0, 2), (1, 2)] {
-        let t = samples[one].welch(&samples[other]);
-        let pair = format!("{:?}/{:?} {t:.2}", CLASSES[one], CLASSES[other]);
+        let t = samples[one].welch_t(&samples[other]);
+        let pair = format!("{:?}/{:?} {t:.2}", CORRUPTIONS[one], CORRUPTIONS[other]);
         outcome.require(t.abs() < options.most, || format!("|t| of {pair}: the time tells"));
         summaries.push(pair);
     }
@@ -125,14 +125,14 @@ impl Fixture {
 }
 
 /// The statistics of one class's times, without the slowest tenth.
-struct Sample {
+struct SampleStats {
     mean: f64,
     variance: f64,
     count: f64,
 }
 
-impl Sample {
-    fn of(mut times: Vec<f64>) -> Self {
+impl SampleStats {
+    fn from_times(mut times: Vec<f64>) -> Self {
         times.sort_by(f64::total_cmp);
         times.truncate(times.len() * 9 / 10);
         let count = times.len() as f64;
@@ -141,7 +141,7 @@ impl Sample {
         Self { mean, variance, count }
     }
 
-    fn welch(&self, other: &Self) -> f64 {
+    fn welch_t(&self, other: &Self) -> f64 {
         let error = (self.variance / self.count + other.variance / other.count).sqrt();
         (self.mean - other.mean) / error
     }

@@ -37,7 +37,7 @@ pub struct Options {
 /// # Errors
 /// The TLS handshake fails.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    let connector = TlsConnector::from(Arc::new(client(options)?));
+    let connector = TlsConnector::from(Arc::new(client_config(options)?));
     let name = ServerName::try_from(options.name.clone())?;
     let stream = TcpStream::connect(options.target).await?;
     let stream = connector.connect(name, stream).await.context("TLS handshake")?;
@@ -51,7 +51,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn client(options: &Options) -> Result<ClientConfig> {
+fn client_config(options: &Options) -> Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_file_iter(&options.authority)? {
         roots.add(certificate?)?;

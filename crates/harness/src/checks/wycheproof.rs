@@ -88,7 +88,7 @@ async fn work(target: Target, jobs: Arc<Mutex<std::vec::IntoIter<Job>>>) -> Resu
     loop {
         let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).next();
         let Some(job) = job else { return Ok(tally) };
-        let key = new_key(&mut client, &job).await?;
+        let key = create_key(&mut client, &job).await?;
         let imported = import(&mut client, &key, &job.material).await?;
         if job.importable {
             imported.ok().with_context(|| format!("{} {}", job.suite, job.vectors[0].name))?;
@@ -105,7 +105,7 @@ async fn work(target: Target, jobs: Arc<Mutex<std::vec::IntoIter<Job>>>) -> Resu
     }
 }
 
-async fn new_key(client: &mut Client, job: &Job) -> Result<String> {
+async fn create_key(client: &mut Client, job: &Job) -> Result<String> {
     let input = json!({
         "Origin": "EXTERNAL",
         "KeySpec": job.spec.as_str(),
@@ -146,7 +146,7 @@ async fn run_vector(
         let mut input = call.input.clone();
         input["KeyId"] = key.into();
         let reply = client.call(call.operation, &input).await?;
-        accepted.push(verdict(call, &reply).unwrap_or_else(|wrong| {
+        accepted.push(is_accepted(call, &reply).unwrap_or_else(|wrong| {
             tally.violations.push(format!("{} {}: {wrong}", call.operation, vector.name));
             false
         }));
@@ -159,7 +159,7 @@ async fn run_vector(
 }
 
 /// Returns whether a response accepts the vector, or an error if the response is itself wrong.
-fn verdict(call: &Call, reply: &Reply) -> Result<bool, String> {
+fn is_accepted(call: &Call, reply: &Reply) -> Result<bool, String> {
     let code = reply.code();
     if code != "OK" {
         let fine = reply.status == 400 && REJECTION_CODES.contains(&code.as_str());
@@ -203,7 +203,7 @@ impl Tally {
             Expected::Result(TestResult::Valid) => ("valid", accepted),
             Expected::Result(TestResult::Invalid) => ("invalid", !accepted),
             Expected::Result(TestResult::Acceptable) => ("acceptable", true),
-            Expected::Refusal(kind) => (kind, !accepted),
+            Expected::Unsupported(kind) => (kind, !accepted),
         };
         self.count(suite, &format!("{kind} {what}"), 1);
         self.require(right, || format!("{suite} {}: {kind}, but {what}", vector.name));

@@ -16,7 +16,7 @@ use keystead_api::Wire;
 use keystead_server::admin::AdminSocket;
 use tokio::time::timeout;
 
-use self::network::name;
+use self::network::node_name;
 use crate::client::{AccessKey, Target};
 use crate::node::{self, ACCOUNT, REGION};
 use crate::process::Process;
@@ -29,7 +29,7 @@ pub const NODES: usize = 3;
 const CLIENT_PORT: u16 = 9470;
 const PEER_PORT: u16 = 9471;
 const OPERATIONS_PORT: u16 = 9472;
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a cluster may take to form, the first start of each node included.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a running node may take to report its readiness or status.
@@ -40,7 +40,7 @@ pub struct Cluster {
     binary: PathBuf,
     network: Network,
     nodes: Vec<Node>,
-    clients: Clients,
+    clients: ClientCredentials,
 }
 
 struct Node {
@@ -50,7 +50,7 @@ struct Node {
 }
 
 /// The client credentials: an access key for AWS JSON, a certificate for gRPC.
-struct Clients {
+struct ClientCredentials {
     target: Target,
     json: Tls,
     grpc: Tls,
@@ -73,17 +73,17 @@ impl Cluster {
     pub async fn form(binary: &Path, folder: &Path) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let network = Network::new(NODES)?;
-        let clients = Clients::prepare(folder)?;
+        let clients = ClientCredentials::prepare(folder)?;
         let mut cluster = Self { binary: binary.to_owned(), network, nodes: Vec::new(), clients };
         for number in 0..NODES {
-            let home = folder.join(name(number));
+            let home = folder.join(node_name(number));
             fs::create_dir(&home)?;
             let config = home.join("keystead.toml");
             fs::write(&config, configuration(number, folder))?;
             if number == 0 {
                 node::initialise(binary, &config)?.apply_to(&mut cluster.clients.target);
             }
-            let mut argv = Network::wrapper(number);
+            let mut argv = Network::netns_prefix(number);
             argv.push(binary.into());
             argv.extend(["server", "--config"].map(OsString::from));
             argv.push(config.into());
@@ -93,13 +93,13 @@ impl Cluster {
         }
         let deadline = Instant::now() + FORMATION_TIMEOUT;
         cluster.wait_for_leader(FORMATION_TIMEOUT).await?;
-        while cluster.voters().await? < NODES {
+        while cluster.voter_count().await? < NODES {
             ensure!(
                 Instant::now() < deadline,
                 "not all nodes become voters: {}",
                 cluster.log_tails()
             );
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(cluster)
     }
@@ -158,10 +158,10 @@ impl Cluster {
             ensure!(
                 Instant::now() < deadline,
                 "{} is not back: {}",
-                name(number),
+                node_name(number),
                 self.log_tails()
             );
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -225,11 +225,15 @@ impl Cluster {
             }
             for (number, node) in self.nodes.iter_mut().enumerate() {
                 if !node.process.is_alive() {
-                    bail!("{} has ended by itself:\n{}", name(number), node.process.last_lines());
+                    bail!(
+                        "{} has ended by itself:\n{}",
+                        node_name(number),
+                        node.process.log_tail()
+                    );
                 }
             }
             ensure!(Instant::now() < deadline, "not settled in {limit:?}: {}", self.log_tails());
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -281,7 +285,7 @@ impl Cluster {
     /// # Errors
     /// A log cannot be read.
     pub fn divergence_alarms(&self) -> Result<Vec<String>> {
-        let lines = self.nodes.iter().map(|node| node.process.lines_with(" differs from "));
+        let lines = self.nodes.iter().map(|node| node.process.grep_log(" differs from "));
         Ok(lines.collect::<Result<Vec<_>>>()?.concat())
     }
 
@@ -304,7 +308,7 @@ impl Cluster {
     }
 
     /// Returns the number of voters that `keystead cluster status` reports.
-    async fn voters(&self) -> Result<usize> {
+    async fn voter_count(&self) -> Result<usize> {
         let members = node::members(&self.binary, "--data-dir", &self.nodes[0].data)?;
         Ok(members.iter().filter(|member| member["Voter"] == true).count())
     }
@@ -313,7 +317,7 @@ impl Cluster {
     fn log_tails(&self) -> String {
         let nodes = self.nodes.iter().enumerate();
         nodes
-            .map(|(number, node)| format!("\n{}:\n{}", name(number), node.process.last_lines()))
+            .map(|(number, node)| format!("\n{}:\n{}", node_name(number), node.process.log_tail()))
             .collect()
     }
 }
@@ -332,14 +336,14 @@ impl Node {
     }
 }
 
-impl Clients {
+impl ClientCredentials {
     /// Creates the server and client certificates, and writes the nodes' files to `folder`.
     fn prepare(folder: &Path) -> Result<Self> {
         let servers = Authority::new("chaos servers")?;
         let callers = Authority::new("chaos clients")?;
         let Identity { certificate_pem, key_pem, .. } =
-            &servers.server((0..NODES).map(Network::address))?;
-        let caller = callers.client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
+            &servers.issue_server((0..NODES).map(Network::address))?;
+        let caller = callers.issue_client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
         for (name, text) in
             [("tls.crt", certificate_pem), ("tls.key", key_pem), ("clients.pem", &callers.pem())]
         {
@@ -360,7 +364,7 @@ fn operations_address(number: usize) -> SocketAddr {
 fn configuration(number: usize, folder: &Path) -> String {
     let own = |port| SocketAddr::new(Network::address(number), port).to_string();
     let shared = |name: &str| folder.join(name).display().to_string();
-    let file = |file: &str| shared(&format!("{}/{file}", name(number)));
+    let file = |file: &str| shared(&format!("{}/{file}", node_name(number)));
     let peers = |node| SocketAddr::new(Network::address(node), PEER_PORT).to_string();
     let seeds: Vec<_> = (0..NODES).map(peers).collect();
     format!(
@@ -371,7 +375,7 @@ fn configuration(number: usize, folder: &Path) -> String {
          [seal]\npath = {:?}\n[audit]\npath = {:?}\n\
          [[client_ca]]\nfile = {:?}\naccounts = [{ACCOUNT:?}]\n",
         file("data"),
-        name(number),
+        node_name(number),
         own(CLIENT_PORT),
         own(OPERATIONS_PORT),
         own(PEER_PORT),

@@ -20,19 +20,19 @@ const BLACKHOLE_MAC: &str = "02:00:00:00:00:00";
 
 /// The networks of all nodes.
 pub struct Network {
-    nodes: usize,
+    node_count: usize,
     /// The blocked directions, as `(from, to)` pairs.
     cuts: Vec<(usize, usize)>,
     unplugged: Vec<usize>,
 }
 
 impl Network {
-    /// Connects `nodes` nodes. The harness must run in its own network namespace, so that
+    /// Connects `node_count` nodes. The harness must run in its own network namespace, so that
     /// everything it creates disappears when it exits.
     ///
     /// # Errors
     /// The harness can see the machine's network interfaces, or may not create any.
-    pub fn new(nodes: usize) -> Result<Self> {
+    pub fn new(node_count: usize) -> Result<Self> {
         ensure!(
             ip(&["-oneline", "link"])?.lines().count() == 1,
             "this changes networks and is started by `in_own_network` of scripts/lib.sh only, as \
@@ -41,8 +41,8 @@ impl Network {
         ip(&["link", "add", BRIDGE, "type", "bridge"])?;
         ip(&["address", "add", &format!("{OWN_ADDRESS}/24"), "dev", BRIDGE])?;
         ip(&["link", "set", BRIDGE, "up"])?;
-        for node in 0..nodes {
-            let name = &name(node);
+        for node in 0..node_count {
+            let name = &node_name(node);
             let address = format!("{}/24", Self::address(node));
             ip(&["netns", "add", name])?;
             let pair = ["type", "veth", "peer", "name", INTERFACE, "netns", name];
@@ -52,7 +52,7 @@ impl Network {
             ip(&["-netns", name, "address", "add", &address, "dev", INTERFACE])?;
             ip(&["-netns", name, "link", "set", INTERFACE, "up"])?;
         }
-        Ok(Self { nodes, cuts: Vec::new(), unplugged: Vec::new() })
+        Ok(Self { node_count, cuts: Vec::new(), unplugged: Vec::new() })
     }
 
     /// Returns the address of a node.
@@ -61,8 +61,8 @@ impl Network {
     }
 
     /// Returns the command prefix that runs a program in a node's network namespace.
-    pub fn wrapper(node: usize) -> Vec<OsString> {
-        ["ip", "netns", "exec", &name(node)].map(OsString::from).into()
+    pub fn netns_prefix(node: usize) -> Vec<OsString> {
+        ["ip", "netns", "exec", &node_name(node)].map(OsString::from).into()
     }
 
     /// Drops all packets from node `from` to node `to`.
@@ -72,7 +72,7 @@ impl Network {
     pub fn cut(&mut self, from: usize, to: usize) -> Result<()> {
         self.cuts.push((from, to));
         let address = Self::address(to).to_string();
-        let name = name(from);
+        let name = node_name(from);
         let neighbour =
             ["neighbour", "replace", &address, "lladdr", BLACKHOLE_MAC, "dev", INTERFACE];
         ip(&[&["-netns", &name][..], &neighbour, &["nud", "permanent"]].concat())?;
@@ -81,7 +81,7 @@ impl Network {
 
     /// Returns all nodes except `node`.
     pub fn others(&self, node: usize) -> impl Iterator<Item = usize> + use<> {
-        (0..self.nodes).filter(move |other| *other != node)
+        (0..self.node_count).filter(move |other| *other != node)
     }
 
     /// Disconnects a node from all other nodes and from clients.
@@ -90,7 +90,7 @@ impl Network {
     /// The `ip` command fails.
     pub fn unplug(&mut self, node: usize) -> Result<()> {
         self.unplugged.push(node);
-        ip(&["link", "set", &name(node), "down"]).map(|_| ())
+        ip(&["link", "set", &node_name(node), "down"]).map(|_| ())
     }
 
     /// Undoes all cuts and reconnects unplugged nodes.
@@ -99,10 +99,10 @@ impl Network {
     /// The `ip` command fails.
     pub fn heal(&mut self) -> Result<()> {
         for node in self.unplugged.drain(..) {
-            ip(&["link", "set", &name(node), "up"])?;
+            ip(&["link", "set", &node_name(node), "up"])?;
         }
         for (from, to) in self.cuts.drain(..) {
-            let (name, address) = (name(from), Self::address(to).to_string());
+            let (name, address) = (node_name(from), Self::address(to).to_string());
             ip(&["-netns", &name, "neighbour", "delete", &address, "dev", INTERFACE])?;
         }
         Ok(())
@@ -110,7 +110,7 @@ impl Network {
 }
 
 /// Returns the name of a node, which also names its namespace and its port on the bridge.
-pub(super) fn name(node: usize) -> String {
+pub(super) fn node_name(node: usize) -> String {
     format!("kms-{}", node + 1)
 }
 

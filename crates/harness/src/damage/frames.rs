@@ -26,10 +26,10 @@ const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 /// The `:status` values of the HPACK static table, from index 8.
-const STATUSES: &[&str] = &["200", "204", "206", "304", "400", "404", "500"];
+const HPACK_STATUSES: &[&str] = &["200", "204", "206", "304", "400", "404", "500"];
 
 /// The error codes of RFC 9113, section 7.
-const ERRORS: &[&str] = &[
+const ERROR_NAMES: &[&str] = &[
     "NO_ERROR",
     "PROTOCOL_ERROR",
     "INTERNAL_ERROR",
@@ -49,7 +49,7 @@ pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Ve
     let mut frames = encode_request(request, body);
     match rng.u8(..8) {
         // Cases 0 to 5 damage whole frames.
-        0 | 1 => break_frame(rng, &mut frames),
+        0 | 1 => corrupt_frame(rng, &mut frames),
         2 => {
             let at = rng.usize(..=frames.len());
             frames.insert(at, unexpected_frame(rng));
@@ -113,12 +113,12 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
 /// Describes a server's frames by their HTTP status or, if there is none, their final error.
 pub fn classify(answer: &[u8]) -> Option<String> {
     let mut said = None;
-    for (kind, _, payload) in split(answer) {
-        let code = |at: usize| payload.get(at + 3).map_or("?", |code| error(*code));
+    for (kind, _, payload) in split_frames(answer) {
+        let code = |at: usize| payload.get(at + 3).map_or("?", |code| error_name(*code));
         match kind {
             HEADERS => {
                 let index = payload.first().and_then(|first| first.checked_sub(0x88));
-                let status = index.and_then(|index| STATUSES.get(usize::from(index)));
+                let status = index.and_then(|index| HPACK_STATUSES.get(usize::from(index)));
                 return Some(format!("HTTP/2 {}", status.unwrap_or(&"with another status")));
             }
             RST_STREAM => said = Some(format!("HTTP/2 RST_STREAM {}", code(0))),
@@ -126,11 +126,11 @@ pub fn classify(answer: &[u8]) -> Option<String> {
             _ => {}
         }
     }
-    said.or_else(|| split(answer).next().map(|_| "HTTP/2 settings only".into()))
+    said.or_else(|| split_frames(answer).next().map(|_| "HTTP/2 settings only".into()))
 }
 
-fn error(code: u8) -> &'static str {
-    ERRORS.get(usize::from(code)).copied().unwrap_or("?")
+fn error_name(code: u8) -> &'static str {
+    ERROR_NAMES.get(usize::from(code)).copied().unwrap_or("?")
 }
 
 /// Returns the connection preface and the frames of a call.
@@ -180,7 +180,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Corrupts the header of a random frame.
-fn break_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
+fn corrupt_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     let at = rng.usize(1..frames.len());
     let Some(header) = frames[at].get_mut(..FRAME_HEADER_LEN) else { return };
     match rng.u8(..5) {
@@ -217,13 +217,13 @@ fn garbage(rng: &mut Rng, length: std::ops::Range<usize>) -> Vec<u8> {
 
 /// Returns whether the server has ended or reset the connection's only stream.
 fn is_answered(answer: &[u8]) -> bool {
-    split(answer).any(|(kind, flags, _)| {
+    split_frames(answer).any(|(kind, flags, _)| {
         kind == RST_STREAM || (matches!(kind, DATA | HEADERS) && flags & END_STREAM != 0)
     })
 }
 
 /// Returns the type, flags and payload of each complete frame in `bytes`.
-fn split(mut bytes: &[u8]) -> impl Iterator<Item = (u8, u8, &[u8])> {
+fn split_frames(mut bytes: &[u8]) -> impl Iterator<Item = (u8, u8, &[u8])> {
     std::iter::from_fn(move || {
         let header = bytes.get(..FRAME_HEADER_LEN)?;
         let length = u32::from_be_bytes([0, header[0], header[1], header[2]]);
@@ -249,10 +249,10 @@ mod tests {
         let frames = encode_request(&request, &body);
         assert_eq!(frames[0], HTTP2_PREFACE);
         let bytes = frames[1..].concat();
-        let kinds: Vec<_> = split(&bytes).map(|(kind, ..)| kind).collect();
+        let kinds: Vec<_> = split_frames(&bytes).map(|(kind, ..)| kind).collect();
         assert_eq!(kinds, [SETTINGS, HEADERS, DATA, DATA, DATA]);
         assert_eq!(
-            split(&bytes).map(|(.., part)| part.len() + FRAME_HEADER_LEN).sum::<usize>(),
+            split_frames(&bytes).map(|(.., part)| part.len() + FRAME_HEADER_LEN).sum::<usize>(),
             bytes.len()
         );
     }

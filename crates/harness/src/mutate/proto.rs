@@ -19,24 +19,29 @@ const HUGE_LENGTHS: &[u64] =
     &[1 << 20, 0x7fff_ffff, 0x8000_0000, u32::MAX as u64, i64::MAX as u64, u64::MAX];
 
 /// A message size above the service's limit, in bytes.
-const TOO_LARGE: usize = 1_200_000;
+const OVERSIZED_LEN: usize = 1_200_000;
 const MAX_DEPTH: usize = 50_000;
 
 /// Builds a mutated gRPC body: changes one to three values of `input`, sometimes the message's
 /// bytes, and rarely the frame. `other` is a second message to splice parts from.
-pub fn body(rng: &mut Rng, shape: &MessageShape, mut input: Value, other: &[u8]) -> Vec<u8> {
+pub fn mutated_body(
+    rng: &mut Rng,
+    shape: &MessageShape,
+    mut input: Value,
+    other: &[u8],
+) -> Vec<u8> {
     for _ in 0..rng.u8(1..=3) {
-        super::change(rng, &mut input);
+        super::mutate_value(rng, &mut input);
     }
     let mut message = encode(shape, &input);
     if rng.u8(..10) < 4 {
         for _ in 0..rng.u8(1..=3) {
-            break_message(rng, &mut message, other);
+            corrupt_message(rng, &mut message, other);
         }
     }
     let mut body = frame(&message);
     if rng.u8(..10) == 0 {
-        break_frame(rng, &mut body);
+        corrupt_frame(rng, &mut body);
     }
     body
 }
@@ -181,7 +186,7 @@ fn put_varint(message: &mut Vec<u8>, mut value: u64) {
 }
 
 /// Corrupts the message's bytes, usually making it invalid protobuf.
-fn break_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
+fn corrupt_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
     let at = rng.usize(..=message.len());
     let until = (at + rng.usize(1..40)).min(message.len());
     match rng.u8(..16) {
@@ -206,7 +211,7 @@ fn break_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
         }
         7 => splice_fields(rng, message, other),
         8 => repeat_or_drop_field(rng, message),
-        9 => put_unknown(rng, message),
+        9 => put_unknown_field(rng, message),
         10 => retype_field(rng, message),
         11 => {
             put_tag(message, rng.u64(1..20), BYTES);
@@ -216,8 +221,8 @@ fn break_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
             put_tag(message, rng.u64(1..20), VARINT);
             message.extend(std::iter::repeat_n(0xff, rng.usize(9..40)));
         }
-        13 => *message = nested(rng),
-        14 if rng.u8(..20) == 0 => put_bytes(message, 15_000, &vec![0; TOO_LARGE]),
+        13 => *message = deeply_nested(rng),
+        14 if rng.u8(..20) == 0 => put_bytes(message, 15_000, &vec![0; OVERSIZED_LEN]),
         14 => *message = (0..rng.usize(..2000)).map(|_| rng.u8(..)).collect(),
         _ => message.clear(),
     }
@@ -242,7 +247,7 @@ fn repeat_or_drop_field(rng: &mut Rng, message: &mut Vec<u8>) {
     }
 }
 
-fn put_unknown(rng: &mut Rng, message: &mut Vec<u8>) {
+fn put_unknown_field(rng: &mut Rng, message: &mut Vec<u8>) {
     let number = rng.choice(UNKNOWN_NUMBERS).copied().unwrap_or_default();
     match rng.u8(..4) {
         0 => put_number(message, number, rng.u64(..)),
@@ -262,7 +267,7 @@ fn retype_field(rng: &mut Rng, message: &mut [u8]) {
 }
 
 /// Returns groups or messages nested more deeply than any decoder should accept.
-fn nested(rng: &mut Rng) -> Vec<u8> {
+fn deeply_nested(rng: &mut Rng) -> Vec<u8> {
     let depth = rng.usize(50..=MAX_DEPTH);
     let number = rng.u64(1..12);
     let mut message = Vec::new();
@@ -278,7 +283,7 @@ fn nested(rng: &mut Rng) -> Vec<u8> {
 }
 
 /// Corrupts the gRPC framing around the message.
-fn break_frame(rng: &mut Rng, body: &mut Vec<u8>) {
+fn corrupt_frame(rng: &mut Rng, body: &mut Vec<u8>) {
     match rng.u8(..7) {
         0 => body[0] = rng.u8(1..),
         1 => body[4] = body[4].wrapping_add(rng.u8(1..)),
@@ -353,7 +358,8 @@ mod tests {
     fn mutated_bodies_are_deterministic_varied_and_partly_malformed() {
         let input = json!({"KeyId": "x", "Plaintext": "AAEC", "EncryptionContext": {"a": "b"}});
         let other = encode(shape("Decrypt"), &json!({"CiphertextBlob": "AAAAAAAA"}));
-        let made = |seed| body(&mut Rng::with_seed(seed), shape("Encrypt"), input.clone(), &other);
+        let made =
+            |seed| mutated_body(&mut Rng::with_seed(seed), shape("Encrypt"), input.clone(), &other);
         assert_eq!(made(5), made(5));
         let bodies: HashSet<_> = (0..2000).map(made).collect();
         assert!(bodies.len() > 1000, "{}", bodies.len());

@@ -16,7 +16,7 @@ use super::world::World;
 const WRITERS: u64 = 5;
 const READERS: u64 = 8;
 /// The number of attempts after which a writer gives up and leaves the outcome unknown.
-const ATTEMPTS: u32 = 6;
+const MAX_ATTEMPTS: u32 = 6;
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size of each writer's own range of account numbers.
 const ACCOUNTS_PER_WRITER: u64 = 1_000_000;
@@ -25,28 +25,28 @@ const ACCOUNTS_PER_WRITER: u64 = 1_000_000;
 pub(super) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
     let rng = |client| Rng::with_seed(derive_seed(world.seed, &[2, client]));
     let writers = (1..=WRITERS).map(|client| {
-        tokio::spawn(write(Arc::clone(world), client * ACCOUNTS_PER_WRITER, rng(client)))
+        tokio::spawn(run_writer(Arc::clone(world), client * ACCOUNTS_PER_WRITER, rng(client)))
     });
     let readers = (WRITERS + 1..=WRITERS + READERS)
         .map(|client| tokio::spawn(read(Arc::clone(world), rng(client))));
     writers.chain(readers).collect()
 }
 
-async fn write(world: Arc<World>, first: u64, mut rng: Rng) {
+async fn run_writer(world: Arc<World>, first: u64, mut rng: Rng) {
     for number in first.. {
         sleep(Duration::from_millis(rng.u64(5..200))).await;
-        if world.is_over() {
+        if world.is_stopped() {
             return;
         }
-        if !create(&world, number, &mut rng).await {
+        if !propose_with_retries(&world, number, &mut rng).await {
             world.count("commands left open");
         }
     }
 }
 
 /// Proposes a command through random nodes, with retries. Returns whether it was acknowledged.
-async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
-    for attempt in 0..ATTEMPTS {
+async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool {
+    for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             world.count("proposals repeated");
             sleep(Duration::from_millis(rng.u64(5..100))).await;
@@ -62,7 +62,7 @@ async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
 
 /// Proposes a command once through this node. Returns whether it was acknowledged.
 pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
-    let proposed_at = world.is_calm().then(|| world.now());
+    let proposed_at = world.has_only_clock_faults().then(|| world.now());
     let proposed = running.call(running.node.propose(create_account(number))).await;
     let Some(Ok((outcome, index))) = proposed else { return false };
     let mut ledger = world.ledger();
@@ -72,14 +72,14 @@ pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -
              twice"
         ));
     }
-    ledger.acknowledge(number, index, &running.node.view(), proposed_at);
+    ledger.record_ack(number, index, &running.node.view(), proposed_at);
     true
 }
 
 async fn read(world: Arc<World>, mut rng: Rng) {
     loop {
         sleep(Duration::from_millis(rng.u64(0..40))).await;
-        if world.is_over() {
+        if world.is_stopped() {
             return;
         }
         let Some((host, running)) = world.random_running(&mut rng) else { continue };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use keystead_raft::seams::Clock;
+use keystead_raft::traits::Clock;
 use keystead_types::UnixMillis;
 use tokio::time::Instant;
 
@@ -11,22 +11,22 @@ use tokio::time::Instant;
 const START_TIME: UnixMillis = UnixMillis(1_800_000_000_000);
 
 /// Returns the true time.
-pub(super) fn true_time(began: Instant) -> UnixMillis {
-    let passed = began.elapsed().as_millis();
+pub(super) fn true_time(sim_start: Instant) -> UnixMillis {
+    let passed = sim_start.elapsed().as_millis();
     START_TIME.plus(u64::try_from(passed).unwrap_or(u64::MAX))
 }
 
 /// The clock of a host.
 #[derive(Debug, Clone)]
 pub(super) struct HostClock {
-    began: Instant,
+    sim_start: Instant,
     offset_ms: Arc<AtomicI64>,
 }
 
 impl HostClock {
     /// Creates a clock that shows the true time.
-    pub(super) fn new(began: Instant) -> Self {
-        Self { began, offset_ms: Arc::default() }
+    pub(super) fn new(sim_start: Instant) -> Self {
+        Self { sim_start, offset_ms: Arc::default() }
     }
 
     /// Sets the clock's offset from the true time, in milliseconds.
@@ -38,6 +38,6 @@ impl HostClock {
 impl Clock for HostClock {
     fn unix_millis(&self) -> UnixMillis {
         let off = self.offset_ms.load(Ordering::Relaxed);
-        UnixMillis(true_time(self.began).0.saturating_add_signed(off))
+        UnixMillis(true_time(self.sim_start).0.saturating_add_signed(off))
     }
 }

@@ -42,7 +42,7 @@ impl Cluster {
     }
 
     /// Returns the Region's first command.
-    pub(super) fn initialise(&self) -> Command {
+    pub(super) fn init_command(&self) -> Command {
         let domain_key = DomainKeyRecord {
             epoch: 1,
             wrapped: self.wrapped_domain_key.clone(),
@@ -71,7 +71,7 @@ pub(super) fn create_account(number: u64) -> Command {
 }
 
 /// Returns the log index at which an account was created, if it exists.
-pub(super) fn created_at(view: &View, number: u64) -> Option<u64> {
+pub(super) fn creation_index(view: &View, number: u64) -> Option<u64> {
     view.account(AccountId::from_number(number)?)?;
     let id: AccessKeyId = access_key_of(number).parse().ok()?;
     view.credential(&id).map(|credential| credential.version)

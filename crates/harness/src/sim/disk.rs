@@ -6,7 +6,7 @@ use std::{fmt, io};
 
 use fastrand::Rng;
 use keystead_raft::SimStore;
-use keystead_raft::seams::{Batch, Column, KeyRange, Order, Row, Store, SyncCallback};
+use keystead_raft::traits::{Batch, Column, KeyRange, Order, Row, Store, SyncCallback};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -17,21 +17,21 @@ const MAX_SYNC_DELAY: Duration = Duration::from_millis(8);
 /// A [`SimStore`] whose syncs take simulated time. One sync serves all waiting callers.
 pub(super) struct Disk {
     store: Arc<SimStore>,
-    waiting: mpsc::UnboundedSender<SyncCallback>,
+    sync_waiters: mpsc::UnboundedSender<SyncCallback>,
 }
 
 impl Disk {
     /// Creates a disk with the contents of `store`.
     pub(super) fn new(store: SimStore, rng: Rng) -> Self {
         let store = Arc::new(store);
-        let (waiting, arrivals) = mpsc::unbounded_channel();
-        tokio::spawn(sync_all(Arc::clone(&store), arrivals, rng));
-        Self { store, waiting }
+        let (sync_waiters, arrivals) = mpsc::unbounded_channel();
+        tokio::spawn(serve_syncs(Arc::clone(&store), arrivals, rng));
+        Self { store, sync_waiters }
     }
 
     /// Returns the contents after a power failure, which keeps a random prefix of unsynced writes.
     pub(super) fn crash(&self, rng: &mut Rng) -> SimStore {
-        self.store.crash(rng.usize(0..=self.store.unsynced()))
+        self.store.crash(rng.usize(0..=self.store.unsynced_count()))
     }
 
     /// Returns the contents after the disk has lost some of its most recently synced writes.
@@ -40,25 +40,25 @@ impl Disk {
     }
 
     /// Makes the next sync fail.
-    pub(super) fn fail(&self) {
+    pub(super) fn fail_next_sync(&self) {
         self.store.fail_sync(1);
     }
 }
 
-async fn sync_all(
+async fn serve_syncs(
     store: Arc<SimStore>,
     mut arrivals: mpsc::UnboundedReceiver<SyncCallback>,
     rng: Rng,
 ) {
     let mut rng = rng;
     while let Some(first) = arrivals.recv().await {
-        let mut waiting = vec![first];
+        let mut sync_waiters = vec![first];
         while let Ok(next) = arrivals.try_recv() {
-            waiting.push(next);
+            sync_waiters.push(next);
         }
         sleep(MAX_SYNC_DELAY.mul_f64(rng.f64().powi(3))).await;
         let failure = store.sync().err().map(|error| (error.kind(), error.to_string()));
-        for done in waiting {
+        for done in sync_waiters {
             done(match &failure {
                 None => Ok(()),
                 Some((kind, why)) => Err(io::Error::new(*kind, why.clone())),
@@ -69,7 +69,9 @@ async fn sync_all(
 
 impl fmt::Debug for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Disk").field("unsynced", &self.store.unsynced()).finish_non_exhaustive()
+        f.debug_struct("Disk")
+            .field("unsynced", &self.store.unsynced_count())
+            .finish_non_exhaustive()
     }
 }
 
@@ -84,7 +86,7 @@ impl Store for Disk {
 
     fn sync_then(&self, done: SyncCallback) {
         // Sending fails only at the end of the simulation, when no task waits for the result.
-        let _ = self.waiting.send(done);
+        let _ = self.sync_waiters.send(done);
     }
 
     fn write_watermark(&self, note: &[u8], durable: bool) -> io::Result<()> {
@@ -109,8 +111,8 @@ impl Store for Disk {
         self.store.scan(column, range, order, limit)
     }
 
-    fn blocks(&self) -> bool {
-        self.store.blocks()
+    fn is_blocking(&self) -> bool {
+        self.store.is_blocking()
     }
 
     fn close(&self) -> io::Result<()> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use keystead_raft::{Change, Standing};
+use keystead_raft::{Change, MembershipStatus};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -44,10 +44,10 @@ async fn inject(world: Arc<World>, step: Step) {
         Fault::Deafen(target) => cut(&world, target, duration, true, false).await,
         Fault::Mute(target) => cut(&world, target, duration, false, true).await,
         Fault::CutOneWay(from, to) => cut_one_way(&world, from, to, duration).await,
-        Fault::Storm => storm(&world, duration).await,
-        Fault::SetClock(target, by) => set_clock(&world, target, by, duration).await,
+        Fault::Storm => degrade_network(&world, duration).await,
+        Fault::SetClock(target, by) => skew_clock(&world, target, by, duration).await,
         Fault::TransferLeader(to) => transfer_leader(&world, to).await,
-        Fault::Snapshot(target) => snapshot(&world, target).await,
+        Fault::Snapshot(target) => take_snapshot(&world, target).await,
         Fault::Guest => add_and_remove_member(&world, duration).await,
     }
 }
@@ -86,25 +86,25 @@ async fn fail_disk(world: &World, target: Target, duration: Duration) {
 
 /// Erases a host's disk. A new node with the same name replaces the dead one.
 async fn lose_disk(world: &World, target: Target, duration: Duration) {
-    let Ok(_turn) = world.replacing.try_lock() else { return };
-    let Some(host) = replaceable(world, target) else { return };
-    replace(world, host, duration).await;
+    let Ok(_turn) = world.disk_loss_lock.try_lock() else { return };
+    let Some(host) = replaceable_host(world, target) else { return };
+    replace_node(world, host, duration).await;
 }
 
 /// Returns the host that a fault hits, unless it is the temporary member, which is never replaced.
-fn replaceable(world: &World, target: Target) -> Option<HostId> {
+fn replaceable_host(world: &World, target: Target) -> Option<HostId> {
     world.resolve(target).filter(|host| *host != TEMPORARY_HOST)
 }
 
 /// Replaces a host's node by a new one with an empty disk. Returns whether that happened.
-async fn replace(world: &World, host: HostId, after: Duration) -> bool {
+async fn replace_node(world: &World, host: HostId, after: Duration) -> bool {
     if !world.hosts[host].lose_disk() {
         return false;
     }
     world.event(format!("host {host} has lost its disk"));
     sleep(after).await;
     world.start(host).await;
-    world.enrol(host, Standing::Voter).await;
+    world.enrol(host, MembershipStatus::Voter).await;
     world.count("members replaced");
     world.event(format!("host {host} is replaced"));
     true
@@ -112,15 +112,15 @@ async fn replace(world: &World, host: HostId, after: Duration) -> bool {
 
 /// Drops synced writes. The node may keep its disk if it had acknowledged none of those writes.
 async fn damage_disk(world: &World, target: Target, duration: Duration) {
-    let Ok(_turn) = world.replacing.try_lock() else { return };
-    let Some(host) = replaceable(world, target) else { return };
+    let Ok(_turn) = world.disk_loss_lock.try_lock() else { return };
+    let Some(host) = replaceable_host(world, target) else { return };
     world.event(format!("host {host}'s disk loses what it had synced"));
     world.damage_disk(host);
     sleep(duration).await;
     world.start(host).await;
     while world.hosts[host].is_damaged() {
         // Retry, because another task may be starting the node.
-        if replace(world, host, Duration::ZERO).await {
+        if replace_node(world, host, Duration::ZERO).await {
             return world.count("damaged disks found out");
         }
         sleep(RETRY_INTERVAL).await;
@@ -150,16 +150,16 @@ async fn cut_one_way(world: &World, from: Target, to: HostId, duration: Duration
     world.network.uncut(from, to);
 }
 
-async fn storm(world: &World, duration: Duration) {
+async fn degrade_network(world: &World, duration: Duration) {
     world.count("storms");
-    world.network.begin_storm();
+    world.network.degrade_links();
     sleep(duration).await;
-    world.network.end_storm();
+    world.network.restore_links();
 }
 
 /// Skews one clock by `by` milliseconds, then by `-by`, then resets it.
-pub(super) async fn set_clock(world: &World, target: Target, by: i64, duration: Duration) {
-    let Ok(_turn) = world.skewing.try_lock() else { return };
+pub(super) async fn skew_clock(world: &World, target: Target, by: i64, duration: Duration) {
+    let Ok(_turn) = world.clock_skew_lock.try_lock() else { return };
     let Some(host) = world.resolve(target) else { return };
     world.count("clocks attacked");
     for off in [by, -by, 0] {
@@ -178,7 +178,7 @@ async fn transfer_leader(world: &World, to: Option<HostId>) {
     }
 }
 
-async fn snapshot(world: &World, target: Target) {
+async fn take_snapshot(world: &World, target: Target) {
     let Some(host) = world.resolve(target) else { return };
     if let Some(running) = world.hosts[host].running() {
         // A node that is stopping takes no snapshot, so errors are ignored.
@@ -189,20 +189,20 @@ async fn snapshot(world: &World, target: Target) {
 /// Adds a fourth node, promotes it and removes it. Its disk is erased only after a leader confirms
 /// the removal, because a node that may still be a voter must not lose its disk.
 async fn add_and_remove_member(world: &World, duration: Duration) {
-    let Ok(_turn) = world.temporary_member.try_lock() else { return };
+    let Ok(_turn) = world.temp_member_lock.try_lock() else { return };
     if world.hosts[TEMPORARY_HOST].running().is_some() {
         return;
     }
     world.start(TEMPORARY_HOST).await;
-    world.enrol(TEMPORARY_HOST, Standing::Learner).await;
+    world.enrol(TEMPORARY_HOST, MembershipStatus::Learner).await;
     let id = world.hosts[TEMPORARY_HOST].node_id();
-    if !change(world, Change::Promote(id), Standing::Voter).await {
+    if !change(world, Change::Promote(id), MembershipStatus::Voter).await {
         return;
     }
     world.count("guests with a vote");
     world.event(format!("guest {id} has a vote"));
     sleep(duration).await;
-    if change(world, Change::Remove(id), Standing::Absent).await {
+    if change(world, Change::Remove(id), MembershipStatus::Absent).await {
         world.count("guests removed");
         world.event(format!("guest {id} is removed"));
         world.hosts[TEMPORARY_HOST].lose_disk();
@@ -210,7 +210,7 @@ async fn add_and_remove_member(world: &World, duration: Duration) {
 }
 
 /// Retries a membership change through random members. Returns whether it succeeded in time.
-async fn change(world: &World, change: Change, becomes: Standing) -> bool {
+async fn change(world: &World, change: Change, becomes: MembershipStatus) -> bool {
     let mut rng = Rng::with_seed(world.seed);
     let trying = async {
         loop {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use fastrand::Rng;
 use futures::FutureExt;
 use futures::future::Shared;
-use keystead_raft::seams::{Clock, Store};
+use keystead_raft::traits::{Clock, Store};
 use keystead_raft::{Format, Member, Node, NodeOptions, Role, SimStore, SnapshotStore, StartError};
 use keystead_types::{Incarnation, NodeId};
 use tokio::sync::oneshot;
@@ -37,7 +37,7 @@ struct State {
     // A task is starting the node, so no other task may start it.
     starting: bool,
     // The disk's next sync was set to fail.
-    failing: bool,
+    has_sync_fault: bool,
     // The disk has lost synced writes, and no node has started on it since.
     damaged: bool,
 }
@@ -70,7 +70,7 @@ impl Host {
     pub(super) fn new(
         id: HostId,
         seed: u64,
-        began: Instant,
+        sim_start: Instant,
         cluster: Arc<Cluster>,
         network: Arc<Network>,
         next_boot_id: Arc<AtomicU64>,
@@ -78,9 +78,10 @@ impl Host {
         let mut rng = Rng::with_seed(derive_seed(seed, &[u64::MAX, id as u64]));
         let (node_id, disk) = (NodeId(rng.u64(1..)), empty_disk(&mut rng));
         let (snapshots, running, starting) = (None, None, false);
-        let (failing, damaged) = (false, false);
-        let state = State { rng, node_id, disk, snapshots, running, starting, failing, damaged };
-        let (clock, state) = (HostClock::new(began), Mutex::new(state));
+        let (has_sync_fault, damaged) = (false, false);
+        let state =
+            State { rng, node_id, disk, snapshots, running, starting, has_sync_fault, damaged };
+        let (clock, state) = (HostClock::new(sim_start), Mutex::new(state));
         Self { id, clock, cluster, network, next_boot_id, state }
     }
 
@@ -111,7 +112,7 @@ impl Host {
             let snapshots = state.snapshots.as_ref().map(SnapshotStore::after_crash);
             self.options(&state, boot_id, snapshots.unwrap_or_else(SnapshotStore::in_memory))
         };
-        self.network.begin(self.id, boot_id);
+        self.network.begin_boot(self.id, boot_id);
         let started = Node::start(options).await;
         let mut state = self.lock();
         state.starting = false;
@@ -126,15 +127,15 @@ impl Host {
 
     /// Simulates a power failure. Returns the node that was running, if any.
     pub(super) fn crash(&self) -> Option<RunningNode> {
-        self.end(false)
+        self.end_boot(false)
     }
 
     /// Kills the node and drops some of the disk's most recently synced writes.
     pub(super) fn damage_disk(&self) -> Option<RunningNode> {
-        self.end(true)
+        self.end_boot(true)
     }
 
-    fn end(&self, damaged: bool) -> Option<RunningNode> {
+    fn end_boot(&self, damaged: bool) -> Option<RunningNode> {
         let mut state = self.lock();
         let (ended, _end) = state.running.take()?;
         let disk = Arc::clone(&state.disk);
@@ -143,8 +144,8 @@ impl Host {
         state.damaged |= damaged;
         state.snapshots = Some(ended.node.snapshots_after_crash());
         state.disk = Arc::new(Disk::new(survived, state.rng.fork()));
-        state.failing = false;
-        self.network.end(self.id);
+        state.has_sync_fault = false;
+        self.network.end_boot(self.id);
         // The node is already cut off from the disk and the network; this only ends its tasks.
         let node = Arc::clone(&ended.node);
         tokio::spawn(async move { node.shutdown().await });
@@ -173,14 +174,14 @@ impl Host {
         if state.running.is_none() {
             return false;
         }
-        state.failing = true;
-        state.disk.fail();
+        state.has_sync_fault = true;
+        state.disk.fail_next_sync();
         true
     }
 
     /// Returns whether the node may have stopped because of an injected sync failure.
-    pub(super) fn is_failing(&self) -> bool {
-        self.lock().failing
+    pub(super) fn has_sync_fault(&self) -> bool {
+        self.lock().has_sync_fault
     }
 
     /// Returns whether a node may refuse to start because its disk has lost synced writes.

@@ -7,29 +7,29 @@ use keystead_raft::Status;
 use keystead_state::View;
 use keystead_types::{NodeId, UnixMillis};
 
-use super::commands::created_at;
+use super::commands::creation_index;
 use super::network::{BootId, HostId};
 
 /// The interval between state digests, in log entries. Short, so that hosts digest equal indexes.
 const DIGEST_INTERVAL: u64 = 32;
-/// The number of recent acknowledgements that each read is checked against. [`Ledger::check_all`]
+/// The number of recent acknowledgements that each read is checked against. [`Ledger::check_all_acks`]
 /// periodically checks all of them.
 const RECENT_ACKS: usize = 20;
 /// How far the replicated clock may differ from the true time.
-const CLOCK_BOUND_MS: u64 = 2000;
+const MAX_CLOCK_SKEW_MS: u64 = 2000;
 
 /// Everything that was observed during one run.
 #[derive(Default)]
 pub(super) struct Ledger {
-    acknowledged: Vec<Acknowledged>,
+    acknowledged: Vec<Ack>,
     // The highest index that any client has seen, in an acknowledgement or in a read.
-    highest_seen: u64,
+    highest_index: u64,
     // The index at which each account was created, according to the first View that showed it.
-    created: BTreeMap<u64, u64>,
+    creation_indexes: BTreeMap<u64, u64>,
     digests: BTreeMap<u64, Digest>,
     snapshots: BTreeMap<u64, [u8; 32]>,
     // The indexes at which a host compared its state with that of another.
-    compared: BTreeSet<(HostId, u64)>,
+    comparisons: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
     last_votes: BTreeMap<HostId, (BootId, Vote)>,
     observations: BTreeMap<HostId, Observation>,
@@ -41,8 +41,8 @@ pub(super) struct Ledger {
 pub(super) type Vote = (u64, NodeId);
 
 #[derive(Clone, Copy)]
-struct Acknowledged {
-    number: u64,
+struct Ack {
+    account: u64,
     index: u64,
 }
 
@@ -62,7 +62,7 @@ struct Observation {
 #[derive(Clone, Copy)]
 pub(super) struct ReadFloor {
     acknowledged: usize,
-    highest_seen: u64,
+    highest_index: u64,
 }
 
 impl Ledger {
@@ -76,35 +76,35 @@ impl Ledger {
     }
 
     /// Returns the number of terms that had a leader.
-    pub(super) fn terms(&self) -> usize {
+    pub(super) fn term_count(&self) -> usize {
         self.terms.len()
     }
 
     /// Returns how often members compared their states.
-    pub(super) fn comparisons(&self) -> usize {
-        self.compared.len()
+    pub(super) fn comparison_count(&self) -> usize {
+        self.comparisons.len()
     }
 
     /// Returns the number of acknowledged commands.
-    pub(super) fn acknowledged(&self) -> usize {
+    pub(super) fn ack_count(&self) -> usize {
         self.acknowledged.len()
     }
 
     /// Records that a node with this View acknowledged a command. If `proposed_at` is set, also
     /// checks that the replicated clock has caught up with that true time.
-    pub(super) fn acknowledge(
+    pub(super) fn record_ack(
         &mut self,
-        number: u64,
+        account: u64,
         index: u64,
         view: &View,
         proposed_at: Option<UnixMillis>,
     ) {
-        let acknowledged = Acknowledged { number, index };
+        let acknowledged = Ack { account, index };
         self.acknowledged.push(acknowledged);
-        self.highest_seen = self.highest_seen.max(index);
-        self.check_one(acknowledged, view, "its own node, at once");
+        self.highest_index = self.highest_index.max(index);
+        self.check_ack(acknowledged, view, "its own node, at once");
         if let Some(at) = proposed_at
-            && view.clock().plus(CLOCK_BOUND_MS) < at
+            && view.clock().plus(MAX_CLOCK_SKEW_MS) < at
         {
             let late = at.0 - view.clock().0;
             self.violation(format!("the replicated clock is {late} ms late at index {index}"));
@@ -113,21 +113,21 @@ impl Ledger {
 
     /// Returns the state that a read which begins now must include.
     pub(super) fn read_floor(&self) -> ReadFloor {
-        ReadFloor { acknowledged: self.acknowledged.len(), highest_seen: self.highest_seen }
+        ReadFloor { acknowledged: self.acknowledged.len(), highest_index: self.highest_index }
     }
 
     /// Checks that a read's View includes everything that any client saw before the read began.
     pub(super) fn read(&mut self, host: HostId, before: ReadFloor, view: &View) {
-        if view.applied() < before.highest_seen {
-            let (applied, highest_seen) = (view.applied(), before.highest_seen);
+        if view.applied() < before.highest_index {
+            let (applied, highest_index) = (view.applied(), before.highest_index);
             self.violation(format!(
-                "a stale read: host {host} gave index {applied} after {highest_seen} was known"
+                "a stale read: host {host} gave index {applied} after {highest_index} was known"
             ));
         }
         for at in before.acknowledged.saturating_sub(RECENT_ACKS)..before.acknowledged {
-            self.check_one(self.acknowledged[at], view, "a read");
+            self.check_ack(self.acknowledged[at], view, "a read");
         }
-        self.highest_seen = self.highest_seen.max(view.applied());
+        self.highest_index = self.highest_index.max(view.applied());
     }
 
     /// Checks a node's status and View. May be called at any time; `now` is the true time.
@@ -142,7 +142,7 @@ impl Ledger {
         self.check_leader(host, boot_id, status);
         if let Some(comparison) = &status.comparison {
             if comparison.digests.len() > 1 {
-                self.compared.insert((host, comparison.index));
+                self.comparisons.insert((host, comparison.index));
             }
             if comparison.differing().next().is_some() {
                 self.violation(format!("host {host} finds that states differ: {comparison:?}"));
@@ -162,27 +162,27 @@ impl Ledger {
         if let Some(last) = last {
             self.check_progress(host, &last, view);
         }
-        if view.clock() > now.plus(CLOCK_BOUND_MS) {
+        if view.clock() > now.plus(MAX_CLOCK_SKEW_MS) {
             let early = view.clock().0 - now.0;
             self.violation(format!("host {host}'s replicated clock is {early} ms early"));
         }
         if view.applied().is_multiple_of(DIGEST_INTERVAL) {
-            self.compare(host, view);
+            self.compare_state(host, view);
         }
     }
 
     /// Checks that the View includes every command acknowledged at or below its index.
-    pub(super) fn check_all(&mut self, view: &View, whose: &str) {
+    pub(super) fn check_all_acks(&mut self, view: &View, whose: &str) {
         for at in 0..self.acknowledged.len() {
             let acknowledged = self.acknowledged[at];
             if acknowledged.index <= view.applied() {
-                self.check_one(acknowledged, view, whose);
+                self.check_ack(acknowledged, view, whose);
             }
         }
     }
 
     /// Compares a host's state with that of other hosts at the same index.
-    pub(super) fn compare(&mut self, host: HostId, view: &View) {
+    pub(super) fn compare_state(&mut self, host: HostId, view: &View) {
         let (index, value) = (view.applied(), digest(view));
         let first = self.digests.entry(index).or_insert(Digest { host, value });
         if first.value != value {
@@ -193,19 +193,19 @@ impl Ledger {
 
     /// Checks that the command is in the View, at the same index as in every other View. That index
     /// must equal the acknowledged one, or be lower if a retry was acknowledged.
-    fn check_one(&mut self, acknowledged: Acknowledged, view: &View, whose: &str) {
-        let Acknowledged { number, index } = acknowledged;
-        let Some(at) = created_at(view, number) else {
+    fn check_ack(&mut self, acknowledged: Ack, view: &View, whose: &str) {
+        let Ack { account, index } = acknowledged;
+        let Some(at) = creation_index(view, account) else {
             let applied = view.applied();
             return self.violation(format!(
-                "lost: account {number} was acknowledged at index {index} and is not in the View \
+                "lost: account {account} was acknowledged at index {index} and is not in the View \
                  of {whose} at index {applied}"
             ));
         };
-        let first = *self.created.entry(number).or_insert(at);
+        let first = *self.creation_indexes.entry(account).or_insert(at);
         if first != at || at > index {
             self.violation(format!(
-                "account {number}, acknowledged at index {index}, was created at {first} and at \
+                "account {account}, acknowledged at index {index}, was created at {first} and at \
                  {at}; the latter says {whose}"
             ));
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use keystead_raft::Inbox;
-use keystead_raft::seams::Link;
+use keystead_raft::traits::Traffic;
 use keystead_types::NodeId;
 
 use super::derive_seed;
@@ -30,9 +30,9 @@ struct State {
     inboxes: BTreeMap<HostId, Inbox>,
     // The number of active faults that cut each direction.
     cuts: BTreeMap<(HostId, HostId), u32>,
-    storms: u32,
-    sent: BTreeMap<(HostId, HostId, Link), u64>,
-    snapshots: u64,
+    lossy_faults: u32,
+    sent_counts: BTreeMap<(HostId, HostId, Traffic), u64>,
+    snapshot_count: u64,
 }
 
 /// The delay of one message, and whether it is lost.
@@ -52,14 +52,16 @@ pub(super) enum DeliveryError {
 
 struct LinkQuality {
     max_delay: Duration,
-    loss: f64,
+    loss_rate: f64,
 }
 
-const NORMAL_LINK: LinkQuality = LinkQuality { max_delay: Duration::from_millis(8), loss: 0.002 };
-const LOSSY_LINK: LinkQuality = LinkQuality { max_delay: Duration::from_millis(120), loss: 0.1 };
+const NORMAL_LINK: LinkQuality =
+    LinkQuality { max_delay: Duration::from_millis(8), loss_rate: 0.002 };
+const LOSSY_LINK: LinkQuality =
+    LinkQuality { max_delay: Duration::from_millis(120), loss_rate: 0.1 };
 const MIN_DELAY: Duration = Duration::from_micros(200);
 /// Snapshots are large, so their delay is multiplied by this factor.
-const SNAPSHOT_FACTOR: u32 = 30;
+const SNAPSHOT_DELAY_FACTOR: u32 = 30;
 
 impl Network {
     pub(super) fn new(seed: u64) -> Self {
@@ -67,7 +69,7 @@ impl Network {
     }
 
     /// Registers a new boot of a host, so that the host can send messages.
-    pub(super) fn begin(&self, host: HostId, boot_id: BootId) {
+    pub(super) fn begin_boot(&self, host: HostId, boot_id: BootId) {
         self.lock().boot_ids.insert(host, boot_id);
     }
 
@@ -77,13 +79,13 @@ impl Network {
     }
 
     /// Ends a host's current boot. Its messages in flight no longer arrive.
-    pub(super) fn end(&self, host: HostId) {
+    pub(super) fn end_boot(&self, host: HostId) {
         let mut state = self.lock();
         state.boot_ids.remove(&host);
         state.inboxes.remove(&host);
     }
 
-    pub(super) fn is_current(&self, host: HostId, boot_id: BootId) -> bool {
+    pub(super) fn is_current_boot(&self, host: HostId, boot_id: BootId) -> bool {
         self.lock().boot_ids.get(&host) == Some(&boot_id)
     }
 
@@ -99,42 +101,42 @@ impl Network {
         }
     }
 
-    /// Makes messages slow and lossy until [`Network::end_storm`].
-    pub(super) fn begin_storm(&self) {
-        self.lock().storms += 1;
+    /// Makes messages slow and lossy until [`Network::restore_links`].
+    pub(super) fn degrade_links(&self) {
+        self.lock().lossy_faults += 1;
     }
 
-    /// Ends one [`Network::begin_storm`].
-    pub(super) fn end_storm(&self) {
+    /// Ends one [`Network::degrade_links`].
+    pub(super) fn restore_links(&self) {
         let mut state = self.lock();
-        state.storms = state.storms.saturating_sub(1);
+        state.lossy_faults = state.lossy_faults.saturating_sub(1);
     }
 
     /// Decides the delay and the loss of the next message on a link.
     ///
     /// The random choice depends only on the message's number on its link, so that the order of
     /// tasks that run at the same instant does not affect other links.
-    pub(super) fn delivery(&self, from: HostId, to: HostId, link: Link) -> Delivery {
+    pub(super) fn next_delivery(&self, from: HostId, to: HostId, link: Traffic) -> Delivery {
         let mut state = self.lock();
-        let quality = if state.storms > 0 { LOSSY_LINK } else { NORMAL_LINK };
-        let number = state.sent.entry((from, to, link)).or_default();
+        let quality = if state.lossy_faults > 0 { LOSSY_LINK } else { NORMAL_LINK };
+        let number = state.sent_counts.entry((from, to, link)).or_default();
         *number += 1;
         let way = [from as u64, to as u64, link as u64, *number];
         let mut rng = Rng::with_seed(derive_seed(self.seed, &way));
         // Squaring makes most messages quick and a few slow.
         let slow = quality.max_delay.mul_f64(rng.f64().powi(2));
-        let factor = if link == Link::Snapshot { SNAPSHOT_FACTOR } else { 1 };
-        Delivery { delay: (MIN_DELAY + slow) * factor, lost: rng.f64() < quality.loss }
+        let factor = if link == Traffic::Snapshot { SNAPSHOT_DELAY_FACTOR } else { 1 };
+        Delivery { delay: (MIN_DELAY + slow) * factor, lost: rng.f64() < quality.loss_rate }
     }
 
     /// Counts a snapshot that was sent and installed.
     pub(super) fn count_snapshot(&self) {
-        self.lock().snapshots += 1;
+        self.lock().snapshot_count += 1;
     }
 
     /// Returns the number of snapshots that were sent and installed.
-    pub(super) fn snapshots(&self) -> u64 {
-        self.lock().snapshots
+    pub(super) fn snapshot_count(&self) -> u64 {
+        self.lock().snapshot_count
     }
 
     /// Returns whether a message from this boot of a host can reach host `to` now.
@@ -144,7 +146,7 @@ impl Network {
         state.boot_ids.get(&from.0) == Some(&from.1) && !cut
     }
 
-    /// Returns the inbox and boot id of the node on `host`, unless its id differs from `id`.
+    /// Returns the inbox and boot id of the node on `host`. A given `id` must be its node id.
     pub(super) fn inbox(&self, host: HostId, id: Option<NodeId>) -> Option<(Inbox, BootId)> {
         let state = self.lock();
         let inbox = state.inboxes.get(&host)?;

@@ -69,7 +69,7 @@ pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
     (0..steps)
         .map(|_| Step {
             delay: Duration::from_millis(rng.u64(150..1200)),
-            fault: fault(&mut rng),
+            fault: random_fault(&mut rng),
             duration: Duration::from_millis(rng.u64(200..3000)),
         })
         .collect()
@@ -83,8 +83,8 @@ pub(super) fn clock_offset(rng: &mut Rng) -> i64 {
     if rng.bool() { by } else { -by }
 }
 
-fn fault(rng: &mut Rng) -> Fault {
-    let target = target(rng);
+fn random_fault(rng: &mut Rng) -> Fault {
+    let target = random_target(rng);
     match rng.u32(0..100) {
         0..20 => Fault::Crash(target),
         20..25 => Fault::PowerFailure,
@@ -106,7 +106,7 @@ fn fault(rng: &mut Rng) -> Fault {
     }
 }
 
-fn target(rng: &mut Rng) -> Target {
+fn random_target(rng: &mut Rng) -> Target {
     if rng.bool() { Target::Leader } else { Target::Host(rng.usize(0..MEMBERS)) }
 }
 

@@ -24,7 +24,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 const SKEW_DURATION: Duration = Duration::from_secs(2);
 /// How long an earlier clock skew may still have an effect.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,8 +58,8 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
     let clients = clients::start(&world);
     tokio::select! {
         biased;
-        () = wait_for_violation(&world) => world.end(),
-        () = phases(&world, steps, clients) => {}
+        () = wait_for_violation(&world) => world.stop(),
+        () = run_phases(&world, steps, clients) => {}
     }
     watching.abort();
     Ok(report(&world))
@@ -68,11 +68,11 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
 /// Waits for the first violation. The run ends there, because later violations add little.
 async fn wait_for_violation(world: &World) {
     while world.ledger().violations().is_empty() {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) {
+async fn run_phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) {
     let fault_tasks = faults::execute_plan(world, plan(world.seed, steps)).await;
     world.event("no more faults");
     if timeout(DRAIN_TIMEOUT, all(fault_tasks)).await.is_err() {
@@ -87,7 +87,7 @@ async fn phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) 
     }
     check_liveness(world, 1).await;
     skew_clocks(world).await;
-    world.end();
+    world.stop();
     all(clients).await;
     check_convergence(world).await;
     // Cut the power of all hosts at once, to check that acknowledged commands are on disk.
@@ -106,16 +106,16 @@ async fn all(tasks: Vec<JoinHandle<()>>) {
 /// Checks that there is a leader, and that every member accepts a command and answers a read.
 async fn check_liveness(world: &World, round: u64) {
     let began = Instant::now();
-    while members(world).is_none() {
+    while agreed_members(world).is_none() {
         if began.elapsed() > RECOVERY_TIMEOUT {
             let text =
                 format!("no leader of all within {RECOVERY_TIMEOUT:?}: {}", describe_hosts(world));
             return world.ledger().violation(text);
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
     world.event(format!("a leader after {:?}", began.elapsed()));
-    for (host, running) in members(world).unwrap_or_default() {
+    for (host, running) in agreed_members(world).unwrap_or_default() {
         let number = round * 1000 + host as u64 + 1;
         let limit = Instant::now() + RECOVERY_TIMEOUT;
         let proposed = timeout(RECOVERY_TIMEOUT, clients::propose(world, number, &running)).await;
@@ -133,7 +133,7 @@ async fn check_liveness(world: &World, round: u64) {
 }
 
 /// Returns the members that the leader lists, if all of them run and follow that leader.
-fn members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
+fn agreed_members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
     let leader = world.hosts[world.leader()?].running()?.node.status();
     let member = |id| {
         let host = world.hosts.iter().find(|host| host.node_id() == id)?;
@@ -158,7 +158,8 @@ fn describe_hosts(world: &World) -> String {
         });
         let shows_members = running.is_leader() || !is_led;
         let members = members.filter(|_| shows_members).collect::<Vec<_>>().join(" and ");
-        let (id, term, last) = (status.node_id, status.term, status.last_log.unwrap_or_default());
+        let (id, term, last) =
+            (status.node_id, status.term, status.last_log_index.unwrap_or_default());
         format!(
             "host {} is {id} with entry {last}, follows {leader} in term {term} {members}",
             host.id
@@ -171,12 +172,12 @@ fn describe_hosts(world: &World) -> String {
 async fn skew_clocks(world: &World) {
     sleep(CLOCK_SETTLE_TIME).await;
     world.event("only clocks go wrong");
-    world.set_calm(true);
+    world.set_only_clock_faults(true);
     let mut rng = Rng::with_seed(derive_seed(world.seed, &[4]));
     for target in [Target::Leader, Target::Host(rng.usize(0..TEMPORARY_HOST))] {
-        faults::set_clock(world, target, clock_offset(&mut rng), SKEW_DURATION).await;
+        faults::skew_clock(world, target, clock_offset(&mut rng), SKEW_DURATION).await;
     }
-    world.set_calm(false);
+    world.set_only_clock_faults(false);
 }
 
 /// Checks that all members reach the same state, and that it includes the acknowledged commands.
@@ -184,7 +185,7 @@ async fn check_convergence(world: &World) {
     let began = Instant::now();
     let applied = |(_, running): &(HostId, RunningNode)| running.node.status().applied;
     loop {
-        let members = members(world).unwrap_or_default();
+        let members = agreed_members(world).unwrap_or_default();
         let first = members.first().and_then(applied);
         if first.is_some() && members.iter().all(|member| applied(member) == first) {
             break;
@@ -192,23 +193,23 @@ async fn check_convergence(world: &World) {
         if began.elapsed() > RECOVERY_TIMEOUT {
             return world.ledger().violation("the members do not come to the same index");
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
-    for (host, running) in members(world).unwrap_or_default() {
+    for (host, running) in agreed_members(world).unwrap_or_default() {
         let (view, mut ledger) = (running.node.view(), world.ledger());
         let before = ledger.read_floor();
         ledger.read(host, before, &view);
-        ledger.compare(host, &view);
+        ledger.compare_state(host, &view);
     }
 }
 
 fn report(world: &World) -> Report {
     let (mut counts, trace, digest) = world.trace_summary();
     let ledger = world.ledger();
-    counts.insert("terms with a leader", ledger.terms() as u64);
-    counts.insert("commands acknowledged", ledger.acknowledged() as u64);
-    counts.insert("states compared", ledger.comparisons() as u64);
-    counts.insert("snapshots sent", world.network.snapshots());
+    counts.insert("terms with a leader", ledger.term_count() as u64);
+    counts.insert("commands acknowledged", ledger.ack_count() as u64);
+    counts.insert("states compared", ledger.comparison_count() as u64);
+    counts.insert("snapshots sent", world.network.snapshot_count());
     let violations = ledger.violations().to_vec();
     Report { seed: world.seed, counts, violations, trace, digest }
 }

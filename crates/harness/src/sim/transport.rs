@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use futures::{StreamExt, future, stream};
 use keystead_crypto::seal::SealedRoot;
-use keystead_raft::seams::{
-    AppendRequest, AppendRequests, AppendResponse, AppendResponses, Cancel, Confirmation, Link,
+use keystead_raft::traits::{
+    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal, Confirmation,
     NoAnswer, Peer, PeerSnapshot, Pipeline, Proposal, RpcError, SnapshotResponse, StreamingError,
-    TransferRequest, TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
+    Traffic, TransferRequest, TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
 };
 use keystead_raft::{
-    AckReport, Change, ChangeError, Inbox, IncomingSnapshot, MemberInfo, NextRoot, NotLeading,
-    ProposeError, SnapshotData, Standing,
+    AckReport, Change, ChangeError, Inbox, IncomingSnapshot, MemberInfo, MembershipStatus,
+    NextRoot, NotLeader, ProposeError, SnapshotData,
 };
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::NodeId;
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::network::{BootId, DeliveryError, HostId, Network};
 
 /// The time after which a silent connection is considered lost.
-const KEEP_ALIVE: Duration = Duration::from_secs(2);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before a lost message of a stream is retransmitted.
 const RESEND_AFTER: Duration = Duration::from_millis(200);
 
@@ -44,7 +44,7 @@ pub(super) struct SimTransport {
 }
 
 impl Transport for SimTransport {
-    fn peer(&self, node_id: Option<NodeId>, address: &str, link: Link) -> Box<dyn Peer> {
+    fn peer(&self, node_id: Option<NodeId>, address: &str, link: Traffic) -> Box<dyn Peer> {
         let to = address.strip_prefix("host-").and_then(|number| number.parse().ok());
         Box::new(SimPeer {
             caller: self.node_id,
@@ -67,13 +67,13 @@ struct Route {
     from: (HostId, BootId),
     to: HostId,
     node_id: Option<NodeId>,
-    link: Link,
+    link: Traffic,
 }
 
 impl Route {
     /// Delivers a request, and returns the receiver's inbox and boot id.
     async fn deliver_request(&self) -> Result<(Inbox, BootId), DeliveryError> {
-        let delivery = self.network.delivery(self.from.0, self.to, self.link);
+        let delivery = self.network.next_delivery(self.from.0, self.to, self.link);
         sleep(delivery.delay).await;
         if delivery.lost || !self.network.can_reach(self.from, self.to) {
             return Err(DeliveryError::Dropped);
@@ -83,9 +83,9 @@ impl Route {
 
     /// Delivers the response from the receiver's boot `boot_id`.
     async fn deliver_response(&self, boot_id: BootId) -> Result<(), DeliveryError> {
-        let delivery = self.network.delivery(self.to, self.from.0, self.link);
+        let delivery = self.network.next_delivery(self.to, self.from.0, self.link);
         sleep(delivery.delay).await;
-        if !self.network.is_current(self.to, boot_id) {
+        if !self.network.is_current_boot(self.to, boot_id) {
             return Err(DeliveryError::Refused);
         }
         let passes = !delivery.lost && self.network.can_reach((self.to, boot_id), self.from.0);
@@ -97,9 +97,9 @@ impl Route {
     async fn deliver_stream_message(&self, boot_id: BootId, outbound: bool) -> bool {
         let ends = (self.from, (self.to, boot_id));
         let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
-        let delivery = self.network.delivery(from.0, to.0, self.link);
+        let delivery = self.network.next_delivery(from.0, to.0, self.link);
         sleep(if delivery.lost { delivery.delay + RESEND_AFTER } else { delivery.delay }).await;
-        self.network.can_reach(from, to.0) && self.network.is_current(to.0, to.1)
+        self.network.can_reach(from, to.0) && self.network.is_current_boot(to.0, to.1)
     }
 
     /// Sends a request and waits for the response. Delivery continues if the caller cancels.
@@ -124,7 +124,7 @@ impl Route {
                 Ok(said) => said,
                 Err(DeliveryError::Refused) => Err(NoAnswer("nobody is there".into())),
                 Err(DeliveryError::Dropped) => {
-                    sleep_until(began + KEEP_ALIVE).await;
+                    sleep_until(began + KEEP_ALIVE_TIMEOUT).await;
                     Err(NoAnswer("the connection is lost".into()))
                 }
             };
@@ -174,7 +174,7 @@ impl Peer for SimPeer {
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
-        cancel: Cancel,
+        cancel: CancelSignal,
         limit: Duration,
     ) -> Result<SnapshotResponse, StreamingError> {
         let mut bytes = Vec::new();
@@ -210,7 +210,7 @@ impl Peer for SimPeer {
         self.route.call(limit, move |inbox| async move { inbox.confirm(vote).await }).await
     }
 
-    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer> {
+    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
         self.route.call(limit, move |inbox| async move { inbox.read_index(limit).await }).await
     }
 
@@ -275,11 +275,11 @@ impl Peer for SimPeer {
         &self,
         change: Change,
         limit: Duration,
-    ) -> Result<Result<Standing, ChangeError>, NoAnswer> {
+    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer> {
         let caller = self.caller;
         let call = move |inbox: Inbox| async move {
             // A caller that is a member has already looked for the leader itself.
-            let is_member = inbox.standing(caller) != Standing::Absent;
+            let is_member = inbox.membership_status(caller) != MembershipStatus::Absent;
             Ok(inbox.change(change, is_member).await)
         };
         self.route.call(limit, call).await
@@ -298,7 +298,7 @@ impl Pipeline for SimPeer {
             Ok(there) => there,
             Err(DeliveryError::Refused) => return Err(NoAnswer("nobody is there".into()).into()),
             Err(DeliveryError::Dropped) => {
-                sleep_until(began + limit.min(KEEP_ALIVE)).await;
+                sleep_until(began + limit.min(KEEP_ALIVE_TIMEOUT)).await;
                 return Err(NoAnswer("no connection".into()).into());
             }
         };
@@ -326,7 +326,7 @@ impl Pipeline for SimPeer {
                     Some(Err(error)) => error,
                     None if !broken.load(Ordering::Relaxed) => return None,
                     Some(Ok(_)) | None => {
-                        sleep(KEEP_ALIVE).await;
+                        sleep(KEEP_ALIVE_TIMEOUT).await;
                         NoAnswer("the connection is lost".into())
                     }
                 };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use fastrand::Rng;
-use keystead_raft::Standing;
+use keystead_raft::MembershipStatus;
 use keystead_types::UnixMillis;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,7 +21,7 @@ use super::plan::{MEMBERS, Target};
 use super::transport::address;
 
 /// The interval at which all nodes are observed.
-const TICK: Duration = Duration::from_millis(10);
+const TICK_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of ticks between checks of all acknowledged commands against every View.
 const FULL_CHECK_TICKS: u32 = 100;
 /// The pause between two enrolment steps of a joining node.
@@ -34,18 +34,18 @@ pub(super) struct World {
     pub(super) network: Arc<Network>,
     pub(super) hosts: Vec<Host>,
     /// Held until a lost disk's node is replaced, so that only one disk is lost at a time.
-    pub(super) replacing: tokio::sync::Mutex<()>,
+    pub(super) disk_loss_lock: tokio::sync::Mutex<()>,
     /// Held while a clock is skewed, so that only one clock is wrong at a time.
-    pub(super) skewing: tokio::sync::Mutex<()>,
+    pub(super) clock_skew_lock: tokio::sync::Mutex<()>,
     /// Held while the temporary member exists, even if its host is down, so there is only one.
-    pub(super) temporary_member: tokio::sync::Mutex<()>,
+    pub(super) temp_member_lock: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
-    began: Instant,
+    sim_start: Instant,
     ledger: Mutex<Ledger>,
     trace: Mutex<Trace>,
-    over: AtomicBool,
+    stopped: AtomicBool,
     // Set when no fault but clock skew is active, so the replicated clock must be up to date.
-    calm: AtomicBool,
+    only_clock_faults: AtomicBool,
 }
 
 /// The events of a run, in order.
@@ -59,25 +59,25 @@ struct Trace {
 impl World {
     /// Creates a Region with `members` hosts, plus one host for the temporary member.
     pub(super) fn new(seed: u64, members: usize) -> Result<Arc<Self>> {
-        let (began, network) = (Instant::now(), Arc::new(Network::new(seed)));
+        let (sim_start, network) = (Instant::now(), Arc::new(Network::new(seed)));
         let (cluster, next_boot_id) = (Arc::new(Cluster::new()?), Arc::default());
         let host = |id| {
             let (cluster, network) = (Arc::clone(&cluster), Arc::clone(&network));
-            Host::new(id, seed, began, cluster, network, Arc::clone(&next_boot_id))
+            Host::new(id, seed, sim_start, cluster, network, Arc::clone(&next_boot_id))
         };
         Ok(Arc::new(Self {
             seed,
             hosts: (0..=members).map(host).collect(),
             network,
-            replacing: tokio::sync::Mutex::default(),
-            skewing: tokio::sync::Mutex::default(),
-            temporary_member: tokio::sync::Mutex::default(),
+            disk_loss_lock: tokio::sync::Mutex::default(),
+            clock_skew_lock: tokio::sync::Mutex::default(),
+            temp_member_lock: tokio::sync::Mutex::default(),
             cluster,
-            began,
+            sim_start,
             ledger: Mutex::default(),
             trace: Mutex::default(),
-            over: AtomicBool::new(false),
-            calm: AtomicBool::new(false),
+            stopped: AtomicBool::new(false),
+            only_clock_faults: AtomicBool::new(false),
         }))
     }
 
@@ -88,10 +88,10 @@ impl World {
             let first = self.hosts[0].running();
             let first = first.ok_or_else(|| anyhow::anyhow!("the first node does not run"))?;
             first.node.initialize().await?;
-            first.node.propose(self.cluster.initialise()).await?;
+            first.node.propose(self.cluster.init_command()).await?;
             for host in 1..self.hosts.len() - 1 {
                 self.start(host).await;
-                self.enrol(host, Standing::Voter).await;
+                self.enrol(host, MembershipStatus::Voter).await;
             }
             Ok(())
         };
@@ -136,17 +136,17 @@ impl World {
 
     /// Adds a host's node to the cluster, retrying without limit. A temporary member that rejoins
     /// may still be a voter if its removal failed; if it was removed, its disk is erased first.
-    pub(super) async fn enrol(&self, host: HostId, until: Standing) {
+    pub(super) async fn enrol(&self, host: HostId, until: MembershipStatus) {
         let seeds: Vec<String> = (0..MEMBERS).filter(|id| *id != host).map(address).collect();
-        while !self.is_over() {
+        while !self.is_stopped() {
             if let Some(running) = self.hosts[host].running() {
-                let learner = until == Standing::Learner;
+                let learner = until == MembershipStatus::Learner;
                 let standing = running.call(running.node.enrol(&seeds, learner)).await;
-                if standing == Some(Ok(until)) || standing == Some(Ok(Standing::Voter)) {
+                if standing == Some(Ok(until)) || standing == Some(Ok(MembershipStatus::Voter)) {
                     return;
                 }
             }
-            if self.has_left(host) && self.hosts[host].lose_disk() {
+            if self.was_removed(host) && self.hosts[host].lose_disk() {
                 self.start(host).await;
             }
             sleep(ENROL_INTERVAL).await;
@@ -154,7 +154,7 @@ impl World {
     }
 
     /// Returns whether the cluster removed this host's node, even if no response confirmed it.
-    fn has_left(&self, host: HostId) -> bool {
+    fn was_removed(&self, host: HostId) -> bool {
         let id = self.hosts[host].node_id();
         let others = self.hosts.iter().filter(|other| other.id != host);
         others.filter_map(Host::running).any(|other| other.node.inbox().is_removed(id))
@@ -174,7 +174,7 @@ impl World {
                 let mut ledger = self.ledger();
                 ledger.observe(host.id, running.boot_id, &status, &view, self.now());
                 if tick.is_multiple_of(FULL_CHECK_TICKS) {
-                    ledger.check_all(&view, &format!("host {}", host.id));
+                    ledger.check_all_acks(&view, &format!("host {}", host.id));
                 }
                 drop(ledger);
                 let vote = (status.term, status.node_id);
@@ -183,12 +183,12 @@ impl World {
                     self.event(format!("host {} leads term {}", host.id, status.term));
                 }
             }
-            sleep(TICK).await;
+            sleep(TICK_INTERVAL).await;
         }
     }
 
     fn handle_stopped_node(&self, host: &Host, reason: &str) {
-        if host.is_failing() {
+        if host.has_sync_fault() {
             self.count("disks failed");
         } else {
             self.ledger().violation(format!("host {} stopped by itself: {reason}", host.id));
@@ -226,12 +226,12 @@ impl World {
 
     /// Returns the true time.
     pub(super) fn now(&self) -> UnixMillis {
-        true_time(self.began)
+        true_time(self.sim_start)
     }
 
     /// Adds a line to the trace.
     pub(super) fn event(&self, what: impl AsRef<str>) {
-        let line = format!("{:9.3} s  {}", self.began.elapsed().as_secs_f64(), what.as_ref());
+        let line = format!("{:9.3} s  {}", self.sim_start.elapsed().as_secs_f64(), what.as_ref());
         let mut trace = self.trace();
         trace.hasher.write(line.as_bytes());
         trace.lines.push(line);
@@ -248,20 +248,20 @@ impl World {
         (trace.counts.clone(), trace.lines.clone(), trace.hasher.finish())
     }
 
-    pub(super) fn end(&self) {
-        self.over.store(true, Ordering::Relaxed);
+    pub(super) fn stop(&self) {
+        self.stopped.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_over(&self) -> bool {
-        self.over.load(Ordering::Relaxed)
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_calm(&self, calm: bool) {
-        self.calm.store(calm, Ordering::Relaxed);
+    pub(super) fn set_only_clock_faults(&self, only_clock_faults: bool) {
+        self.only_clock_faults.store(only_clock_faults, Ordering::Relaxed);
     }
 
-    pub(super) fn is_calm(&self) -> bool {
-        self.calm.load(Ordering::Relaxed)
+    pub(super) fn has_only_clock_faults(&self) -> bool {
+        self.only_clock_faults.load(Ordering::Relaxed)
     }
 
     fn trace(&self) -> MutexGuard<'_, Trace> {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::unsupported;
 
 /// Valid actions that are not the name of an implemented operation.
-const OTHER_ACTIONS: [&str; 14] = [
+const NON_OPERATION_ACTIONS: [&str; 14] = [
     "iam:PassRole",
     "iam:SetSecurityTokenServicePreferences",
     "iam:UpdateCloudFrontPublicKey",
@@ -70,15 +70,15 @@ pub(super) fn count_entities(view: &View, account: AccountId) -> usize {
 
 /// Returns a warning for each KMS, IAM or STS action that a declared policy names but that does not
 /// exist. Like AWS, Keystead still accepts such policies.
-pub(super) fn unknown_actions(wanted: &DeclaredState) -> Vec<String> {
+pub(super) fn unknown_actions(desired: &DeclaredState) -> Vec<String> {
     let known = known_actions();
     let mut warnings = Vec::new();
-    for account in &wanted.accounts {
-        for (place, text) in documents(account) {
+    for account in &desired.accounts {
+        for (place, text) in policy_documents(account) {
             let Ok(document) = serde_json::from_str(text) else { continue };
             let mut named = BTreeSet::new();
             collect_actions(&document, &mut named);
-            let unknown = named.into_iter().filter(|pattern| is_unknown(pattern, &known));
+            let unknown = named.into_iter().filter(|pattern| is_unknown_action(pattern, &known));
             warnings.extend(unknown.map(|pattern| {
                 format!("account {}, {place}: there is no action {pattern}", account.id)
             }));
@@ -95,11 +95,11 @@ fn known_actions() -> Vec<String> {
         .chain(named("iam", keystead_api::iam_operations()))
         .chain(named("sts", keystead_api::sts_operations()))
         .chain(unsupported::actions().map(str::to_owned))
-        .chain(OTHER_ACTIONS.map(str::to_owned))
+        .chain(NON_OPERATION_ACTIONS.map(str::to_owned))
         .collect()
 }
 
-fn is_unknown(pattern: &str, known: &[String]) -> bool {
+fn is_unknown_action(pattern: &str, known: &[String]) -> bool {
     let service = pattern.split(':').next().unwrap_or_default().to_ascii_lowercase();
     ["kms", "iam", "sts"].contains(&service.as_str())
         && !known.iter().any(|action| matches_action(pattern, action))
@@ -120,7 +120,7 @@ fn collect_actions(document: &Value, into: &mut BTreeSet<String>) {
 }
 
 /// Returns the policy documents of an account, each with a label for messages.
-fn documents(account: &DeclaredAccount) -> Vec<(String, &str)> {
+fn policy_documents(account: &DeclaredAccount) -> Vec<(String, &str)> {
     let mut all: Vec<(String, &str)> = Vec::new();
     for policy in &account.policies {
         all.push((format!("policy {}", policy.name), &policy.document));

@@ -2,52 +2,52 @@
 
 use keystead_admin_api::proto::{DeclaredGroup, DeclaredPolicy, DeclaredRole, DeclaredUser};
 use keystead_api::iam;
-use keystead_region::naming;
-use keystead_state::limits::{POLICY_VERSIONS, ROLE_SESSION_SECONDS};
+use keystead_region::policy_text;
+use keystead_state::limits::{MAX_POLICY_VERSIONS, ROLE_SESSION_SECONDS};
 use keystead_state::{ManagedPolicy, Permissions, Role, User};
 use keystead_types::{GroupName, IamPath, PolicyName, RoleName, UserName};
 
-use super::planner::{AccountPlanner, permissions, tag_text};
+use super::planner::{AccountPlanner, format_tags, permissions};
 use super::step::{Entity, Kind, Step};
 use super::{document, requests};
 use crate::iam::documents;
 
 impl AccountPlanner<'_, '_, '_> {
-    pub(super) fn policy(&mut self, wanted: &DeclaredPolicy) {
-        let entity = Entity::new(Kind::Policy, &wanted.name);
-        let document = self.ok_or_report(&entity, documents::validate_managed(&wanted.document));
-        let (name, path) = (self.name::<PolicyName>(&entity), self.path(&entity, &wanted.path));
+    pub(super) fn plan_policy(&mut self, desired: &DeclaredPolicy) {
+        let entity = Entity::new(Kind::Policy, &desired.name);
+        let document = self.ok_or_report(&entity, documents::validate_managed(&desired.document));
+        let (name, path) = (self.name::<PolicyName>(&entity), self.path(&entity, &desired.path));
         let (Some(name), Some(path), Some(document)) = (name, path, document) else { return };
         let Some(found) = self.view.managed_policy_named(self.account, &name) else {
             let request = iam::CreatePolicyRequest {
-                policy_name: Some(wanted.name.clone()),
+                policy_name: Some(desired.name.clone()),
                 path: Some(path.to_string()),
-                description: non_empty(&wanted.description),
+                description: non_empty(&desired.description),
                 policy_document: Some(document),
-                tags: requests::tags(&wanted.tags),
+                tags: requests::tags(&desired.tags),
             };
-            let mut details = vec![path_detail(&path), description_detail(&wanted.description)];
-            details.push(tags_detail(&wanted.tags));
+            let mut details = vec![path_detail(&path), description_detail(&desired.description)];
+            details.push(tags_detail(&desired.tags));
             let step = self.create(&entity, request).with_detail(join_details(details));
-            self.push(step.after(document::canonical(&wanted.document)));
+            self.push(step.after(document::canonical(&desired.document)));
             return;
         };
         self.reject_case_mismatch(&entity, &found.arn());
         self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
-        self.reject_change(&entity, "description", &found.description, &wanted.description);
-        self.policy_document(&entity, found, document);
-        self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &wanted.tags);
+        self.reject_change(&entity, "description", &found.description, &desired.description);
+        self.plan_policy_version(&entity, found, document);
+        self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
     }
 
     /// Adds a policy version. At the version limit, first deletes the oldest non-default version.
-    fn policy_document(&mut self, entity: &Entity, found: &ManagedPolicy, wanted: String) {
+    fn plan_policy_version(&mut self, entity: &Entity, found: &ManagedPolicy, desired: String) {
         let old = document::canonical(&found.default_version().policy.text);
-        let new = document::canonical(&wanted);
+        let new = document::canonical(&desired);
         if old == new {
             return;
         }
         let arn = Some(found.arn().to_string());
-        if found.versions.len() >= POLICY_VERSIONS {
+        if found.versions.len() >= MAX_POLICY_VERSIONS {
             let mut others = found.versions.iter().map(|version| version.number);
             if let Some(oldest) = others.find(|number| *number != found.default_version) {
                 let version_id = Some(format!("v{oldest}"));
@@ -59,20 +59,20 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let request = iam::CreatePolicyVersionRequest {
             policy_arn: arn,
-            policy_document: Some(wanted),
+            policy_document: Some(desired),
             set_as_default: Some(true),
         };
         let step = self.change(entity, Box::new(request)).with_detail("document");
         self.push(step.before(old).after(new));
     }
 
-    pub(super) fn group(&mut self, wanted: &DeclaredGroup) {
-        let entity = Entity::new(Kind::Group, &wanted.name);
-        let (name, path) = (self.name::<GroupName>(&entity), self.path(&entity, &wanted.path));
+    pub(super) fn group(&mut self, desired: &DeclaredGroup) {
+        let entity = Entity::new(Kind::Group, &desired.name);
+        let (name, path) = (self.name::<GroupName>(&entity), self.path(&entity, &desired.path));
         let (Some(name), Some(path)) = (name, path) else { return };
-        let declared = permissions(&wanted.permissions);
+        let declared = permissions(&desired.permissions);
         let Some(found) = self.view.group_named(self.account, &name) else {
-            let (group_name, new_path) = (Some(wanted.name.clone()), Some(path.to_string()));
+            let (group_name, new_path) = (Some(desired.name.clone()), Some(path.to_string()));
             let request = iam::CreateGroupRequest { group_name, path: new_path };
             self.push(self.create(&entity, request).with_detail(path_detail(&path)));
             return self.permissions(&entity, &Permissions::default(), declared);
@@ -80,7 +80,7 @@ impl AccountPlanner<'_, '_, '_> {
         self.reject_case_mismatch(&entity, &found.arn());
         if found.path != path {
             let request = iam::UpdateGroupRequest {
-                group_name: Some(wanted.name.clone()),
+                group_name: Some(desired.name.clone()),
                 new_path: Some(path.to_string()),
                 new_group_name: None,
             };
@@ -89,55 +89,60 @@ impl AccountPlanner<'_, '_, '_> {
         self.permissions(&entity, &found.permissions, declared);
     }
 
-    pub(super) fn user(&mut self, wanted: &DeclaredUser) {
-        let entity = Entity::new(Kind::User, &wanted.name);
-        let (name, path) = (self.name::<UserName>(&entity), self.path(&entity, &wanted.path));
+    pub(super) fn plan_user(&mut self, desired: &DeclaredUser) {
+        let entity = Entity::new(Kind::User, &desired.name);
+        let (name, path) = (self.name::<UserName>(&entity), self.path(&entity, &desired.path));
         let (Some(name), Some(path)) = (name, path) else { return };
-        let declared = permissions(&wanted.permissions);
+        let declared = permissions(&desired.permissions);
         let Some(found) = self.view.user_named(self.account, &name) else {
             let request = iam::CreateUserRequest {
                 path: Some(path.to_string()),
-                user_name: Some(wanted.name.clone()),
-                permissions_boundary: self.boundary_arn(&entity, &wanted.boundary),
-                tags: requests::tags(&wanted.tags),
+                user_name: Some(desired.name.clone()),
+                permissions_boundary: self.boundary_arn(&entity, &desired.boundary),
+                tags: requests::tags(&desired.tags),
             };
             let details = vec![
                 path_detail(&path),
-                boundary_detail(&wanted.boundary),
-                tags_detail(&wanted.tags),
+                boundary_detail(&desired.boundary),
+                tags_detail(&desired.tags),
             ];
             let step = self.create(&entity, request).with_detail(join_details(details));
-            self.push(step.depends_on(boundary_policy(&wanted.boundary)));
+            self.push(step.depends_on(boundary_policy(&desired.boundary)));
             self.permissions(&entity, &Permissions::default(), declared);
-            return self.groups(&entity, None, wanted);
+            return self.plan_memberships(&entity, None, desired);
         };
         self.reject_case_mismatch(&entity, &found.arn());
         if found.path != path {
             let request = iam::UpdateUserRequest {
-                user_name: Some(wanted.name.clone()),
+                user_name: Some(desired.name.clone()),
                 new_path: Some(path.to_string()),
                 new_user_name: None,
             };
             self.push(path_change(self.change(&entity, Box::new(request)), &found.path, &path));
         }
-        self.tags(&entity, None, &found.tags, &wanted.tags);
-        let boundary = self.boundary(&entity, found.boundary, &wanted.boundary);
+        self.tags(&entity, None, &found.tags, &desired.tags);
+        let boundary = self.boundary_step(&entity, found.boundary, &desired.boundary);
         // The boundary is set first or removed last, so the user never has extra rights in between.
-        let (first, last) = order_boundary_step(boundary, &wanted.boundary);
+        let (first, last) = order_boundary_step(boundary, &desired.boundary);
         first.into_iter().for_each(|step| self.push(step));
         self.permissions(&entity, &found.permissions, declared);
-        self.groups(&entity, Some(found), wanted);
+        self.plan_memberships(&entity, Some(found), desired);
         last.into_iter().for_each(|step| self.push(step));
     }
 
-    fn groups(&mut self, entity: &Entity, current: Option<&User>, wanted: &DeclaredUser) {
+    fn plan_memberships(
+        &mut self,
+        entity: &Entity,
+        current: Option<&User>,
+        desired: &DeclaredUser,
+    ) {
         let current = current.into_iter().flat_map(|user| &user.groups);
         let current: Vec<_> = current.filter_map(|id| self.view.group(id)).cloned().collect();
-        for (at, name) in wanted.groups.iter().enumerate() {
-            if wanted.groups[..at].contains(name) {
+        for (at, name) in desired.groups.iter().enumerate() {
+            if desired.groups[..at].contains(name) {
                 self.report_problem(entity, format_args!("group {name} is named twice"));
             }
-            if !self.wanted.groups.iter().any(|group| group.name == *name) {
+            if !self.desired.groups.iter().any(|group| group.name == *name) {
                 let found = name.parse().ok();
                 let found = found.and_then(|name| self.view.group_named(self.account, &name));
                 let exists = found.is_some_and(|group| group.name.as_str() == name);
@@ -151,9 +156,9 @@ impl AccountPlanner<'_, '_, '_> {
             }
         }
         for group in current {
-            if !wanted.groups.iter().any(|name| group.name.as_str() == name) {
+            if !desired.groups.iter().any(|name| group.name.as_str() == name) {
                 let step = self
-                    .change(entity, leave_group(entity, group.name.as_str()))
+                    .change(entity, remove_from_group(entity, group.name.as_str()))
                     .with_detail("group");
                 let other = Some(Entity::new(Kind::Group, &group.name));
                 self.push(step.before(group.name.as_str()).depends_on(other));
@@ -161,60 +166,60 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    pub(super) fn role(&mut self, wanted: &DeclaredRole) {
-        let entity = Entity::new(Kind::Role, &wanted.name);
-        let trust = documents::validate_trust(&wanted.trust_policy);
+    pub(super) fn plan_role(&mut self, desired: &DeclaredRole) {
+        let entity = Entity::new(Kind::Role, &desired.name);
+        let trust = documents::validate_trust(&desired.trust_policy);
         if let Err(fault) = &trust {
             self.report_problem(&entity, format_args!("trust policy: {}", fault.message()));
         }
-        let seconds = self.session_seconds(&entity, wanted.max_session_seconds);
-        let (name, path) = (self.name::<RoleName>(&entity), self.path(&entity, &wanted.path));
+        let seconds = self.session_seconds(&entity, desired.max_session_seconds);
+        let (name, path) = (self.name::<RoleName>(&entity), self.path(&entity, &desired.path));
         let (Some(name), Some(path), Ok(trust), Some(seconds)) = (name, path, trust, seconds)
         else {
             return;
         };
-        let declared = permissions(&wanted.permissions);
+        let declared = permissions(&desired.permissions);
         let Some(found) = self.view.role_named(self.account, &name) else {
             let request = iam::CreateRoleRequest {
                 path: Some(path.to_string()),
-                role_name: Some(wanted.name.clone()),
+                role_name: Some(desired.name.clone()),
                 assume_role_policy_document: Some(trust),
-                description: non_empty(&wanted.description),
+                description: non_empty(&desired.description),
                 max_session_duration: Some(seconds),
-                permissions_boundary: self.boundary_arn(&entity, &wanted.boundary),
-                tags: requests::tags(&wanted.tags),
+                permissions_boundary: self.boundary_arn(&entity, &desired.boundary),
+                tags: requests::tags(&desired.tags),
             };
-            let mut details = vec![path_detail(&path), description_detail(&wanted.description)];
-            details.extend([boundary_detail(&wanted.boundary), tags_detail(&wanted.tags)]);
+            let mut details = vec![path_detail(&path), description_detail(&desired.description)];
+            details.extend([boundary_detail(&desired.boundary), tags_detail(&desired.tags)]);
             let step = self.create(&entity, request).with_detail(join_details(details));
-            let step = step.after(document::canonical(&wanted.trust_policy));
-            self.push(step.depends_on(boundary_policy(&wanted.boundary)));
+            let step = step.after(document::canonical(&desired.trust_policy));
+            self.push(step.depends_on(boundary_policy(&desired.boundary)));
             return self.permissions(&entity, &Permissions::default(), declared);
         };
         self.reject_case_mismatch(&entity, &found.arn());
         self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
-        self.role_settings(&entity, found, wanted, seconds);
-        self.tags(&entity, None, &found.tags, &wanted.tags);
-        let boundary = self.boundary(&entity, found.boundary, &wanted.boundary);
-        let (first, last) = order_boundary_step(boundary, &wanted.boundary);
+        self.plan_role_settings(&entity, found, desired, seconds);
+        self.tags(&entity, None, &found.tags, &desired.tags);
+        let boundary = self.boundary_step(&entity, found.boundary, &desired.boundary);
+        let (first, last) = order_boundary_step(boundary, &desired.boundary);
         first.into_iter().for_each(|step| self.push(step));
         self.permissions(&entity, &found.permissions, declared);
         last.into_iter().for_each(|step| self.push(step));
     }
 
-    fn role_settings(
+    fn plan_role_settings(
         &mut self,
         entity: &Entity,
         found: &Role,
-        wanted: &DeclaredRole,
+        desired: &DeclaredRole,
         max_seconds: i32,
     ) {
-        let role_name = Some(wanted.name.clone());
+        let role_name = Some(desired.name.clone());
         let old = (&*found.description, i32::try_from(found.max_session_seconds).unwrap_or(0));
-        if old != (wanted.description.as_str(), max_seconds) {
+        if old != (desired.description.as_str(), max_seconds) {
             let request = iam::UpdateRoleRequest {
                 role_name: role_name.clone(),
-                description: Some(wanted.description.clone()),
+                description: Some(desired.description.clone()),
                 max_session_duration: Some(max_seconds),
             };
             let shown =
@@ -222,15 +227,17 @@ impl AccountPlanner<'_, '_, '_> {
             let step =
                 self.change(entity, Box::new(request)).with_detail("description and sessions");
             self.push(
-                step.before(shown(old)).after(shown((wanted.description.as_str(), max_seconds))),
+                step.before(shown(old)).after(shown((desired.description.as_str(), max_seconds))),
             );
         }
         // Use current names: a deleted and recreated principal is not the one in the policy.
-        let old =
-            document::canonical(&naming::policy_with_current_names(self.view, &found.trust_policy));
-        let new = document::canonical(&wanted.trust_policy);
+        let old = document::canonical(&policy_text::policy_with_current_names(
+            self.view,
+            &found.trust_policy,
+        ));
+        let new = document::canonical(&desired.trust_policy);
         if old != new {
-            let policy_document = Some(wanted.trust_policy.clone());
+            let policy_document = Some(desired.trust_policy.clone());
             let request = iam::UpdateAssumeRolePolicyRequest { role_name, policy_document };
             let step = self.change(entity, Box::new(request)).with_detail("trust policy");
             self.push(step.before(old).after(new));
@@ -238,20 +245,20 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Validates the maximum session duration. Zero means the default of one hour.
-    fn session_seconds(&mut self, entity: &Entity, wanted: u32) -> Option<i32> {
+    fn session_seconds(&mut self, entity: &Entity, desired: u32) -> Option<i32> {
         let (least, most) = (*ROLE_SESSION_SECONDS.start(), *ROLE_SESSION_SECONDS.end());
-        let wanted = if wanted == 0 { least } else { wanted };
-        if !ROLE_SESSION_SECONDS.contains(&wanted) {
-            let range = format!("sessions last between {least} and {most} seconds, not {wanted}");
+        let desired = if desired == 0 { least } else { desired };
+        if !ROLE_SESSION_SECONDS.contains(&desired) {
+            let range = format!("sessions last between {least} and {most} seconds, not {desired}");
             self.report_problem(entity, range);
             return None;
         }
-        i32::try_from(wanted).ok()
+        i32::try_from(desired).ok()
     }
 }
 
 /// Builds the request that removes a user from a group.
-pub(super) fn leave_group(user: &Entity, group: &str) -> Box<dyn crate::iam::Proposal> {
+pub(super) fn remove_from_group(user: &Entity, group: &str) -> Box<dyn crate::iam::Proposal> {
     let (group_name, user_name) = (Some(group.to_owned()), Some(user.name.clone()));
     Box::new(iam::RemoveUserFromGroupRequest { group_name, user_name })
 }
@@ -265,8 +272,8 @@ fn path_change(step: Step, from: &IamPath, to: &IamPath) -> Step {
 }
 
 /// Returns a boundary step as (first, last): last if it removes the boundary, otherwise first.
-fn order_boundary_step(step: Option<Step>, wanted: &str) -> (Option<Step>, Option<Step>) {
-    if wanted.is_empty() { (None, step) } else { (step, None) }
+fn order_boundary_step(step: Option<Step>, desired: &str) -> (Option<Step>, Option<Step>) {
+    if desired.is_empty() { (None, step) } else { (step, None) }
 }
 
 fn boundary_policy(name: &str) -> Option<Entity> {
@@ -286,7 +293,7 @@ fn boundary_detail(boundary: &str) -> String {
 }
 
 fn tags_detail(tags: &std::collections::BTreeMap<String, String>) -> String {
-    if tags.is_empty() { String::new() } else { format!("tags {}", tag_text(tags.iter())) }
+    if tags.is_empty() { String::new() } else { format!("tags {}", format_tags(tags.iter())) }
 }
 
 fn join_details(parts: Vec<String>) -> String {

@@ -94,21 +94,21 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Plans the steps from `view` to `wanted`.
+    /// Plans the steps from `view` to `desired`.
     ///
     /// # Errors
     /// The declared state is malformed, or the state machine would reject it.
     pub fn new(
         region: &RegionServer,
         view: &View,
-        wanted: &DeclaredState,
+        desired: &DeclaredState,
         prune: bool,
     ) -> Result<Self, Problems> {
-        let steps = Planner::new(view, prune).plan(wanted).map_err(Problems)?;
+        let steps = Planner::new(view, prune).plan(desired).map_err(Problems)?;
         let (steps, after) =
             dry_run::order_steps(region, view, steps).map_err(|problem| Problems(vec![problem]))?;
         let accounts: Vec<AccountId> =
-            wanted.accounts.iter().filter_map(|account| account.id.parse().ok()).collect();
+            desired.accounts.iter().filter_map(|account| account.id.parse().ok()).collect();
         let orphaned = accounts.iter().filter(|account| {
             let has = |view| checks::has_administrator(view, **account);
             prune && has(view) && !has(&after)
@@ -118,7 +118,7 @@ impl Plan {
             return Err(Problems(orphaned));
         }
         let entities = accounts.iter().map(|account| checks::count_entities(view, *account)).sum();
-        let warnings = checks::unknown_actions(wanted);
+        let warnings = checks::unknown_actions(desired);
         Ok(Self { steps, index: view.applied(), entities, warnings })
     }
 
@@ -164,18 +164,18 @@ pub enum DeclaredError {
 /// See [`DeclaredError`].
 pub fn check<'a>(
     region: &'a RegionServer,
-    wanted: &'a DeclaredState,
+    desired: &'a DeclaredState,
 ) -> BoxFuture<'a, Result<(), DeclaredError>> {
-    Box::pin(async move { plan_on_latest_view(region, wanted).await.map(drop) })
+    Box::pin(async move { plan_on_latest_view(region, desired).await.map(drop) })
 }
 
 async fn plan_on_latest_view(
     region: &RegionServer,
-    wanted: &DeclaredState,
+    desired: &DeclaredState,
 ) -> Result<Plan, DeclaredError> {
     let newest = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
     let view = newest.map_err(|error| DeclaredError::Unavailable(error.to_string()))?;
-    Ok(Plan::new(region, &view, wanted, false)?)
+    Ok(Plan::new(region, &view, desired, false)?)
 }
 
 /// Applies declared state while a Region starts, with this process as the operator and without
@@ -186,10 +186,10 @@ async fn plan_on_latest_view(
 pub fn apply_at_start<'a>(
     region: &'a Arc<RegionServer>,
     audit: &'a Arc<AuditTrail>,
-    wanted: &'a DeclaredState,
+    desired: &'a DeclaredState,
 ) -> BoxFuture<'a, Result<Vec<NewAccount>, DeclaredError>> {
     Box::pin(async move {
-        let plan = plan_on_latest_view(region, wanted).await?;
+        let plan = plan_on_latest_view(region, desired).await?;
         for warning in &plan.warnings {
             tracing::warn!(region = %region.name(), "{warning}");
         }

@@ -26,12 +26,12 @@ impl AccountPlanner<'_, '_, '_> {
         &mut self,
         entity: &Entity,
         current: &Permissions,
-        wanted: &DeclaredPermissions,
+        desired: &DeclaredPermissions,
     ) {
-        self.put_inline(entity, current, wanted);
-        let attached = self.attach(entity, current, wanted);
+        self.put_inline(entity, current, desired);
+        let attached = self.attach_policy(entity, current, desired);
         for (name, policy) in &current.inline {
-            if wanted.inline.iter().any(|declared| declared.name == name.as_str()) {
+            if desired.inline.iter().any(|declared| declared.name == name.as_str()) {
                 continue;
             }
             let request = requests::delete_inline(entity, name.as_str());
@@ -42,7 +42,7 @@ impl AccountPlanner<'_, '_, '_> {
             let Some(policy) = self.view.managed_policy(id) else { continue };
             let name = declared_name(policy);
             if !attached.contains(name.as_str()) {
-                let request = requests::detach(entity, policy.arn().to_string());
+                let request = requests::detach_policy(entity, policy.arn().to_string());
                 let step = self.change(entity, request).with_detail("attached policy");
                 let other = Some(Entity::new(Kind::Policy, &name));
                 self.push(step.before(name).depends_on(other));
@@ -50,9 +50,14 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    fn put_inline(&mut self, entity: &Entity, current: &Permissions, wanted: &DeclaredPermissions) {
+    fn put_inline(
+        &mut self,
+        entity: &Entity,
+        current: &Permissions,
+        desired: &DeclaredPermissions,
+    ) {
         let mut seen = BTreeSet::new();
-        for policy in &wanted.inline {
+        for policy in &desired.inline {
             let name = &policy.name;
             let Ok(parsed) = name.parse::<PolicyName>() else {
                 self.report_problem(
@@ -87,11 +92,11 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Attaches the missing policies. Returns the names of all policies declared as attached.
-    fn attach<'w>(
+    fn attach_policy<'w>(
         &mut self,
         entity: &Entity,
         current: &Permissions,
-        wanted: &'w DeclaredPermissions,
+        desired: &'w DeclaredPermissions,
     ) -> BTreeSet<&'w str> {
         let held: BTreeSet<_> = current
             .attached
@@ -100,13 +105,13 @@ impl AccountPlanner<'_, '_, '_> {
             .map(|policy| declared_name(policy))
             .collect();
         let mut seen = BTreeSet::new();
-        for name in &wanted.attached {
+        for name in &desired.attached {
             if !seen.insert(name.as_str()) {
                 self.report_problem(entity, format_args!("policy {name} is attached twice"));
             }
             let Some(arn) = self.policy_arn(entity, name) else { continue };
             if !held.contains(name) {
-                let step = self.change(entity, requests::attach(entity, arn));
+                let step = self.change(entity, requests::attach_policy(entity, arn));
                 let other = Some(Entity::new(Kind::Policy, name));
                 self.push(step.with_detail("attached policy").after(name).depends_on(other));
             }
@@ -120,25 +125,25 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Returns the step that changes the permissions boundary, if a change is needed.
-    pub(super) fn boundary(
+    pub(super) fn boundary_step(
         &mut self,
         entity: &Entity,
         current: Option<PolicyId>,
-        wanted: &str,
+        desired: &str,
     ) -> Option<Step> {
-        let arn = self.boundary_arn(entity, wanted);
+        let arn = self.boundary_arn(entity, desired);
         let current = current.and_then(|id| self.view.managed_policy(&id));
         let old = current.map(|policy| declared_name(policy)).unwrap_or_default();
-        if old == wanted {
+        if old == desired {
             return None;
         }
         let step = match arn {
             Some(arn) => self
                 .change(entity, requests::put_boundary(entity, arn))
-                .after(wanted)
-                .depends_on(Some(Entity::new(Kind::Policy, wanted))),
+                .after(desired)
+                .depends_on(Some(Entity::new(Kind::Policy, desired))),
             // `boundary_arn` has already reported the invalid name.
-            None if !wanted.is_empty() => return None,
+            None if !desired.is_empty() => return None,
             None => self.change(entity, requests::delete_boundary(entity)),
         };
         let step = step.with_detail("boundary");

@@ -27,7 +27,7 @@ pub(super) struct AccountPlanner<'p, 'v, 'w> {
     planner: &'p mut Planner<'v>,
     pub(super) view: &'v View,
     pub(super) account: AccountId,
-    pub(super) wanted: &'w DeclaredAccount,
+    pub(super) desired: &'w DeclaredAccount,
 }
 
 impl<'v> Planner<'v> {
@@ -36,9 +36,9 @@ impl<'v> Planner<'v> {
     }
 
     /// Returns the steps or the problems found. The dry run may still reorder the steps.
-    pub(super) fn plan(mut self, wanted: &DeclaredState) -> Result<Vec<Step>, Vec<String>> {
+    pub(super) fn plan(mut self, desired: &DeclaredState) -> Result<Vec<Step>, Vec<String>> {
         let mut seen = BTreeSet::new();
-        for declared in &wanted.accounts {
+        for declared in &desired.accounts {
             let Ok(account) = declared.id.parse::<AccountId>() else {
                 self.problems.push(format!("account {:?}: it is no account id", declared.id));
                 continue;
@@ -58,7 +58,7 @@ impl<'v> Planner<'v> {
                 }
             }
             let view = self.view;
-            AccountPlanner { planner: &mut self, view, account, wanted: declared }.plan();
+            AccountPlanner { planner: &mut self, view, account, desired: declared }.plan();
         }
         if self.problems.is_empty() { Ok(self.steps) } else { Err(self.problems) }
     }
@@ -66,18 +66,18 @@ impl<'v> Planner<'v> {
 
 impl AccountPlanner<'_, '_, '_> {
     fn plan(&mut self) {
-        let wanted = self.wanted;
-        self.reject_duplicates(Kind::Policy, wanted.policies.iter().map(|policy| &policy.name));
-        self.reject_duplicates(Kind::Group, wanted.groups.iter().map(|group| &group.name));
-        self.reject_duplicates(Kind::User, wanted.users.iter().map(|user| &user.name));
-        self.reject_duplicates(Kind::Role, wanted.roles.iter().map(|role| &role.name));
-        let urls = wanted.providers.iter().map(|provider| &provider.url);
+        let desired = self.desired;
+        self.reject_duplicates(Kind::Policy, desired.policies.iter().map(|policy| &policy.name));
+        self.reject_duplicates(Kind::Group, desired.groups.iter().map(|group| &group.name));
+        self.reject_duplicates(Kind::User, desired.users.iter().map(|user| &user.name));
+        self.reject_duplicates(Kind::Role, desired.roles.iter().map(|role| &role.name));
+        let urls = desired.providers.iter().map(|provider| &provider.url);
         self.reject_duplicates(Kind::Provider, urls);
-        wanted.providers.iter().for_each(|provider| self.provider(provider));
-        wanted.policies.iter().for_each(|policy| self.policy(policy));
-        wanted.groups.iter().for_each(|group| self.group(group));
-        wanted.users.iter().for_each(|user| self.user(user));
-        wanted.roles.iter().for_each(|role| self.role(role));
+        desired.providers.iter().for_each(|provider| self.plan_provider(provider));
+        desired.policies.iter().for_each(|policy| self.plan_policy(policy));
+        desired.groups.iter().for_each(|group| self.group(group));
+        desired.users.iter().for_each(|user| self.plan_user(user));
+        desired.roles.iter().for_each(|role| self.plan_role(role));
         if self.planner.prune {
             self.prune();
         }
@@ -133,11 +133,11 @@ impl AccountPlanner<'_, '_, '_> {
         entity: &Entity,
         what: &str,
         current: &str,
-        wanted: &str,
+        desired: &str,
     ) {
-        if current != wanted {
+        if current != desired {
             let problem = format!(
-                "its {what} is {current:?} and never changes; declare it so, not as {wanted:?}, or \
+                "its {what} is {current:?} and never changes; declare it so, not as {desired:?}, or \
                  delete the {} first",
                 entity.kind
             );
@@ -182,7 +182,7 @@ impl AccountPlanner<'_, '_, '_> {
             return None;
         };
         let resource = IamResource::Policy(parsed.clone());
-        if let Some(declared) = self.wanted.policies.iter().find(|policy| policy.name == name) {
+        if let Some(declared) = self.desired.policies.iter().find(|policy| policy.name == name) {
             // An invalid path is reported when the policy itself is planned.
             let path = declared.path.parse().unwrap_or_default();
             return Some(IamArn { account: self.account, path, resource }.to_string());
@@ -218,33 +218,33 @@ impl AccountPlanner<'_, '_, '_> {
         entity: &Entity,
         arn: Option<&str>,
         current: &BTreeMap<String, String>,
-        wanted: &BTreeMap<String, String>,
+        desired: &BTreeMap<String, String>,
     ) {
-        let gone = |name: &&String| !wanted.contains_key(*name);
+        let gone = |name: &&String| !desired.contains_key(*name);
         let gone: Vec<String> = current.keys().filter(gone).cloned().collect();
         if !gone.is_empty() {
-            let shown = tag_text(current.iter().filter(|(name, _)| gone.contains(name)));
+            let shown = format_tags(current.iter().filter(|(name, _)| gone.contains(name)));
             let request = requests::untag(entity, arn.map(str::to_owned), gone);
             self.push(self.change(entity, request).with_detail("tags").before(shown));
         }
         let differs = |(name, value): &(&String, &String)| current.get(*name) != Some(value);
-        let new: Vec<_> = wanted.iter().filter(differs).collect();
+        let new: Vec<_> = desired.iter().filter(differs).collect();
         if new.is_empty() {
             return;
         }
         let old = current.iter().filter(|(name, _)| new.iter().any(|(other, _)| other == name));
         let old: Vec<_> = old.collect();
-        let shown = tag_text(new.iter().copied());
+        let shown = format_tags(new.iter().copied());
         let new = new.into_iter().map(|(name, value)| (name.clone(), value.clone())).collect();
         let request = requests::tag(entity, arn.map(str::to_owned), &new);
         let step = self.change(entity, request).with_detail("tags").after(shown);
-        let step = if old.is_empty() { step } else { step.before(tag_text(old.into_iter())) };
+        let step = if old.is_empty() { step } else { step.before(format_tags(old.into_iter())) };
         self.push(step);
     }
 }
 
 /// Formats tags for a plan.
-pub(super) fn tag_text<'t>(tags: impl Iterator<Item = (&'t String, &'t String)>) -> String {
+pub(super) fn format_tags<'t>(tags: impl Iterator<Item = (&'t String, &'t String)>) -> String {
     tags.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 

@@ -7,49 +7,54 @@ use keystead_api::iam;
 use keystead_state::OidcProvider;
 use keystead_types::{Issuer, OidcProviderArn};
 
-use super::planner::{AccountPlanner, tag_text};
+use super::planner::{AccountPlanner, format_tags};
 use super::requests;
 use super::step::{Entity, Kind};
 
 impl AccountPlanner<'_, '_, '_> {
-    pub(super) fn provider(&mut self, wanted: &DeclaredProvider) {
-        let entity = Entity::new(Kind::Provider, &wanted.url);
-        let Ok(issuer) = Issuer::from_url(&wanted.url) else {
+    pub(super) fn plan_provider(&mut self, desired: &DeclaredProvider) {
+        let entity = Entity::new(Kind::Provider, &desired.url);
+        let Ok(issuer) = Issuer::from_url(&desired.url) else {
             return self.report_problem(
                 &entity,
                 "its url is no issuer's, which is like https://idp.org/a",
             );
         };
-        let ids: BTreeSet<_> = wanted.client_ids.iter().collect();
-        if ids.len() < wanted.client_ids.len() {
+        let ids: BTreeSet<_> = desired.client_ids.iter().collect();
+        if ids.len() < desired.client_ids.len() {
             self.report_problem(&entity, "a client id is named twice");
         }
         let Some(found) = self.view.oidc_provider_of(self.account, &issuer).cloned() else {
             let request = iam::CreateOpenIdConnectProviderRequest {
-                url: Some(wanted.url.clone()),
-                client_id_list: wanted.client_ids.clone(),
-                thumbprint_list: wanted.thumbprints.clone(),
-                tags: requests::tags(&wanted.tags),
+                url: Some(desired.url.clone()),
+                client_id_list: desired.client_ids.clone(),
+                thumbprint_list: desired.thumbprints.clone(),
+                tags: requests::tags(&desired.tags),
             };
-            let step = self.create(&entity, request).with_detail(tag_text(wanted.tags.iter()));
-            return self.push(step.after(wanted.client_ids.join(", ")));
+            let step = self.create(&entity, request).with_detail(format_tags(desired.tags.iter()));
+            return self.push(step.after(desired.client_ids.join(", ")));
         };
-        self.client_ids(&entity, &found, wanted);
-        if found.thumbprints != wanted.thumbprints {
+        self.plan_client_ids(&entity, &found, desired);
+        if found.thumbprints != desired.thumbprints {
             let request = iam::UpdateOpenIdConnectProviderThumbprintRequest {
                 open_id_connect_provider_arn: Some(found.arn().to_string()),
-                thumbprint_list: wanted.thumbprints.clone(),
+                thumbprint_list: desired.thumbprints.clone(),
             };
             let step = self.change(&entity, Box::new(request)).with_detail("thumbprints");
-            let (before, after) = (found.thumbprints.join(", "), wanted.thumbprints.join(", "));
+            let (before, after) = (found.thumbprints.join(", "), desired.thumbprints.join(", "));
             self.push(step.before(before).after(after));
         }
-        self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &wanted.tags);
+        self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
     }
 
-    fn client_ids(&mut self, entity: &Entity, found: &OidcProvider, wanted: &DeclaredProvider) {
+    fn plan_client_ids(
+        &mut self,
+        entity: &Entity,
+        found: &OidcProvider,
+        desired: &DeclaredProvider,
+    ) {
         let open_id_connect_provider_arn = Some(found.arn().to_string());
-        for id in wanted.client_ids.iter().filter(|id| !found.client_ids.contains(id)) {
+        for id in desired.client_ids.iter().filter(|id| !found.client_ids.contains(id)) {
             let request = iam::AddClientIdToOpenIdConnectProviderRequest {
                 open_id_connect_provider_arn: open_id_connect_provider_arn.clone(),
                 client_id: Some(id.clone()),
@@ -57,7 +62,7 @@ impl AccountPlanner<'_, '_, '_> {
             let step = self.change(entity, Box::new(request)).with_detail("client id");
             self.push(step.after(id));
         }
-        for id in found.client_ids.iter().filter(|id| !wanted.client_ids.contains(id)) {
+        for id in found.client_ids.iter().filter(|id| !desired.client_ids.contains(id)) {
             let request = iam::RemoveClientIdFromOpenIdConnectProviderRequest {
                 open_id_connect_provider_arn: open_id_connect_provider_arn.clone(),
                 client_id: Some(id.clone()),
@@ -71,7 +76,7 @@ impl AccountPlanner<'_, '_, '_> {
     pub(super) fn prune_providers(&mut self) {
         let (view, account) = (self.view, self.account);
         let declared: BTreeSet<_> =
-            self.wanted.providers.iter().map(|provider| provider.url.as_str()).collect();
+            self.desired.providers.iter().map(|provider| provider.url.as_str()).collect();
         for provider in view.oidc_providers_of(account) {
             let url = provider.issuer.url();
             if declared.contains(url.as_str()) {

@@ -3,7 +3,7 @@
 use keystead_api::iam;
 use keystead_state::{Permissions, User};
 
-use super::entities::leave_group;
+use super::entities::remove_from_group;
 use super::planner::AccountPlanner;
 use super::requests;
 use super::step::{Entity, Kind};
@@ -12,21 +12,21 @@ impl AccountPlanner<'_, '_, '_> {
     /// Deletes every undeclared entity. Its policies, memberships and access keys are removed
     /// first, because they block the deletion.
     pub(super) fn prune(&mut self) {
-        let (view, account, wanted) = (self.view, self.account, self.wanted);
+        let (view, account, desired) = (self.view, self.account, self.desired);
         for user in view.users_of(account, None) {
-            if !is_declared(wanted.users.iter().map(|user| &user.name), user.name.as_str()) {
+            if !is_declared(desired.users.iter().map(|user| &user.name), user.name.as_str()) {
                 self.prune_user(user);
             }
         }
         for role in view.roles_of(account, None) {
-            if !is_declared(wanted.roles.iter().map(|role| &role.name), role.name.as_str()) {
+            if !is_declared(desired.roles.iter().map(|role| &role.name), role.name.as_str()) {
                 let entity = Entity::new(Kind::Role, &role.name);
                 self.prune_permissions(&entity, &role.permissions);
                 self.push(self.delete(&entity, requests::delete(&entity)));
             }
         }
         for group in view.groups_of(account, None) {
-            if !is_declared(wanted.groups.iter().map(|group| &group.name), group.name.as_str()) {
+            if !is_declared(desired.groups.iter().map(|group| &group.name), group.name.as_str()) {
                 let entity = Entity::new(Kind::Group, &group.name);
                 self.prune_permissions(&entity, &group.permissions);
                 self.push(self.delete(&entity, requests::delete(&entity)));
@@ -34,7 +34,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
         self.prune_providers();
         for policy in view.managed_policies_of(account, None) {
-            if is_declared(wanted.policies.iter().map(|policy| &policy.name), policy.name.as_str())
+            if is_declared(desired.policies.iter().map(|policy| &policy.name), policy.name.as_str())
             {
                 continue;
             }
@@ -63,7 +63,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
         for group in user.groups.iter().filter_map(|id| self.view.group(id)) {
             let step = self
-                .delete(&entity, leave_group(&entity, group.name.as_str()))
+                .delete(&entity, remove_from_group(&entity, group.name.as_str()))
                 .with_detail("group");
             let other = Some(Entity::new(Kind::Group, &group.name));
             self.push(step.before(group.name.as_str()).depends_on(other));
@@ -78,7 +78,7 @@ impl AccountPlanner<'_, '_, '_> {
             self.push(self.delete(entity, request).with_detail(format!("inline policy {name}")));
         }
         for policy in held.attached.iter().filter_map(|id| self.view.managed_policy(id)) {
-            let request = requests::detach(entity, policy.arn().to_string());
+            let request = requests::detach_policy(entity, policy.arn().to_string());
             let step = self.delete(entity, request).with_detail("attached policy");
             let other = Some(Entity::new(Kind::Policy, &policy.name));
             self.push(step.before(policy.name.as_str()).depends_on(other));

@@ -47,13 +47,13 @@ pub(super) fn delete_inline(of: &Entity, name: &str) -> Request {
     })
 }
 
-pub(super) fn attach(to: &Entity, policy_arn: String) -> Request {
+pub(super) fn attach_policy(to: &Entity, policy_arn: String) -> Request {
     entity_request!(to; AttachUserPolicyRequest AttachGroupPolicyRequest AttachRolePolicyRequest {
         policy_arn: Some(policy_arn.clone())
     })
 }
 
-pub(super) fn detach(from: &Entity, policy_arn: String) -> Request {
+pub(super) fn detach_policy(from: &Entity, policy_arn: String) -> Request {
     entity_request!(from; DetachUserPolicyRequest DetachGroupPolicyRequest DetachRolePolicyRequest {
         policy_arn: Some(policy_arn.clone())
     })

@@ -71,7 +71,7 @@ impl Run {
         self.audit_step(step)?;
         let (created, index) = match &step.action {
             Action::CreateAccount => (Some(self.create_account(step).await?), None),
-            Action::Request(request) => (None, Some(self.request(step, &**request).await?)),
+            Action::Request(request) => (None, Some(self.propose_request(step, &**request).await?)),
         };
         if let Some(index) = index {
             let entities = std::iter::once(&step.entity).chain(&step.dependency);
@@ -103,7 +103,7 @@ impl Run {
     }
 
     /// Proposes a request and returns the log index at which it was applied.
-    async fn request(&self, step: &Step, request: &dyn Proposal) -> Result<u64, StepError> {
+    async fn propose_request(&self, step: &Step, request: &dyn Proposal) -> Result<u64, StepError> {
         let refusal = |why: String| StepError::Refused(step.to_string(), why);
         let view = self.region.view();
         let operation = request

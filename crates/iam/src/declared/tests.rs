@@ -19,7 +19,7 @@ use super::{
 const ACCOUNT: &str = "111122223333";
 
 /// Declares two users, each with an inline policy that allows `action`.
-fn declared(action: &str) -> DeclaredState {
+fn declared_state(action: &str) -> DeclaredState {
     let document = format!(
         r#"{{"Version":"2012-10-17","Statement":{{"Effect":"Allow","Action":"{action}","Resource":"*"}}}}"#
     );
@@ -46,13 +46,14 @@ impl Fixture {
         let region = Arc::new(setup.open_or_initialise().await.unwrap());
         let folder = tempfile::tempdir().unwrap();
         let audit = Arc::new(AuditTrail::file(&folder.path().join("audit.json")).unwrap());
-        let created = apply_at_start(&region, &audit, &declared("kms:Encrypt")).await.unwrap();
+        let created =
+            apply_at_start(&region, &audit, &declared_state("kms:Encrypt")).await.unwrap();
         assert_eq!(created.len(), 1);
         Self { region, audit, _folder: folder }
     }
 
     fn plan(&self, action: &str) -> Plan {
-        Plan::new(&self.region, &self.region.view(), &declared(action), false).unwrap()
+        Plan::new(&self.region, &self.region.view(), &declared_state(action), false).unwrap()
     }
 
     fn run(&self, plan: Plan) -> Run {
@@ -60,7 +61,7 @@ impl Fixture {
     }
 
     /// Tags a user, as a concurrent change outside the plan.
-    async fn tag(&self, name: &str) {
+    async fn tag_user(&self, name: &str) {
         let account = ACCOUNT.parse::<AccountId>().unwrap().number();
         let entity = EntityRef { kind: EntityKind::User.into(), account, name: name.into() };
         let tags = [("team".to_owned(), "x".to_owned())].into();
@@ -79,7 +80,7 @@ async fn plan_is_empty_after_apply() {
 async fn concurrent_change_fails_the_step_and_a_new_plan_completes() {
     let fixture = Fixture::new().await;
     let mut run = fixture.run(fixture.plan("kms:Decrypt"));
-    fixture.tag("bob").await;
+    fixture.tag_user("bob").await;
     assert_eq!(run.next().await.unwrap().unwrap().number, 1);
     let failed = run.next().await.map(drop).unwrap_err();
     assert!(matches!(failed, StepError::Changed(_)), "{failed}");
@@ -100,6 +101,6 @@ async fn fingerprint_changes_only_when_the_plan_changes() {
     let before = fingerprint("kms:Decrypt");
     assert_eq!(before, fingerprint("kms:Decrypt"));
     assert_ne!(before, fingerprint("kms:Sign"));
-    fixture.tag("alice").await;
+    fixture.tag_user("alice").await;
     assert_ne!(before, fingerprint("kms:Decrypt"));
 }

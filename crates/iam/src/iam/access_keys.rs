@@ -9,7 +9,7 @@ use keystead_state::{Credential, User};
 use keystead_types::AccessKeyId;
 
 use super::call::Call;
-use super::entities::time;
+use super::entities::timestamp;
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, operation};
 
@@ -18,13 +18,13 @@ operation!(
     ListAccessKeys: ListAccessKeysRequest => ListAccessKeysResponse,
     UpdateAccessKey: UpdateAccessKeyRequest => UpdateAccessKeyResponse,
     DeleteAccessKey: DeleteAccessKeyRequest => DeleteAccessKeyResponse,
-    |this, call| call.on_user_or_self(this.user_name.as_deref())
+    |this, call| call.user_or_self_resource(this.user_name.as_deref())
 );
 
 // Authorised on `*`, because the key's owner is part of the response, not of the request.
 operation!(
     GetAccessKeyLastUsed: GetAccessKeyLastUsedRequest => GetAccessKeyLastUsedResponse,
-    |_this, call| call.on_wildcard()
+    |_this, call| call.wildcard_resource()
 );
 
 impl Change for iam::CreateAccessKeyRequest {
@@ -32,7 +32,7 @@ impl Change for iam::CreateAccessKeyRequest {
         let (id, secret) = access_key::generate().map_err(|_| messages::internal())?;
         Ok(proto::CreateAccessKey {
             account: call.account().number(),
-            user: call.owner_name(self.user_name.as_deref())?,
+            user: call.key_owner_name(self.user_name.as_deref())?,
             sealed_secret: call.region.seal_secret(id.as_str(), &secret)?,
             access_key_id: id.to_string(),
         }
@@ -40,7 +40,7 @@ impl Change for iam::CreateAccessKeyRequest {
     }
 
     /// Reads the key from the state, so a repeated request gets the key that the first one created.
-    fn answer(&self, call: Call<'_>, outcome: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, outcome: &outcome::Result) -> Result<Self::Output, Fault> {
         let outcome::Result::AccessKeyCreated(created) = outcome else {
             return Err(messages::internal());
         };
@@ -54,12 +54,12 @@ impl Change for iam::CreateAccessKeyRequest {
             access_key_id: Some(credential.id.to_string()),
             status: Some(status(credential).into()),
             secret_access_key: Some(secret.to_owned()),
-            create_date: time(credential.created),
+            create_date: timestamp(credential.created),
         };
         Ok(Self::Output { access_key: Some(access_key) })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         let key = output.access_key.as_ref().map(|key| iam::AccessKeyMetadata {
             user_name: key.user_name.clone(),
             access_key_id: key.access_key_id.clone(),
@@ -71,7 +71,7 @@ impl Change for iam::CreateAccessKeyRequest {
 }
 
 impl Query for iam::ListAccessKeysRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let user = call.user_or_self(self.user_name.as_deref())?;
         let whose = user.map_or_else(|| call.account().to_string(), |user| user.id.to_string());
         let listing =
@@ -81,7 +81,7 @@ impl Query for iam::ListAccessKeysRequest {
             user_name: user.map(|user| user.name.to_string()),
             access_key_id: Some(key.id.to_string()),
             status: Some(status(key).into()),
-            create_date: time(key.created),
+            create_date: timestamp(key.created),
         };
         Ok(paged!(listing.sorted_page(keys, |key| key.id.to_string(), show)?, access_key_metadata))
     }
@@ -107,7 +107,7 @@ impl Change for iam::DeleteAccessKeyRequest {
 }
 
 impl Query for iam::GetAccessKeyLastUsedRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let id = self.access_key_id();
         let credential = id.parse().ok().and_then(|id| call.view.credential(&id));
         let credential = credential
@@ -119,7 +119,7 @@ impl Query for iam::GetAccessKeyLastUsedRequest {
         Ok(Self::Output {
             user_name: owner(call, credential).map(|user| user.name.to_string()),
             access_key_last_used: Some(iam::AccessKeyLastUsed {
-                last_used_date: last.as_ref().and_then(|last| time(last.at)),
+                last_used_date: last.as_ref().and_then(|last| timestamp(last.at)),
                 service_name: Some(last.map_or_else(never, |last| last.service.to_string())),
                 region: Some(region),
             }),
@@ -142,5 +142,5 @@ fn key_ref(
     id: &str,
 ) -> Result<(u64, String, String), Fault> {
     let id: AccessKeyId = id.parse().map_err(|_| messages::access_key_not_found(id))?;
-    Ok((call.account().number(), call.owner_name(user.as_deref())?, id.to_string()))
+    Ok((call.account().number(), call.key_owner_name(user.as_deref())?, id.to_string()))
 }

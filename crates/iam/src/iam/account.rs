@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use keystead_api::iam::{self, EntityType};
 use keystead_api::query::{Fault, FaultCode, encode_document};
-use keystead_region::naming;
 use keystead_region::paging::PageSize;
+use keystead_region::policy_text;
 use keystead_state::{Group, ManagedPolicy, Permissions, Role, User, limits};
 use serde::Serialize;
 
 use super::call::Call;
-use super::entities::{self, time};
+use super::entities::{self, timestamp};
 use super::listing::Listing;
 use super::{Operation, Query, operation, tags};
 
@@ -19,11 +19,11 @@ operation!(
     GetAccountSummary: GetAccountSummaryRequest => GetAccountSummaryResponse,
     GetAccountAuthorizationDetails:
     GetAccountAuthorizationDetailsRequest => GetAccountAuthorizationDetailsResponse,
-    |_this, call| call.on_wildcard()
+    |_this, call| call.wildcard_resource()
 );
 
 /// Counts and quotas of unsupported features, which are always zero.
-const ALWAYS_ZERO: [&str; 14] = [
+const ZERO_SUMMARY_KEYS: [&str; 14] = [
     "AccountMFAEnabled",
     "AccountPasswordPresent",
     "AccountSigningCertificatesPresent",
@@ -41,7 +41,7 @@ const ALWAYS_ZERO: [&str; 14] = [
 ];
 
 impl Query for iam::GetAccountSummaryRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let (view, account) = (call.view, call.account());
         let versions = view.managed_policies_of(account, None).map(|policy| policy.versions.len());
         let numbers = [
@@ -54,23 +54,26 @@ impl Query for iam::GetAccountSummaryRequest {
             ("RolesQuota", limits::ROLES_PER_ACCOUNT),
             ("Policies", view.managed_policies_of(account, None).count()),
             ("PoliciesQuota", limits::POLICIES_PER_ACCOUNT),
-            ("PolicySizeQuota", limits::MANAGED_POLICY_SIZE),
+            ("PolicySizeQuota", limits::MAX_MANAGED_POLICY_CHARS),
             ("PolicyVersionsInUse", versions.sum()),
-            ("PolicyVersionsInUseQuota", limits::POLICIES_PER_ACCOUNT * limits::POLICY_VERSIONS),
-            ("VersionsPerPolicyQuota", limits::POLICY_VERSIONS),
-            ("UserPolicySizeQuota", limits::USER_INLINE_SIZE),
-            ("GroupPolicySizeQuota", limits::GROUP_INLINE_SIZE),
-            ("RolePolicySizeQuota", limits::ROLE_INLINE_SIZE),
+            (
+                "PolicyVersionsInUseQuota",
+                limits::POLICIES_PER_ACCOUNT * limits::MAX_POLICY_VERSIONS,
+            ),
+            ("VersionsPerPolicyQuota", limits::MAX_POLICY_VERSIONS),
+            ("UserPolicySizeQuota", limits::MAX_USER_INLINE_CHARS),
+            ("GroupPolicySizeQuota", limits::MAX_GROUP_INLINE_CHARS),
+            ("RolePolicySizeQuota", limits::MAX_ROLE_INLINE_CHARS),
             ("AssumeRolePolicySizeQuota", keystead_policy::MAX_TRUST_POLICY_BYTES),
-            ("AttachedPoliciesPerUserQuota", limits::ATTACHED_POLICIES),
-            ("AttachedPoliciesPerGroupQuota", limits::ATTACHED_POLICIES),
-            ("AttachedPoliciesPerRoleQuota", limits::ATTACHED_POLICIES),
+            ("AttachedPoliciesPerUserQuota", limits::MAX_ATTACHED_POLICIES),
+            ("AttachedPoliciesPerGroupQuota", limits::MAX_ATTACHED_POLICIES),
+            ("AttachedPoliciesPerRoleQuota", limits::MAX_ATTACHED_POLICIES),
             ("AccessKeysPerUserQuota", limits::ACCESS_KEYS_PER_OWNER),
             ("AccountAccessKeysPresent", view.access_keys_of(account, None).count()),
             ("Providers", view.oidc_providers_of(account).count()),
             ("GlobalEndpointTokenVersion", 2),
         ];
-        let none = ALWAYS_ZERO.iter().map(|name| (*name, 0));
+        let none = ZERO_SUMMARY_KEYS.iter().map(|name| (*name, 0));
         let all = numbers.into_iter().chain(none);
         let summary_map = all.map(|(name, number)| (name.to_owned(), number.to_string())).collect();
         Ok(Self::Output { summary_map })
@@ -85,16 +88,16 @@ enum Detail<'v> {
     Policy(&'v Arc<ManagedPolicy>),
 }
 
-/// A page's last entity: its kind and its name. Kinds are listed in the order of `KINDS`.
+/// A page's last entity: its kind and its name. Kinds are listed in the order of `KIND_ORDER`.
 struct PageCursor(char, String);
 
-const KINDS: [char; 4] = ['u', 'g', 'r', 'p'];
+const KIND_ORDER: [char; 4] = ['u', 'g', 'r', 'p'];
 
 impl FromStr for PageCursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let kind = text.chars().next().filter(|kind| KINDS.contains(kind)).ok_or(())?;
+        let kind = text.chars().next().filter(|kind| KIND_ORDER.contains(kind)).ok_or(())?;
         Ok(Self(kind, text[kind.len_utf8()..].to_owned()))
     }
 }
@@ -102,7 +105,7 @@ impl FromStr for PageCursor {
 impl PageCursor {
     /// Returns the name after which to list `kind`: `Some(None)` to list all, `None` to skip it.
     fn resume_at<T: FromStr>(after: Option<&Self>, kind: char) -> Option<Option<T>> {
-        let place = |of: char| KINDS.iter().position(|known| *known == of);
+        let place = |of: char| KIND_ORDER.iter().position(|known| *known == of);
         match after {
             Some(Self(last, name)) if *last == kind => Some(name.parse().ok()),
             Some(Self(last, _)) if place(*last) > place(kind) => None,
@@ -135,7 +138,7 @@ impl Detail<'_> {
         Err(Fault::new(FaultCode::LimitExceeded, text))
     }
 
-    fn id(&self) -> String {
+    fn cursor(&self) -> String {
         match self {
             Self::User(user) => format!("u{}", user.name),
             Self::Group(group) => format!("g{}", group.name),
@@ -146,7 +149,7 @@ impl Detail<'_> {
 }
 
 impl Query for iam::GetAccountAuthorizationDetailsRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
         let after: Option<PageCursor> = listing.after()?;
@@ -176,7 +179,7 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
         let policies = aws.map(|policy| policy_detail(call, policy)).collect();
         let mut output = Self::Output { policies, ..Default::default() };
         let mut size = PageSize::default();
-        let page = listing.page_until(all, Detail::id, |detail| {
+        let page = listing.page_until(all, Detail::cursor, |detail| {
             detail.check_size()?;
             let is_full = match detail {
                 Detail::User(user) => {
@@ -207,7 +210,7 @@ fn push<T: Serialize>(list: &mut Vec<T>, item: T, size: &mut PageSize) -> bool {
     is_full
 }
 
-fn inline(permissions: &Permissions) -> Vec<iam::PolicyDetail> {
+fn inline_policies(permissions: &Permissions) -> Vec<iam::PolicyDetail> {
     let shown = permissions.inline.iter().map(|(name, policy)| iam::PolicyDetail {
         policy_name: Some(name.to_string()),
         policy_document: Some(encode_document(&policy.text)),
@@ -227,8 +230,8 @@ fn user_detail(call: Call<'_>, user: &User) -> iam::UserDetail {
         user_name: Some(user.name.to_string()),
         user_id: Some(user.id.to_string()),
         arn: Some(user.arn().to_string()),
-        create_date: time(user.created),
-        user_policy_list: inline(&user.permissions),
+        create_date: timestamp(user.created),
+        user_policy_list: inline_policies(&user.permissions),
         group_list: groups.map(|group| group.name.to_string()).collect(),
         attached_managed_policies: attached(call, &user.permissions),
         permissions_boundary: entities::boundary(call.view, user.boundary),
@@ -242,23 +245,23 @@ fn group_detail(call: Call<'_>, group: &Group) -> iam::GroupDetail {
         group_name: Some(group.name.to_string()),
         group_id: Some(group.id.to_string()),
         arn: Some(group.arn().to_string()),
-        create_date: time(group.created),
-        group_policy_list: inline(&group.permissions),
+        create_date: timestamp(group.created),
+        group_policy_list: inline_policies(&group.permissions),
         attached_managed_policies: attached(call, &group.permissions),
     }
 }
 
 fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
-    let trust = naming::policy_with_current_names(call.view, &role.trust_policy);
+    let trust = policy_text::policy_with_current_names(call.view, &role.trust_policy);
     iam::RoleDetail {
         path: Some(role.path.to_string()),
         role_name: Some(role.name.to_string()),
         role_id: Some(role.id.to_string()),
         arn: Some(role.arn().to_string()),
-        create_date: time(role.created),
+        create_date: timestamp(role.created),
         assume_role_policy_document: Some(encode_document(&trust)),
         instance_profile_list: Vec::new(),
-        role_policy_list: inline(&role.permissions),
+        role_policy_list: inline_policies(&role.permissions),
         attached_managed_policies: attached(call, &role.permissions),
         permissions_boundary: entities::boundary(call.view, role.boundary),
         tags: tags::to_list(&role.tags),

@@ -16,13 +16,13 @@ operation!(
     DetachUserPolicy: DetachUserPolicyRequest => DetachUserPolicyResponse,
     |this, call| {
         let arn = call.canonical_policy_arn(this.policy_arn());
-        call.on_user_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
+        call.user_resource_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
     }
 );
 
 operation!(
     ListAttachedUserPolicies: ListAttachedUserPoliciesRequest => ListAttachedUserPoliciesResponse,
-    |this, call| call.on_user(this.user_name())
+    |this, call| call.user_resource(this.user_name())
 );
 
 operation!(
@@ -30,14 +30,14 @@ operation!(
     DetachGroupPolicy: DetachGroupPolicyRequest => DetachGroupPolicyResponse,
     |this, call| {
         let arn = call.canonical_policy_arn(this.policy_arn());
-        call.on_group(this.group_name()).with_condition_key("iam:PolicyARN", arn)
+        call.group_resource(this.group_name()).with_condition_key("iam:PolicyARN", arn)
     }
 );
 
 operation!(
     ListAttachedGroupPolicies:
     ListAttachedGroupPoliciesRequest => ListAttachedGroupPoliciesResponse,
-    |this, call| call.on_group(this.group_name())
+    |this, call| call.group_resource(this.group_name())
 );
 
 operation!(
@@ -45,13 +45,13 @@ operation!(
     DetachRolePolicy: DetachRolePolicyRequest => DetachRolePolicyResponse,
     |this, call| {
         let arn = call.canonical_policy_arn(this.policy_arn());
-        call.on_role_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
+        call.role_resource_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
     }
 );
 
 operation!(
     ListAttachedRolePolicies: ListAttachedRolePoliciesRequest => ListAttachedRolePoliciesResponse,
-    |this, call| call.on_role(this.role_name())
+    |this, call| call.role_resource(this.role_name())
 );
 
 /// Implements the attach, detach and list operations for one kind of entity.
@@ -60,7 +60,7 @@ macro_rules! attachments {
         impl Change for iam::$attach {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
                 let arn = self.policy_arn();
-                call.on_policy(arn)?;
+                call.policy_resource(arn)?;
                 let entity = Some(call.$reference(self.$name())?);
                 let policy = call.attachable_name(arn);
                 let policy = policy.ok_or_else(|| messages::policy_not_attachable(arn))?;
@@ -70,7 +70,7 @@ macro_rules! attachments {
 
         impl Change for iam::$detach {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
-                call.on_policy(self.policy_arn())?;
+                call.policy_resource(self.policy_arn())?;
                 let entity = Some(call.$reference(self.$name())?);
                 let arn = self.policy_arn();
                 let policy = call.attachable_name(arn);
@@ -80,7 +80,7 @@ macro_rules! attachments {
         }
 
         impl Query for iam::$list {
-            fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+            fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
                 let entity = call.$find(self.$name())?;
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);

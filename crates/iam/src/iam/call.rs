@@ -30,7 +30,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the caller, if the caller is a user.
-    pub(super) fn own_user(&self) -> Option<&'a Arc<User>> {
+    pub(super) fn calling_user(&self) -> Option<&'a Arc<User>> {
         self.view.user(&self.principal.user_id()?.parse().ok()?)
     }
 
@@ -46,23 +46,23 @@ impl<'a> Call<'a> {
     pub(super) fn user_or_self(&self, name: Option<&str>) -> Result<Option<&'a Arc<User>>, Fault> {
         match name {
             Some(name) => self.user(name).map(Some),
-            None => self.refuse_role().map(|()| self.own_user()),
+            None => self.reject_role_session().map(|()| self.calling_user()),
         }
     }
 
     /// Returns the name of the access keys' owner: the named user or the caller. Empty for a root.
-    pub(super) fn owner_name(&self, name: Option<&str>) -> Result<String, Fault> {
+    pub(super) fn key_owner_name(&self, name: Option<&str>) -> Result<String, Fault> {
         match name {
             Some(name) => user_name(name),
             None => {
-                self.refuse_role()?;
-                Ok(self.own_user().map(|user| user.name.to_string()).unwrap_or_default())
+                self.reject_role_session()?;
+                Ok(self.calling_user().map(|user| user.name.to_string()).unwrap_or_default())
             }
         }
     }
 
     /// Rejects a role session, which is neither a user nor the root.
-    fn refuse_role(&self) -> Result<(), Fault> {
+    fn reject_role_session(&self) -> Result<(), Fault> {
         match self.principal.role_id() {
             Some(_) => Err(messages::user_name_required()),
             None => Ok(()),
@@ -154,7 +154,7 @@ impl<'a> Call<'a> {
 
     /// Returns the name of a policy for a command that makes it a permissions boundary.
     pub(super) fn boundary_name(&self, arn: &str) -> Result<String, Fault> {
-        self.on_policy(arn)?;
+        self.policy_resource(arn)?;
         self.attachable_name(arn).ok_or_else(|| messages::policy_not_attachable(arn))
     }
 
@@ -165,7 +165,7 @@ impl<'a> Call<'a> {
 
 /// The resources that actions are authorised on. The entities need not exist.
 impl<'a> Call<'a> {
-    pub(super) fn on_user(&self, name: &str) -> Resource<'a> {
+    pub(super) fn user_resource(&self, name: &str) -> Resource<'a> {
         let user = self.find_user(name);
         let tags = user.map(|user| tag_condition_keys(&user.tags)).unwrap_or_default();
         let arn = user.map(|user| user.arn());
@@ -173,14 +173,14 @@ impl<'a> Call<'a> {
     }
 
     /// Returns a user as a resource, with its permissions boundary as a condition key.
-    pub(super) fn on_user_with_boundary(&self, name: &str) -> Resource<'a> {
+    pub(super) fn user_resource_with_boundary(&self, name: &str) -> Resource<'a> {
         self.add_boundary_key(
-            self.on_user(name),
+            self.user_resource(name),
             self.find_user(name).and_then(|user| user.boundary),
         )
     }
 
-    pub(super) fn on_role(&self, name: &str) -> Resource<'a> {
+    pub(super) fn role_resource(&self, name: &str) -> Resource<'a> {
         let role = self.find_role(name);
         let tags = role.map(|role| tag_condition_keys(&role.tags)).unwrap_or_default();
         let arn = role.map(|role| role.arn());
@@ -188,9 +188,9 @@ impl<'a> Call<'a> {
     }
 
     /// Returns a role as a resource, with its permissions boundary as a condition key.
-    pub(super) fn on_role_with_boundary(&self, name: &str) -> Resource<'a> {
+    pub(super) fn role_resource_with_boundary(&self, name: &str) -> Resource<'a> {
         self.add_boundary_key(
-            self.on_role(name),
+            self.role_resource(name),
             self.find_role(name).and_then(|role| role.boundary),
         )
     }
@@ -211,9 +211,9 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the named user as a resource, or the caller if there is no name.
-    pub(super) fn on_user_or_self(&self, name: Option<&str>) -> Resource<'a> {
-        match (name, self.own_user()) {
-            (Some(name), _) => self.on_user(name),
+    pub(super) fn user_or_self_resource(&self, name: Option<&str>) -> Resource<'a> {
+        match (name, self.calling_user()) {
+            (Some(name), _) => self.user_resource(name),
             (None, Some(user)) => {
                 let shown = user.arn().to_string();
                 self.resource(shown, Some(user.arn()), tag_condition_keys(&user.tags))
@@ -222,7 +222,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    pub(super) fn on_group(&self, name: &str) -> Resource<'a> {
+    pub(super) fn group_resource(&self, name: &str) -> Resource<'a> {
         let arn = self.find_group(name).map(|group| group.arn());
         self.resource(self.arn("group", "/", name), arn, Vec::new())
     }
@@ -231,7 +231,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// `InvalidInput` if `arn` is not a policy ARN.
-    pub(super) fn on_policy(&self, arn: &str) -> Result<Resource<'a>, Fault> {
+    pub(super) fn policy_resource(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let owner = policy_owner(arn).ok_or_else(|| messages::invalid_arn(arn))?;
         let policy = self.find_policy(arn);
         let tags = policy.map(|policy| tag_condition_keys(&policy.tags)).unwrap_or_default();
@@ -245,7 +245,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// `InvalidInput` if `arn` is not an OIDC provider ARN.
-    pub(super) fn on_oidc_provider(&self, arn: &str) -> Result<Resource<'a>, Fault> {
+    pub(super) fn provider_resource(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: OidcProviderArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let provider = self.view.oidc_provider_by_arn(&parsed);
         let tags = provider.map(|provider| tag_condition_keys(&provider.tags)).unwrap_or_default();
@@ -257,24 +257,24 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// `InvalidInput` if `arn` is not the ARN of a user, a group or a role.
-    pub(super) fn on_policy_source(&self, arn: &str) -> Result<Resource<'a>, Fault> {
+    pub(super) fn policy_source_resource(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: IamArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let resource = match &parsed.resource {
-            IamResource::User(name) => self.on_user(name.as_str()),
-            IamResource::Role(name) => self.on_role(name.as_str()),
-            IamResource::Group(name) => self.on_group(name.as_str()),
+            IamResource::User(name) => self.user_resource(name.as_str()),
+            IamResource::Role(name) => self.role_resource(name.as_str()),
+            IamResource::Group(name) => self.group_resource(name.as_str()),
             IamResource::Policy(_) => return Err(messages::invalid_arn(arn)),
         };
         Ok(Resource { owner: Some(parsed.account), ..resource })
     }
 
     /// Returns the resource for an entity to be created or, with an empty name, for a path prefix.
-    pub(super) fn on_new(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
+    pub(super) fn new_resource(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
         self.resource(self.arn(kind, path, name), None, Vec::new())
     }
 
     /// Returns a renamed entity as a resource, under its new name and path.
-    pub(super) fn on_renamed(
+    pub(super) fn renamed_resource(
         &self,
         kind: &str,
         old: Option<IamArn>,
@@ -282,11 +282,11 @@ impl<'a> Call<'a> {
         path: Option<&str>,
     ) -> Resource<'a> {
         let old_path = old.as_ref().map_or("/", |old| old.path.as_str());
-        self.on_new(kind, path.unwrap_or(old_path), name)
+        self.new_resource(kind, path.unwrap_or(old_path), name)
     }
 
     /// Returns the resource `*`.
-    pub(super) fn on_wildcard(&self) -> Resource<'a> {
+    pub(super) fn wildcard_resource(&self) -> Resource<'a> {
         self.resource("*".to_owned(), None, Vec::new())
     }
 

@@ -2,7 +2,7 @@
 
 use keystead_api::query::{Fault, messages};
 use keystead_policy::{Document, Kind, MAX_TRUST_POLICY_BYTES};
-use keystead_state::limits::MANAGED_POLICY_SIZE;
+use keystead_state::limits::MAX_MANAGED_POLICY_CHARS;
 use keystead_state::policy_size;
 
 /// Validates an identity policy.
@@ -36,8 +36,8 @@ fn validate(kind: Kind, text: &str) -> Result<String, Fault> {
 /// # Errors
 /// `MalformedPolicyDocument` or `LimitExceeded`.
 pub fn validate_managed(text: &str) -> Result<String, Fault> {
-    if policy_size(text) > MANAGED_POLICY_SIZE {
-        return Err(messages::quota_exceeded("PolicySize", MANAGED_POLICY_SIZE));
+    if policy_size(text) > MAX_MANAGED_POLICY_CHARS {
+        return Err(messages::quota_exceeded("PolicySize", MAX_MANAGED_POLICY_CHARS));
     }
     validate_identity(text)
 }

@@ -2,7 +2,7 @@
 
 use keystead_api::query::encode_document;
 use keystead_api::{Timestamp, iam};
-use keystead_region::naming;
+use keystead_region::policy_text;
 use keystead_state::{Group, ManagedPolicy, PolicyUse, PolicyVersion, Role, User, View};
 use keystead_types::{PolicyId, UnixMillis};
 
@@ -10,7 +10,7 @@ use super::call::Call;
 use super::tags;
 
 /// Converts a time to whole seconds, as IAM reports it.
-pub(super) fn time(time: UnixMillis) -> Option<Timestamp> {
+pub(super) fn timestamp(time: UnixMillis) -> Option<Timestamp> {
     Some(Timestamp { nanos: 0, ..keystead_region::convert::timestamp(time) })
 }
 
@@ -21,7 +21,7 @@ pub(super) fn user(user: &User) -> iam::User {
         user_name: Some(user.name.to_string()),
         user_id: Some(user.id.to_string()),
         arn: Some(user.arn().to_string()),
-        create_date: time(user.created),
+        create_date: timestamp(user.created),
         ..Default::default()
     }
 }
@@ -42,11 +42,10 @@ pub(super) fn role(view: &View, role: &Role) -> iam::Role {
         role_name: Some(role.name.to_string()),
         role_id: Some(role.id.to_string()),
         arn: Some(role.arn().to_string()),
-        create_date: time(role.created),
-        assume_role_policy_document: Some(encode_document(&naming::policy_with_current_names(
-            view,
-            &role.trust_policy,
-        ))),
+        create_date: timestamp(role.created),
+        assume_role_policy_document: Some(encode_document(
+            &policy_text::policy_with_current_names(view, &role.trust_policy),
+        )),
         description: Some(role.description.to_string()).filter(|text| !text.is_empty()),
         max_session_duration: i32::try_from(role.max_session_seconds).ok(),
         ..Default::default()
@@ -79,7 +78,7 @@ pub(super) fn boundary(
 pub(super) fn last_used(call: Call<'_>, role: &Role) -> iam::RoleLastUsed {
     match call.region.last_identity_use(call.view, &role.id.to_string()) {
         Some(last) => iam::RoleLastUsed {
-            last_used_date: time(last.at),
+            last_used_date: timestamp(last.at),
             region: Some(call.region.name().to_string()),
         },
         None => iam::RoleLastUsed::default(),
@@ -92,7 +91,7 @@ pub(super) fn group(group: &Group) -> iam::Group {
         group_name: Some(group.name.to_string()),
         group_id: Some(group.id.to_string()),
         arn: Some(group.arn().to_string()),
-        create_date: time(group.created),
+        create_date: timestamp(group.created),
     }
 }
 
@@ -111,8 +110,8 @@ pub(super) fn policy(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
         attachment_count: i32::try_from(attachments.len()).ok(),
         permissions_boundary_usage_count: i32::try_from(boundaries.len()).ok(),
         is_attachable: Some(true),
-        create_date: time(policy.created),
-        update_date: time(policy.updated),
+        create_date: timestamp(policy.created),
+        update_date: timestamp(policy.updated),
         ..Default::default()
     }
 }
@@ -129,7 +128,7 @@ pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> iam::P
         document: None,
         version_id: Some(format!("v{}", version.number)),
         is_default_version: Some(version.number == policy.default_version),
-        create_date: time(version.created),
+        create_date: timestamp(version.created),
     }
 }
 

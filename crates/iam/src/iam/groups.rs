@@ -12,7 +12,7 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, entities, names, operation};
 
 operation!(CreateGroup: CreateGroupRequest => CreateGroupResponse, |this, call| {
-    call.on_new("group", names::path(this.path.as_deref())?.as_str(), this.group_name())
+    call.new_resource("group", names::path(this.path.as_deref())?.as_str(), this.group_name())
 });
 
 operation!(
@@ -20,27 +20,27 @@ operation!(
     DeleteGroup: DeleteGroupRequest => DeleteGroupResponse,
     AddUserToGroup: AddUserToGroupRequest => AddUserToGroupResponse,
     RemoveUserFromGroup: RemoveUserFromGroupRequest => RemoveUserFromGroupResponse,
-    |this, call| call.on_group(this.group_name())
+    |this, call| call.group_resource(this.group_name())
 );
 
 operation!(ListGroups: ListGroupsRequest => ListGroupsResponse, |this, call| {
-    call.on_new("group", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.new_resource("group", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 operation!(UpdateGroup: UpdateGroupRequest => UpdateGroupResponse, |this, call| {
-    call.on_group(this.group_name())
+    call.group_resource(this.group_name())
 }, also |this, call| {
     // As in UpdateUser, the action must also be allowed on the new name and path.
     let group = call.find_group(this.group_name());
     let old_name = group.map_or(this.group_name(), |group| group.name.as_str());
     let name = this.new_group_name.as_deref().unwrap_or(old_name);
     let old = group.map(|group| group.arn());
-    Some(call.on_renamed("group", old, name, this.new_path.as_deref()))
+    Some(call.renamed_resource("group", old, name, this.new_path.as_deref()))
 });
 
 operation!(
     ListGroupsForUser: ListGroupsForUserRequest => ListGroupsForUserResponse,
-    |this, call| call.on_user(this.user_name())
+    |this, call| call.user_resource(this.user_name())
 );
 
 impl Change for iam::CreateGroupRequest {
@@ -55,18 +55,18 @@ impl Change for iam::CreateGroupRequest {
         .into())
     }
 
-    fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let group = call.group(self.group_name())?;
         Ok(Self::Output { group: Some(entities::group(group)) })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         Parameters::of(output)
     }
 }
 
 impl Query for iam::GetGroupRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let group = call.group(self.group_name())?;
         let listing =
             Listing::new(call, Self::OPERATION, group.id, self.marker.as_deref(), self.max_items);
@@ -86,7 +86,7 @@ impl Query for iam::GetGroupRequest {
 }
 
 impl Query for iam::ListGroupsRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
         let after: Option<GroupName> = listing.after()?;
@@ -102,7 +102,7 @@ impl Query for iam::ListGroupsRequest {
 }
 
 impl Query for iam::ListGroupsForUserRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let user = call.user(self.user_name())?;
         let listing =
             Listing::new(call, Self::OPERATION, user.id, self.marker.as_deref(), self.max_items);

@@ -12,13 +12,13 @@ use super::{Change, Operation, Query, documents, names, operation};
 operation!(
     PutUserPolicy: PutUserPolicyRequest => PutUserPolicyResponse,
     DeleteUserPolicy: DeleteUserPolicyRequest => DeleteUserPolicyResponse,
-    |this, call| call.on_user_with_boundary(this.user_name())
+    |this, call| call.user_resource_with_boundary(this.user_name())
 );
 
 operation!(
     GetUserPolicy: GetUserPolicyRequest => GetUserPolicyResponse,
     ListUserPolicies: ListUserPoliciesRequest => ListUserPoliciesResponse,
-    |this, call| call.on_user(this.user_name())
+    |this, call| call.user_resource(this.user_name())
 );
 
 operation!(
@@ -26,19 +26,19 @@ operation!(
     GetGroupPolicy: GetGroupPolicyRequest => GetGroupPolicyResponse,
     ListGroupPolicies: ListGroupPoliciesRequest => ListGroupPoliciesResponse,
     DeleteGroupPolicy: DeleteGroupPolicyRequest => DeleteGroupPolicyResponse,
-    |this, call| call.on_group(this.group_name())
+    |this, call| call.group_resource(this.group_name())
 );
 
 operation!(
     PutRolePolicy: PutRolePolicyRequest => PutRolePolicyResponse,
     DeleteRolePolicy: DeleteRolePolicyRequest => DeleteRolePolicyResponse,
-    |this, call| call.on_role_with_boundary(this.role_name())
+    |this, call| call.role_resource_with_boundary(this.role_name())
 );
 
 operation!(
     GetRolePolicy: GetRolePolicyRequest => GetRolePolicyResponse,
     ListRolePolicies: ListRolePoliciesRequest => ListRolePoliciesResponse,
-    |this, call| call.on_role(this.role_name())
+    |this, call| call.role_resource(this.role_name())
 );
 
 /// Implements the inline policy operations for one kind of entity.
@@ -57,7 +57,7 @@ macro_rules! inline_policies {
         }
 
         impl Query for iam::$get {
-            fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+            fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
                 let entity = call.$find(self.$name())?;
                 let document = document(&entity.permissions, self.policy_name())
                     .ok_or_else(|| $not_found(self.policy_name()))?;
@@ -70,7 +70,7 @@ macro_rules! inline_policies {
         }
 
         impl Query for iam::$list {
-            fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+            fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
                 let entity = call.$find(self.$name())?;
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);

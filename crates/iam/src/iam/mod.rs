@@ -17,7 +17,7 @@ mod oidc_providers;
 mod policies;
 mod policy_versions;
 mod proposal;
-mod refusals;
+mod rejections;
 mod roles;
 mod run;
 mod simulation;
@@ -59,7 +59,7 @@ trait Operation: Message {
 /// A read-only operation.
 trait Query: Operation {
     /// Builds the response.
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault>;
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault>;
 }
 
 /// An operation that changes the state.
@@ -69,12 +69,12 @@ trait Change: Operation {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault>;
 
     /// Builds the response from a View that includes the change.
-    fn answer(&self, _call: Call<'_>, _outcome: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, _call: Call<'_>, _outcome: &outcome::Result) -> Result<Self::Output, Fault> {
         Ok(Self::Output::default())
     }
 
     /// Returns the audit record's `responseElements`, which must never contain a secret.
-    fn record_response(_output: &Self::Output) -> Parameters {
+    fn audit_response(_output: &Self::Output) -> Parameters {
         Parameters::none()
     }
 }
@@ -114,7 +114,7 @@ macro_rules! operation {
 
 use operation;
 
-macro_rules! table {
+macro_rules! operation_table {
     (queries: $($query:ident)+; changes: $($change:ident)+;) => {
         /// The handlers of all IAM operations, by name.
         pub const OPERATIONS: &[(&str, Handler)] = &[
@@ -124,7 +124,7 @@ macro_rules! table {
     };
 }
 
-table! {
+operation_table! {
     queries:
         GetUserRequest
         ListUsersRequest

@@ -16,11 +16,11 @@ operation!(
     CreateOpenIDConnectProvider:
     CreateOpenIdConnectProviderRequest => CreateOpenIdConnectProviderResponse,
     |this, call| {
-        let issuer = issuer(this.url())?;
-        call.on_new("oidc-provider", "/", issuer.as_str()).request_tags(&this.tags)
+        let issuer = parse_issuer(this.url())?;
+        call.new_resource("oidc-provider", "/", issuer.as_str()).request_tags(&this.tags)
     }, also |this, call| {
-        let issuer = issuer(this.url()).ok()?;
-        let provider = call.on_new("oidc-provider", "/", issuer.as_str());
+        let issuer = parse_issuer(this.url()).ok()?;
+        let provider = call.new_resource("oidc-provider", "/", issuer.as_str());
         (!this.tags.is_empty())
             .then(|| provider.request_tags(&this.tags).with_action("iam:TagOpenIDConnectProvider"))
     }
@@ -37,13 +37,13 @@ operation!(
         => RemoveClientIdFromOpenIdConnectProviderResponse,
     UpdateOpenIDConnectProviderThumbprint:
     UpdateOpenIdConnectProviderThumbprintRequest => UpdateOpenIdConnectProviderThumbprintResponse,
-    |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
+    |this, call| call.provider_resource(this.open_id_connect_provider_arn())?
 );
 
 operation!(
     ListOpenIDConnectProviders:
     ListOpenIdConnectProvidersRequest => ListOpenIdConnectProvidersResponse,
-    |_this, call| call.on_wildcard()
+    |_this, call| call.wildcard_resource()
 );
 
 impl Change for iam::CreateOpenIdConnectProviderRequest {
@@ -52,16 +52,16 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
         Ok(proto::CreateOidcProvider {
             provider_id: id.to_string(),
             account: call.account().number(),
-            issuer: issuer(self.url())?.to_string(),
+            issuer: parse_issuer(self.url())?.to_string(),
             client_ids: self.client_id_list.clone(),
-            thumbprints: thumbprints(&self.thumbprint_list)?,
+            thumbprints: parse_thumbprints(&self.thumbprint_list)?,
             tags: tags::to_map(&self.tags, tags::Case::Sensitive)?,
         }
         .into())
     }
 
-    fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
-        let arn = OidcProviderArn { account: call.account(), issuer: issuer(self.url())? };
+    fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
+        let arn = OidcProviderArn { account: call.account(), issuer: parse_issuer(self.url())? };
         let provider = call.oidc_provider(&arn.to_string())?;
         Ok(Self::Output {
             open_id_connect_provider_arn: Some(arn.to_string()),
@@ -69,26 +69,26 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
         })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         Parameters::of(output)
     }
 }
 
 impl Query for iam::GetOpenIdConnectProviderRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let provider = call.oidc_provider(self.open_id_connect_provider_arn())?;
         Ok(Self::Output {
             url: Some(provider.issuer.to_string()),
             client_id_list: provider.client_ids.clone(),
             thumbprint_list: provider.thumbprints.clone(),
-            create_date: entities::time(provider.created),
+            create_date: entities::timestamp(provider.created),
             tags: tags::to_list(&provider.tags),
         })
     }
 }
 
 impl Query for iam::ListOpenIdConnectProvidersRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let entry = |arn: OidcProviderArn| iam::OpenIdConnectProviderListEntry {
             arn: Some(arn.to_string()),
         };
@@ -127,16 +127,16 @@ impl Change for iam::UpdateOpenIdConnectProviderThumbprintRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
-        let thumbprints = thumbprints(&self.thumbprint_list)?;
+        let thumbprints = parse_thumbprints(&self.thumbprint_list)?;
         Ok(proto::PutThumbprints { account, issuer, thumbprints }.into())
     }
 }
 
-fn issuer(url: &str) -> Result<Issuer, Fault> {
+fn parse_issuer(url: &str) -> Result<Issuer, Fault> {
     Issuer::from_url(url).map_err(|_| messages::invalid_issuer())
 }
 
-fn thumbprints(given: &[String]) -> Result<Vec<String>, Fault> {
+fn parse_thumbprints(given: &[String]) -> Result<Vec<String>, Fault> {
     let digest = |text: &String| text.bytes().all(|b| b.is_ascii_hexdigit());
     if given.len() > MAX_THUMBPRINTS || !given.iter().all(digest) {
         return Err(messages::invalid_thumbprints());

@@ -18,10 +18,10 @@ use super::{Change, Operation, Query, documents, entities, names, operation, tag
 
 operation!(CreatePolicy: CreatePolicyRequest => CreatePolicyResponse, |this, call| {
     let path = names::path(this.path.as_deref())?;
-    call.on_new("policy", path.as_str(), this.policy_name()).request_tags(&this.tags)
+    call.new_resource("policy", path.as_str(), this.policy_name()).request_tags(&this.tags)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
-    let policy = call.on_new("policy", path.as_str(), this.policy_name());
+    let policy = call.new_resource("policy", path.as_str(), this.policy_name());
     (!this.tags.is_empty()).then(|| policy.request_tags(&this.tags).with_action("iam:TagPolicy"))
 });
 
@@ -29,11 +29,11 @@ operation!(
     GetPolicy: GetPolicyRequest => GetPolicyResponse,
     DeletePolicy: DeletePolicyRequest => DeletePolicyResponse,
     ListEntitiesForPolicy: ListEntitiesForPolicyRequest => ListEntitiesForPolicyResponse,
-    |this, call| call.on_policy(this.policy_arn())?
+    |this, call| call.policy_resource(this.policy_arn())?
 );
 
 operation!(ListPolicies: ListPoliciesRequest => ListPoliciesResponse, |this, call| {
-    call.on_new("policy", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.new_resource("policy", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 impl Change for iam::CreatePolicyRequest {
@@ -51,27 +51,27 @@ impl Change for iam::CreatePolicyRequest {
         .into())
     }
 
-    fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let name = self.policy_name().parse().map_err(|_| messages::internal())?;
         let policy = call.view.managed_policy_named(call.account(), &name);
         let policy = policy.ok_or_else(|| messages::policy_not_found(name))?;
         Ok(Self::Output { policy: Some(entities::detailed_policy(call, policy)) })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         Parameters::of(output)
     }
 }
 
 impl Query for iam::GetPolicyRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
         Ok(Self::Output { policy: Some(entities::detailed_policy(call, policy)) })
     }
 }
 
 impl Query for iam::ListPoliciesRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
         let after: Option<PolicyCursor> = listing.after()?;
@@ -145,7 +145,7 @@ enum PolicyEntity {
 }
 
 impl Query for iam::ListEntitiesForPolicyRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);

@@ -16,7 +16,7 @@ operation!(
     ListPolicyVersions: ListPolicyVersionsRequest => ListPolicyVersionsResponse,
     SetDefaultPolicyVersion: SetDefaultPolicyVersionRequest => SetDefaultPolicyVersionResponse,
     DeletePolicyVersion: DeletePolicyVersionRequest => DeletePolicyVersionResponse,
-    |this, call| call.on_policy(this.policy_arn())?
+    |this, call| call.policy_resource(this.policy_arn())?
 );
 
 impl Change for iam::CreatePolicyVersionRequest {
@@ -31,7 +31,7 @@ impl Change for iam::CreatePolicyVersionRequest {
         .into())
     }
 
-    fn answer(&self, call: Call<'_>, outcome: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, outcome: &outcome::Result) -> Result<Self::Output, Fault> {
         let outcome::Result::PolicyVersionCreated(created) = outcome else {
             return Err(messages::internal());
         };
@@ -42,15 +42,15 @@ impl Change for iam::CreatePolicyVersionRequest {
         Ok(Self::Output { policy_version: Some(entities::version(policy, version)) })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         Parameters::of(output)
     }
 }
 
 impl Query for iam::GetPolicyVersionRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
-        let number = number(self.policy_arn(), self.version_id())?;
+        let number = version_number(self.policy_arn(), self.version_id())?;
         let version = policy.version(number).ok_or_else(|| {
             messages::policy_version_not_found(self.policy_arn(), self.version_id())
         })?;
@@ -61,7 +61,7 @@ impl Query for iam::GetPolicyVersionRequest {
 }
 
 impl Query for iam::ListPolicyVersionsRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
@@ -75,7 +75,7 @@ impl Query for iam::ListPolicyVersionsRequest {
 impl Change for iam::SetDefaultPolicyVersionRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
-        let version = number(self.policy_arn(), self.version_id())?;
+        let version = version_number(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);
         Ok(proto::SetDefaultPolicyVersion { account, policy, version }.into())
     }
@@ -84,14 +84,14 @@ impl Change for iam::SetDefaultPolicyVersionRequest {
 impl Change for iam::DeletePolicyVersionRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
-        let version = number(self.policy_arn(), self.version_id())?;
+        let version = version_number(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);
         Ok(proto::DeletePolicyVersion { account, policy, version }.into())
     }
 }
 
 /// Parses the number in a version id such as `v2`.
-fn number(arn: &str, id: &str) -> Result<u32, Fault> {
+fn version_number(arn: &str, id: &str) -> Result<u32, Fault> {
     let number = id.strip_prefix('v').and_then(|number| number.parse().ok());
     number.ok_or_else(|| messages::policy_version_not_found(arn, id))
 }

@@ -9,7 +9,7 @@ use keystead_state::proto::Reason;
 use keystead_types::{AccountId, Principal};
 
 use super::call::Call;
-use super::{Change, refusals};
+use super::{Change, rejections};
 
 /// An IAM request that changes the state.
 pub trait Proposal: Send + Sync {
@@ -50,7 +50,7 @@ impl<C: Change> Proposal for C {
     }
 
     fn rejection_error(&self, reason: Reason) -> Fault {
-        refusals::fault(reason, self)
+        rejections::to_fault(reason, self)
     }
 
     fn parameters(&self) -> Parameters {

@@ -13,12 +13,12 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, entities, names, operation, tags};
 
 operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
-    let role = call.on_new("role", names::path(this.path.as_deref())?.as_str(), this.role_name());
+    let role = call.new_resource("role", names::path(this.path.as_deref())?.as_str(), this.role_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
     role.request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
-    let role = call.on_new("role", path.as_str(), this.role_name());
+    let role = call.new_resource("role", path.as_str(), this.role_name());
     (!this.tags.is_empty()).then(|| role.request_tags(&this.tags).with_action("iam:TagRole"))
 });
 
@@ -28,11 +28,11 @@ operation!(
     UpdateRoleDescription: UpdateRoleDescriptionRequest => UpdateRoleDescriptionResponse,
     UpdateAssumeRolePolicy: UpdateAssumeRolePolicyRequest => UpdateAssumeRolePolicyResponse,
     DeleteRole: DeleteRoleRequest => DeleteRoleResponse,
-    |this, call| call.on_role(this.role_name())
+    |this, call| call.role_resource(this.role_name())
 );
 
 operation!(ListRoles: ListRolesRequest => ListRolesResponse, |this, call| {
-    call.on_new("role", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.new_resource("role", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 operation!(
@@ -40,14 +40,14 @@ operation!(
     PutRolePermissionsBoundaryRequest => PutRolePermissionsBoundaryResponse,
     |this, call| {
         let boundary = call.canonical_policy_arn(this.permissions_boundary());
-        call.on_role(this.role_name()).with_condition_key("iam:PermissionsBoundary", boundary)
+        call.role_resource(this.role_name()).with_condition_key("iam:PermissionsBoundary", boundary)
     }
 );
 
 operation!(
     DeleteRolePermissionsBoundary:
     DeleteRolePermissionsBoundaryRequest => DeleteRolePermissionsBoundaryResponse,
-    |this, call| call.on_role_with_boundary(this.role_name())
+    |this, call| call.role_resource_with_boundary(this.role_name())
 );
 
 impl Change for iam::CreateRoleRequest {
@@ -60,7 +60,7 @@ impl Change for iam::CreateRoleRequest {
             path: names::path(self.path.as_deref())?.to_string(),
             name: names::name::<RoleName>(self.role_name(), "roleName")?,
             description: self.description().to_owned(),
-            max_session_seconds: seconds(self.max_session_duration)
+            max_session_seconds: session_seconds(self.max_session_duration)
                 .unwrap_or(*ROLE_SESSION_SECONDS.start()),
             trust_policy: documents::validate_trust(self.assume_role_policy_document())?,
             tags: tags::to_map(&self.tags, tags::Case::Ignored)?,
@@ -69,18 +69,18 @@ impl Change for iam::CreateRoleRequest {
         .into())
     }
 
-    fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
         Ok(Self::Output { role: Some(entities::detailed_role(call.view, role)) })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         Parameters::of(output)
     }
 }
 
 impl Query for iam::GetRoleRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
         let role_last_used = Some(entities::last_used(call, role));
         let role = iam::Role { role_last_used, ..entities::detailed_role(call.view, role) };
@@ -89,7 +89,7 @@ impl Query for iam::GetRoleRequest {
 }
 
 impl Query for iam::ListRolesRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
         let after: Option<RoleName> = listing.after()?;
@@ -115,7 +115,7 @@ impl Change for iam::UpdateRoleRequest {
             account: role.account,
             role: role.name,
             description: self.description.clone(),
-            max_session_seconds: seconds(self.max_session_duration),
+            max_session_seconds: session_seconds(self.max_session_duration),
         }
         .into())
     }
@@ -129,7 +129,7 @@ impl Change for iam::UpdateRoleDescriptionRequest {
         Ok(proto::UpdateRole { account, role, description, max_session_seconds: None }.into())
     }
 
-    fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
         Ok(Self::Output { role: Some(entities::detailed_role(call.view, role)) })
     }
@@ -169,6 +169,6 @@ impl Change for iam::DeleteRolePermissionsBoundaryRequest {
 }
 
 /// Converts a session duration that request validation has already checked.
-fn seconds(given: Option<i32>) -> Option<u32> {
+fn session_seconds(given: Option<i32>) -> Option<u32> {
     given.and_then(|seconds| u32::try_from(seconds).ok())
 }

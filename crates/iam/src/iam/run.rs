@@ -14,7 +14,7 @@ use keystead_state::View;
 use keystead_state::proto::outcome;
 
 use super::call::Call;
-use super::{Change, Operation, Query, refusals};
+use super::{Change, Operation, Query, rejections};
 use crate::query_call::{AttemptResult, QueryCall};
 
 /// Executes a read-only operation.
@@ -24,7 +24,7 @@ pub(super) fn query<'a, O: Query>(
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: O = decode_and_authorise(request, event)?;
-        let output = input.answer(call(request, &request.view))?;
+        let output = input.respond(new_call(request, &request.view))?;
         Ok(encode::<O>(request, &output))
     })
 }
@@ -37,24 +37,24 @@ pub(super) fn change<'a, O: Change>(
     Box::pin(async move {
         event.read_only = Some(false);
         let input: O = decode_and_authorise(request, event)?;
-        let operation = input.command(call(request, &request.view))?;
+        let operation = input.command(new_call(request, &request.view))?;
         let principal = &request.caller.principal;
         let author = Author { caller: &request.caller, view: &request.view };
         let request_id =
             request.request.idempotency_key(principal, O::OPERATION).map_err(Fault::from)?;
         let command = author.command(request_id, operation);
-        let _step = request.request.trace.step("commit");
+        let _step = request.request.trace.child_span("commit");
         let applied = request.region.propose(command).await.map_err(Fault::from)?;
         event.set_log_index(applied.index);
         match applied.outcome.result {
             Some(outcome::Result::Stale(_)) => Err(Failure::Stale),
             Some(outcome::Result::Rejected(rejected)) => {
-                Err(refusals::fault(rejected.reason(), &input).into())
+                Err(rejections::to_fault(rejected.reason(), &input).into())
             }
             Some(outcome) => {
                 let view = request.region.view();
-                let output = input.answer(call(request, &view), &outcome)?;
-                event.set_response(O::record_response(&output));
+                let output = input.respond(new_call(request, &view), &outcome)?;
+                event.set_response(O::audit_response(&output));
                 Ok(encode::<O>(request, &output))
             }
             None => Err(messages::internal().into()),
@@ -69,7 +69,7 @@ fn decode_and_authorise<O: Operation>(
 ) -> Result<O, Fault> {
     let input: O = wire::decode(request.form)?;
     event.set_parameters(Parameters::of(&input));
-    let call = call(request, &request.view);
+    let call = new_call(request, &request.view);
     let mut resources = vec![input.target(call)?];
     resources.extend(input.second_target(call));
     authorise(request, &mut resources, O::ACTION, event)?;
@@ -107,12 +107,12 @@ pub fn authorise_by_parameters(
     action: &'static str,
     event: &mut Event,
 ) -> Result<(), Fault> {
-    let call = call(request, &request.view);
+    let call = new_call(request, &request.view);
     let [user, role] = ["UserName", "RoleName"].map(|name| request.form.get(name));
     let resource = match (user, role) {
-        (Some(name), _) => call.on_user(name),
-        (None, Some(name)) => call.on_role(name),
-        (None, None) => call.on_wildcard(),
+        (Some(name), _) => call.user_resource(name),
+        (None, Some(name)) => call.role_resource(name),
+        (None, None) => call.wildcard_resource(),
     };
     authorise(request, &mut [resource], action, event)?;
     user.map(|name| call.user(name)).transpose()?;
@@ -120,7 +120,7 @@ pub fn authorise_by_parameters(
     Ok(())
 }
 
-fn call<'a>(request: &'a QueryCall<'_>, view: &'a View) -> Call<'a> {
+fn new_call<'a>(request: &'a QueryCall<'_>, view: &'a View) -> Call<'a> {
     Call { region: request.region, view, principal: &request.caller.principal }
 }
 

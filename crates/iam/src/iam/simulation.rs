@@ -27,27 +27,27 @@ operation!(
     SimulatePrincipalPolicy: SimulatePrincipalPolicyRequest => SimulatePrincipalPolicyResponse,
     GetContextKeysForPrincipalPolicy:
     GetContextKeysForPrincipalPolicyRequest => GetContextKeysForPrincipalPolicyResponse,
-    |this, call| call.on_policy_source(this.policy_source_arn())?
+    |this, call| call.policy_source_resource(this.policy_source_arn())?
 );
 
 operation!(
     SimulateCustomPolicy: SimulateCustomPolicyRequest => SimulateCustomPolicyResponse,
     GetContextKeysForCustomPolicy:
     GetContextKeysForCustomPolicyRequest => GetContextKeysForCustomPolicyResponse,
-    |_this, call| call.on_wildcard()
+    |_this, call| call.wildcard_resource()
 );
 
 impl Query for iam::SimulatePrincipalPolicyRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let source = PolicySource::find(call, self.policy_source_arn())?;
         let simulation = Simulation {
             principal_policies: source.principal_policies,
-            request_policies: documents(&self.policy_input_list)?,
-            boundary: documents(&self.permissions_boundary_policy_input_list)?,
+            request_policies: parse_documents(&self.policy_input_list)?,
+            boundary: parse_documents(&self.permissions_boundary_policy_input_list)?,
             resource: resource_policy(self.resource_policy.as_deref())?,
-            caller: caller(self.caller_arn.as_deref())?.unwrap_or(source.caller),
-            context: context(&self.context_entries),
-            owner: owner(self.resource_owner.as_deref(), call)?,
+            caller: parse_caller(self.caller_arn.as_deref())?.unwrap_or(source.caller),
+            context: parse_context(&self.context_entries),
+            owner: parse_owner(self.resource_owner.as_deref(), call)?,
         };
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
@@ -57,19 +57,19 @@ impl Query for iam::SimulatePrincipalPolicyRequest {
 }
 
 impl Query for iam::SimulateCustomPolicyRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         if !self.ordered_organization_policy_input_list.is_empty() {
             return Err(messages::unsupported("organisations with policies of their own"));
         }
         let simulation = Simulation {
             principal_policies: PrincipalPolicies::default(),
-            request_policies: documents(&self.policy_input_list)?,
-            boundary: documents(&self.permissions_boundary_policy_input_list)?,
+            request_policies: parse_documents(&self.policy_input_list)?,
+            boundary: parse_documents(&self.permissions_boundary_policy_input_list)?,
             resource: resource_policy(self.resource_policy.as_deref())?,
-            caller: caller(self.caller_arn.as_deref())?
+            caller: parse_caller(self.caller_arn.as_deref())?
                 .unwrap_or_else(|| Caller::user(call.account(), "simulated")),
-            context: context(&self.context_entries),
-            owner: owner(self.resource_owner.as_deref(), call)?,
+            context: parse_context(&self.context_entries),
+            owner: parse_owner(self.resource_owner.as_deref(), call)?,
         };
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
@@ -79,9 +79,9 @@ impl Query for iam::SimulateCustomPolicyRequest {
 }
 
 impl Query for iam::GetContextKeysForPrincipalPolicyRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let source = PolicySource::find(call, self.policy_source_arn())?;
-        let request_policies = documents(&self.policy_input_list)?;
+        let request_policies = parse_documents(&self.policy_input_list)?;
         let principal_policies =
             source.principal_policies.identity.iter().map(|policy| &policy.policy.document);
         Ok(Self::Output {
@@ -91,8 +91,8 @@ impl Query for iam::GetContextKeysForPrincipalPolicyRequest {
 }
 
 impl Query for iam::GetContextKeysForCustomPolicyRequest {
-    fn answer(&self, _: Call<'_>) -> Result<Self::Output, Fault> {
-        let request_policies = documents(&self.policy_input_list)?;
+    fn respond(&self, _: Call<'_>) -> Result<Self::Output, Fault> {
+        let request_policies = parse_documents(&self.policy_input_list)?;
         Ok(Self::Output { context_key_names: condition_keys(request_policies.iter()) })
     }
 }
@@ -282,7 +282,7 @@ fn condition_keys<'d>(documents: impl Iterator<Item = &'d Document>) -> Vec<Stri
     asked.into_iter().map(named).collect()
 }
 
-fn documents(texts: &[String]) -> Result<Vec<Document>, Fault> {
+fn parse_documents(texts: &[String]) -> Result<Vec<Document>, Fault> {
     let read = |text: &String| {
         Document::parse(Kind::Identity, text).map_err(messages::invalid_simulated_policy)
     };
@@ -295,7 +295,7 @@ fn resource_policy(text: Option<&str>) -> Result<Option<Document>, Fault> {
 }
 
 /// Parses the ARN of a user or of an account's root.
-fn caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
+fn parse_caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
     let Some(text) = arn else { return Ok(None) };
     match text.parse().map_err(|_| messages::invalid_arn(text))? {
         PrincipalArn::Root(account) => Ok(Some(Caller::root(account))),
@@ -304,13 +304,13 @@ fn caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
 }
 
 /// Returns the account that owns the resources. The default is the caller's account.
-fn owner(named: Option<&str>, call: Call<'_>) -> Result<AccountId, Fault> {
+fn parse_owner(named: Option<&str>, call: Call<'_>) -> Result<AccountId, Fault> {
     let Some(text) = named else { return Ok(call.account()) };
     let root = || text.parse().ok().map(|arn: PrincipalArn| arn.account());
     text.parse().ok().or_else(root).ok_or_else(|| messages::invalid_arn(text))
 }
 
-fn context(entries: &[iam::ContextEntry]) -> Context {
+fn parse_context(entries: &[iam::ContextEntry]) -> Context {
     let mut context = Context::new();
     for entry in entries {
         entry

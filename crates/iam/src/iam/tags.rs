@@ -13,46 +13,46 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, operation};
 
 operation!(TagUser: TagUserRequest => TagUserResponse, |this, call| {
-    call.on_user(this.user_name()).request_tags(&this.tags)
+    call.user_resource(this.user_name()).request_tags(&this.tags)
 });
 
 operation!(UntagUser: UntagUserRequest => UntagUserResponse, |this, call| {
-    call.on_user(this.user_name()).tag_keys(&this.tag_keys)
+    call.user_resource(this.user_name()).tag_keys(&this.tag_keys)
 });
 
 operation!(ListUserTags: ListUserTagsRequest => ListUserTagsResponse, |this, call| {
-    call.on_user(this.user_name())
+    call.user_resource(this.user_name())
 });
 
 operation!(TagRole: TagRoleRequest => TagRoleResponse, |this, call| {
-    call.on_role(this.role_name()).request_tags(&this.tags)
+    call.role_resource(this.role_name()).request_tags(&this.tags)
 });
 
 operation!(UntagRole: UntagRoleRequest => UntagRoleResponse, |this, call| {
-    call.on_role(this.role_name()).tag_keys(&this.tag_keys)
+    call.role_resource(this.role_name()).tag_keys(&this.tag_keys)
 });
 
 operation!(ListRoleTags: ListRoleTagsRequest => ListRoleTagsResponse, |this, call| {
-    call.on_role(this.role_name())
+    call.role_resource(this.role_name())
 });
 
 operation!(TagPolicy: TagPolicyRequest => TagPolicyResponse, |this, call| {
-    call.on_policy(this.policy_arn())?.request_tags(&this.tags)
+    call.policy_resource(this.policy_arn())?.request_tags(&this.tags)
 });
 
 operation!(UntagPolicy: UntagPolicyRequest => UntagPolicyResponse, |this, call| {
-    call.on_policy(this.policy_arn())?.tag_keys(&this.tag_keys)
+    call.policy_resource(this.policy_arn())?.tag_keys(&this.tag_keys)
 });
 
 operation!(ListPolicyTags: ListPolicyTagsRequest => ListPolicyTagsResponse, |this, call| {
-    call.on_policy(this.policy_arn())?
+    call.policy_resource(this.policy_arn())?
 });
 
 operation!(
     TagOpenIDConnectProvider:
     TagOpenIdConnectProviderRequest => TagOpenIdConnectProviderResponse,
     |this, call| {
-        call.on_oidc_provider(this.open_id_connect_provider_arn())?.request_tags(&this.tags)
+        call.provider_resource(this.open_id_connect_provider_arn())?.request_tags(&this.tags)
     }
 );
 
@@ -60,14 +60,14 @@ operation!(
     UntagOpenIDConnectProvider:
     UntagOpenIdConnectProviderRequest => UntagOpenIdConnectProviderResponse,
     |this, call| {
-        call.on_oidc_provider(this.open_id_connect_provider_arn())?.tag_keys(&this.tag_keys)
+        call.provider_resource(this.open_id_connect_provider_arn())?.tag_keys(&this.tag_keys)
     }
 );
 
 operation!(
     ListOpenIDConnectProviderTags:
     ListOpenIdConnectProviderTagsRequest => ListOpenIdConnectProviderTagsResponse,
-    |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
+    |this, call| call.provider_resource(this.open_id_connect_provider_arn())?
 );
 
 /// Implements the tag operations for one kind of entity.
@@ -88,7 +88,7 @@ macro_rules! tags {
         }
 
         impl Query for iam::$list {
-            fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+            fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
                 let entity = call.$find(self.$name())?;
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);

@@ -8,41 +8,41 @@ use keystead_state::proto::{self, outcome};
 use keystead_types::{UserId, UserName};
 
 use super::call::{Call, ResourceExt};
-use super::entities::{self, time};
+use super::entities::{self, timestamp};
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, names, operation, tags};
 
 operation!(CreateUser: CreateUserRequest => CreateUserResponse, |this, call| {
-    let user = call.on_new("user", names::path(this.path.as_deref())?.as_str(), this.user_name());
+    let user = call.new_resource("user", names::path(this.path.as_deref())?.as_str(), this.user_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
     user.request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
-    let user = call.on_new("user", path.as_str(), this.user_name());
+    let user = call.new_resource("user", path.as_str(), this.user_name());
     (!this.tags.is_empty()).then(|| user.request_tags(&this.tags).with_action("iam:TagUser"))
 });
 
 operation!(GetUser: GetUserRequest => GetUserResponse, |this, call| {
-    call.on_user_or_self(this.user_name.as_deref())
+    call.user_or_self_resource(this.user_name.as_deref())
 });
 
 operation!(ListUsers: ListUsersRequest => ListUsersResponse, |this, call| {
-    call.on_new("user", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.new_resource("user", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 operation!(UpdateUser: UpdateUserRequest => UpdateUserResponse, |this, call| {
-    call.on_user(this.user_name())
+    call.user_resource(this.user_name())
 }, also |this, call| {
     // The action must also be allowed on the user's new name and path.
     let user = call.find_user(this.user_name());
     let old_name = user.map_or(this.user_name(), |user| user.name.as_str());
     let name = this.new_user_name.as_deref().unwrap_or(old_name);
     let old = user.map(|user| user.arn());
-    Some(call.on_renamed("user", old, name, this.new_path.as_deref()))
+    Some(call.renamed_resource("user", old, name, this.new_path.as_deref()))
 });
 
 operation!(DeleteUser: DeleteUserRequest => DeleteUserResponse, |this, call| {
-    call.on_user(this.user_name())
+    call.user_resource(this.user_name())
 });
 
 operation!(
@@ -50,14 +50,14 @@ operation!(
     PutUserPermissionsBoundaryRequest => PutUserPermissionsBoundaryResponse,
     |this, call| {
         let boundary = call.canonical_policy_arn(this.permissions_boundary());
-        call.on_user(this.user_name()).with_condition_key("iam:PermissionsBoundary", boundary)
+        call.user_resource(this.user_name()).with_condition_key("iam:PermissionsBoundary", boundary)
     }
 );
 
 operation!(
     DeleteUserPermissionsBoundary:
     DeleteUserPermissionsBoundaryRequest => DeleteUserPermissionsBoundaryResponse,
-    |this, call| call.on_user_with_boundary(this.user_name())
+    |this, call| call.user_resource_with_boundary(this.user_name())
 );
 
 impl Change for iam::CreateUserRequest {
@@ -75,39 +75,39 @@ impl Change for iam::CreateUserRequest {
         .into())
     }
 
-    fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let user = call.user(self.user_name())?;
         Ok(Self::Output { user: Some(entities::detailed_user(call.view, user)) })
     }
 
-    fn record_response(output: &Self::Output) -> Parameters {
+    fn audit_response(output: &Self::Output) -> Parameters {
         Parameters::of(output)
     }
 }
 
 impl Query for iam::GetUserRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let user = match call.user_or_self(self.user_name.as_deref())? {
             Some(user) => entities::detailed_user(call.view, user),
-            None => root(call),
+            None => root_as_user(call),
         };
         Ok(Self::Output { user: Some(user) })
     }
 }
 
 /// Describes the account's root as a user, as AWS does.
-fn root(call: Call<'_>) -> iam::User {
+fn root_as_user(call: Call<'_>) -> iam::User {
     let account = call.view.account(call.account());
     iam::User {
         user_id: Some(call.account().to_string()),
         arn: Some(call.principal.to_string()),
-        create_date: account.and_then(|account| time(account.created)),
+        create_date: account.and_then(|account| timestamp(account.created)),
         ..Default::default()
     }
 }
 
 impl Query for iam::ListUsersRequest {
-    fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
         let after: Option<UserName> = listing.after()?;

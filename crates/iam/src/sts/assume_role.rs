@@ -16,14 +16,14 @@ use keystead_audit::Parameters;
 use keystead_state::Role;
 use keystead_types::{IamArn, Principal};
 
-use super::{Operation, issue, reject_mfa, without_secrets};
+use super::{Operation, issue_credentials, reject_mfa, without_secrets};
 use crate::query_call::QueryCall;
 use crate::sts::begin_session;
 
 /// The longest session that role chaining can create.
 const MAX_CHAINED_SECONDS: i32 = 3600;
 
-const ASSUME_ROLE: &str = "sts:AssumeRole";
+const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
 impl Operation for sts::AssumeRoleRequest {
     type Output = sts::AssumeRoleResponse;
@@ -38,7 +38,7 @@ impl Operation for sts::AssumeRoleRequest {
         Parameters::of(&recorded)
     }
 
-    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         let invalid = || messages::invalid_role_arn(self.role_arn());
         let arn: IamArn = self.role_arn().parse().map_err(|_| invalid())?;
         arn.role_name().ok_or_else(invalid)?;
@@ -57,11 +57,11 @@ impl Operation for sts::AssumeRoleRequest {
         };
         let role = asked.authorise(&arn, event)?;
         let (session, principal) = asked.session(&role)?;
-        let packed_policy_size = packed_percent(&session)?;
-        let issued = issue(call.region, &session, self.minimum_session_token_size)?;
+        let packed_policy_size = packed_policy_percent(&session)?;
+        let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;
         let output = Self::Output {
             credentials: Some(issued.credentials),
-            session_token_size: issued.size,
+            session_token_size: issued.token_size,
             session_token_utilization: issued.utilization,
             assumed_role_user: Some(sts::AssumedRoleUser {
                 assumed_role_id: Some(principal.unique_id()),
@@ -93,7 +93,7 @@ impl AssumeRoleCall<'_> {
         let role = arn.role_name().and_then(|name| view.role_named(arn.account, name));
         let role = role.filter(|role| role.arn() == *arn);
         let shown = arn.to_string();
-        let denied = || errors::access_denied_role(principal, ASSUME_ROLE, &shown);
+        let denied = || errors::access_denied_role(principal, ASSUME_ROLE_ACTION, &shown);
         let resource = |action| Resource {
             action,
             condition_values: condition_values(self.request, &self.source_identity),
@@ -106,8 +106,8 @@ impl AssumeRoleCall<'_> {
                 .map_or_else(|| ResolvedTarget::NotFound(denied()), ResolvedTarget::Role),
         };
         let actions = [
-            (ASSUME_ROLE, true),
-            (TAG_SESSION, !self.tags.is_empty()),
+            (ASSUME_ROLE_ACTION, true),
+            (TAG_SESSION_ACTION, !self.tags.is_empty()),
             (SET_SOURCE_IDENTITY, !self.source_identity.is_empty()),
         ];
         let wanted = actions.into_iter().filter(|(_, wanted)| *wanted);
@@ -125,8 +125,8 @@ impl AssumeRoleCall<'_> {
 
     /// Creates the session and its principal.
     fn session(&self, role: &Role) -> Result<(Session, Principal), Fault> {
-        let (holder, principal) = holder(role, self.request)?;
-        let seconds = self.seconds(role)?;
+        let (holder, principal) = holder_and_principal(role, self.request)?;
+        let seconds = self.session_seconds(role)?;
         let from = self.call.caller.session.as_ref();
         let beginning = begin_session(self.call);
         let session = Session {
@@ -136,7 +136,7 @@ impl AssumeRoleCall<'_> {
             // Inherit the provider and subject, so that revoking the caller revokes this session.
             provider: from.and_then(|session| session.provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
-            policy: policy(self.request)?,
+            policy: inline_policy(self.request)?,
             managed_policies: managed_policies(&self.call.view, self.request, role.account)?,
             tags: self.tags.clone(),
             ..beginning.session(holder, role.sessions_valid_after, seconds.into())?
@@ -144,12 +144,12 @@ impl AssumeRoleCall<'_> {
         Ok((session, principal))
     }
 
-    fn seconds(&self, role: &Role) -> Result<u32, Fault> {
+    fn session_seconds(&self, role: &Role) -> Result<u32, Fault> {
         let chained = self.call.caller.principal.role_id().is_some();
         if chained && self.request.duration_seconds() > MAX_CHAINED_SECONDS {
             return Err(messages::chained_session_too_long());
         }
-        seconds(self.request, role)
+        session_seconds(self.request, role)
     }
 }
 

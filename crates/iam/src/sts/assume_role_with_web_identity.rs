@@ -12,7 +12,7 @@ use keystead_audit::Parameters;
 use keystead_region::throttle::Class;
 use keystead_types::IamArn;
 
-use super::{issue, without_secrets};
+use super::{issue_credentials, without_secrets};
 use crate::query_call::{AttemptResult, UnsignedCall};
 
 /// The operation's name in the API.
@@ -31,12 +31,12 @@ pub(super) fn handle<'a>(
             ..input.clone()
         }));
         call.region.settings.issuers.wait_for_key(input.web_identity_token()).await;
-        let output = answer(call, &input, event)?;
+        let output = respond(call, &input, event)?;
         Ok(call.format.reply(OPERATION, STS_NAMESPACE, call.id, &output))
     })
 }
 
-fn answer(
+fn respond(
     call: &UnsignedCall<'_>,
     input: &sts::AssumeRoleWithWebIdentityRequest,
     event: &mut Event,
@@ -61,11 +61,11 @@ fn answer(
     let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
         event.additional_data().keystead_decision = Some(why.to_string())
     })?;
-    let packed_policy_size = packed_percent(&session)?;
-    let issued = issue(call.region, &session, input.minimum_session_token_size)?;
+    let packed_policy_size = packed_policy_percent(&session)?;
+    let issued = issue_credentials(call.region, &session, input.minimum_session_token_size)?;
     let output = sts::AssumeRoleWithWebIdentityResponse {
         credentials: Some(issued.credentials),
-        session_token_size: issued.size,
+        session_token_size: issued.token_size,
         session_token_utilization: issued.utilization,
         subject_from_web_identity_token: Some(identity.claims.subject),
         assumed_role_user: Some(sts::AssumedRoleUser {

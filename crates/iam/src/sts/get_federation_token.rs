@@ -3,7 +3,9 @@
 
 use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
-use keystead_access::role_session::{managed_policies, packed_percent, policy, session_tags};
+use keystead_access::role_session::{
+    inline_policy, managed_policies, packed_policy_percent, session_tags,
+};
 use keystead_access::sessions::{Holder, Session};
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
@@ -11,12 +13,12 @@ use keystead_audit::Event;
 use keystead_audit::Parameters;
 use keystead_types::Principal;
 
-use super::{Operation, begin_session, issue, without_secrets};
+use super::{Operation, begin_session, issue_credentials, without_secrets};
 use crate::iam::authorise;
 use crate::query_call::QueryCall;
 
 /// The default lifetime of the credentials.
-const DEFAULT_SECONDS: u64 = 43_200;
+const DEFAULT_DURATION_SECONDS: u64 = 43_200;
 
 impl Operation for sts::GetFederationTokenRequest {
     type Output = sts::GetFederationTokenResponse;
@@ -27,12 +29,12 @@ impl Operation for sts::GetFederationTokenRequest {
         Parameters::of(self)
     }
 
-    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         let Principal::User { account, name: user, id } = &call.caller.principal else {
-            return Err(messages::only_users_federate());
+            return Err(messages::federation_requires_user());
         };
         if call.caller.session.is_some() {
-            return Err(messages::only_users_federate());
+            return Err(messages::federation_requires_user());
         }
         let principal = Principal::Federated {
             account: *account,
@@ -68,24 +70,24 @@ impl Operation for sts::GetFederationTokenRequest {
         let user = call.view.user(&id).ok_or_else(messages::internal)?;
         let name = self.name().parse().map_err(|_| messages::internal())?;
         let seconds = self.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-        let seconds = seconds.unwrap_or(DEFAULT_SECONDS);
+        let seconds = seconds.unwrap_or(DEFAULT_DURATION_SECONDS);
         let holder = Holder::Federated { id, name };
         let session = Session {
-            policy: policy(&asked)?,
+            policy: inline_policy(&asked)?,
             managed_policies: managed_policies(&call.view, &asked, *account)?,
             tags: session_tags(&asked, None)?,
             ..begin_session(call).session(holder, user.sessions_valid_after, seconds)?
         };
-        let issued = issue(call.region, &session, self.minimum_session_token_size)?;
+        let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;
         let output = Self::Output {
             credentials: Some(issued.credentials),
-            session_token_size: issued.size,
+            session_token_size: issued.token_size,
             session_token_utilization: issued.utilization,
             federated_user: Some(sts::FederatedUser {
                 federated_user_id: Some(principal.unique_id()),
                 arn: Some(arn),
             }),
-            packed_policy_size: packed_percent(&session)?,
+            packed_policy_size: packed_policy_percent(&session)?,
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
         event.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));

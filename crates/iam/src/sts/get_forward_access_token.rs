@@ -8,7 +8,7 @@
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use keystead_access::authenticate::{self, Forwarded};
+use keystead_access::authenticate::{self, ForwardedRequest};
 use keystead_access::author::Author;
 use keystead_access::caller::Caller;
 use keystead_access::credentials::AuthenticationError;
@@ -25,7 +25,7 @@ use keystead_state::View;
 use keystead_state::proto::{self, Reason, outcome};
 use keystead_types::{Principal, ServiceName, UnixMillis};
 
-use super::{issue, without_secrets};
+use super::{issue_credentials, without_secrets};
 use crate::query_call::{AttemptResult, QueryCall};
 use crate::sts::begin_session_for;
 
@@ -50,10 +50,10 @@ pub(super) fn handle<'a>(
             ..input.clone()
         }));
         let Principal::Service { name, .. } = &call.caller.principal else {
-            return Err(messages::only_services_forward(&call.caller.principal).into());
+            return Err(messages::forward_requires_service(&call.caller.principal).into());
         };
         let (user, signed) = verify_forwarded_request(&input, call, name)?;
-        let output = answer(call, name, &user, signed)?;
+        let output = respond(call, name, &user, signed)?;
         prevent_replay(call, event).await?;
         let credentials = output.credentials.as_ref().map(without_secrets);
         event.set_response(Parameters::of(&sts::GetForwardAccessTokenResponse {
@@ -78,7 +78,7 @@ fn without_credentials(path: &str) -> String {
     format!("{path}?{}", query.split('&').map(recorded).collect::<Vec<_>>().join("&"))
 }
 
-fn answer(
+fn respond(
     call: &QueryCall<'_>,
     service: &ServiceName,
     user: &Caller,
@@ -86,7 +86,7 @@ fn answer(
 ) -> Result<sts::GetForwardAccessTokenResponse, Fault> {
     let session = forwarded_session(call, service, user, signed.plus(LIFETIME_MS))?;
     Ok(sts::GetForwardAccessTokenResponse {
-        credentials: Some(issue(call.region, &session, None)?.credentials),
+        credentials: Some(issue_credentials(call.region, &session, None)?.credentials),
         caller: Some(sts::GetCallerIdentityResponse {
             user_id: Some(user.principal.unique_id()),
             account: Some(user.principal.account().to_string()),
@@ -99,7 +99,7 @@ fn answer(
 /// because a request id would make a replay return the first result.
 async fn prevent_replay(call: &QueryCall<'_>, event: &mut Event) -> Result<(), Failure<Fault>> {
     let unsigned = |_| messages::internal();
-    let (signature, at) = authenticate::signature(call.request).map_err(unsigned)?;
+    let (signature, at) = authenticate::signature_and_time(call.request).map_err(unsigned)?;
     let digest = sha256(signature.as_bytes()).to_vec();
     let operation = proto::RecordForwarded { digest, signed_ms: at.0 };
     let author = Author { caller: &call.caller, view: &call.view };
@@ -128,8 +128,8 @@ fn verify_forwarded_request(
     call: &QueryCall<'_>,
     service: &ServiceName,
 ) -> Result<(Caller, UnixMillis), Fault> {
-    let headers = headers(&asked.headers)?;
-    if asked.payload_hash.is_none() && !headers.contains_key(sigv4::CONTENT_HASH) {
+    let headers = to_header_map(&asked.headers)?;
+    if asked.payload_hash.is_none() && !headers.contains_key(sigv4::CONTENT_HASH_HEADER) {
         let why = "neither PayloadHash nor the header x-amz-content-sha256 tells of its body.";
         return Err(messages::invalid_forwarded_request(why));
     }
@@ -137,7 +137,7 @@ fn verify_forwarded_request(
     let (method, authority, body) = (asked.method(), None, &[][..]);
     let request =
         sigv4::Request { method, path, query, headers: &headers, authority, presigned: None, body };
-    let forwarded = Forwarded { request, payload: asked.payload_hash.as_deref() };
+    let forwarded = ForwardedRequest { request, payload_hash: asked.payload_hash.as_deref() };
     let time = call.request.time;
     let known =
         authenticate::identify_forwarded(&forwarded, service, call.region, &call.view, time);
@@ -147,7 +147,7 @@ fn verify_forwarded_request(
     })
 }
 
-fn headers(given: &[sts::Header]) -> Result<HeaderMap, Fault> {
+fn to_header_map(given: &[sts::Header]) -> Result<HeaderMap, Fault> {
     let mut headers = HeaderMap::new();
     for header in given {
         let name = HeaderName::from_bytes(header.name().as_bytes());
@@ -181,7 +181,7 @@ fn forwarded_session(
             return Err(messages::invalid_forwarded_request(why));
         }
         Some(session) => {
-            let id = call.region.entropy().map_err(Fault::from)?;
+            let id = call.region.random_id().map_err(Fault::from)?;
             Session { id, ..session.clone() }
         }
         None => {

@@ -7,12 +7,12 @@ use keystead_audit::Event;
 use keystead_audit::Parameters;
 use keystead_types::Principal;
 
-use super::{Operation, issue, reject_mfa, without_secrets};
+use super::{Operation, issue_credentials, reject_mfa, without_secrets};
 use crate::query_call::QueryCall;
 use crate::sts::begin_session;
 
 /// The default lifetime of the credentials.
-const DEFAULT_SECONDS: u64 = 43_200;
+const DEFAULT_DURATION_SECONDS: u64 = 43_200;
 
 /// The longest lifetime of a root's credentials.
 const MAX_ROOT_SECONDS: u64 = 3600;
@@ -27,13 +27,13 @@ impl Operation for sts::GetSessionTokenRequest {
     }
 
     /// No policy is checked, because the session has no more rights than the caller.
-    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         reject_mfa(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {
             return Err(messages::session_token_from_session());
         }
         let asked = self.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-        let seconds = asked.unwrap_or(DEFAULT_SECONDS);
+        let seconds = asked.unwrap_or(DEFAULT_DURATION_SECONDS);
         let (holder, valid_after, seconds) = match &call.caller.principal {
             Principal::Root(account) => {
                 let account = call.view.account(*account).ok_or_else(messages::internal)?;
@@ -49,12 +49,12 @@ impl Operation for sts::GetSessionTokenRequest {
             }
         };
         let session = begin_session(call).session(holder, valid_after, seconds)?;
-        let issued = issue(call.region, &session, self.minimum_session_token_size)?;
+        let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;
         let credentials = Some(without_secrets(&issued.credentials));
         event.set_response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
         Ok(Self::Output {
             credentials: Some(issued.credentials),
-            session_token_size: issued.size,
+            session_token_size: issued.token_size,
             session_token_utilization: issued.utilization,
         })
     }

@@ -19,7 +19,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
     }
 
     /// Reveals a key's account only to callers in that account.
-    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         authorise_by_parameters(call, "sts:GetAccessKeyInfo", event)?;
         let id = self.access_key_id();
         let credential = id.parse().ok().and_then(|id| call.view.credential(&id));
@@ -39,7 +39,7 @@ impl Operation for sts::DecodeAuthorizationMessageRequest {
     }
 
     /// Always fails, because Keystead never issues encoded authorisation messages.
-    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         authorise_by_parameters(call, "sts:DecodeAuthorizationMessage", event)?;
         Err(messages::invalid_encoded_message())
     }

@@ -38,10 +38,10 @@ pub const OPERATIONS: &[(&str, Handler)] = &[
 /// The handlers of operations with unsigned requests, by name.
 pub const UNSIGNED_OPERATIONS: &[(&str, UnsignedHandler)] = &[
     (assume_role_with_web_identity::OPERATION, assume_role_with_web_identity::handle),
-    (SAML, unsupported::assume_role_with_saml),
+    (SAML_OPERATION, unsupported::assume_role_with_saml),
 ];
 
-const SAML: &str = "AssumeRoleWithSAML";
+const SAML_OPERATION: &str = "AssumeRoleWithSAML";
 
 /// An STS operation, implemented by its request message.
 trait Operation: Message {
@@ -55,7 +55,7 @@ trait Operation: Message {
     fn audit_parameters(&self) -> Parameters;
 
     /// Builds the response from the request's View.
-    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault>;
+    fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault>;
 }
 
 fn handle<'a, O: Operation>(
@@ -65,7 +65,7 @@ fn handle<'a, O: Operation>(
     Box::pin(async move {
         let input: O = wire::decode(call.form)?;
         event.set_parameters(input.audit_parameters());
-        let output = input.answer(call, event)?;
+        let output = input.respond(call, event)?;
         Ok(call.format.reply(O::OPERATION, STS_NAMESPACE, call.id, &output))
     })
 }
@@ -80,7 +80,7 @@ impl Operation for sts::GetCallerIdentityRequest {
     }
 
     /// No policy can deny this action.
-    fn answer(&self, call: &QueryCall<'_>, _: &mut Event) -> Result<Self::Output, Fault> {
+    fn respond(&self, call: &QueryCall<'_>, _: &mut Event) -> Result<Self::Output, Fault> {
         let principal = &call.caller.principal;
         Ok(Self::Output {
             user_id: Some(principal.unique_id()),
@@ -93,20 +93,20 @@ impl Operation for sts::GetCallerIdentityRequest {
 /// A session's credentials, with the size and utilisation of the session token.
 struct IssuedCredentials {
     credentials: sts::Credentials,
-    size: Option<i32>,
+    token_size: Option<i32>,
     utilization: Option<i32>,
 }
 
 /// Issues a session's credentials. The token is padded to at least `min_token_size` bytes.
-fn issue(
+fn issue_credentials(
     region: &RegionServer,
     session: &Session,
     min_token_size: Option<i32>,
 ) -> Result<IssuedCredentials, Fault> {
     let view = region.view();
-    let mut made = sessions::seal(region.keyring(), session).map_err(Fault::from)?;
+    let mut made = sessions::encrypt(region.keyring(), session).map_err(Fault::from)?;
     let min_token_size =
-        min_token_size.and_then(|size| usize::try_from(size).ok()).unwrap_or_default();
+        min_token_size.and_then(|token_size| usize::try_from(token_size).ok()).unwrap_or_default();
     let padding = min_token_size.saturating_sub(made.token.len());
     if view.cluster_version() < AWS_POLICY_VERSION
         && (padding > 0 || is_unknown_to_version8(session, &view))
@@ -114,16 +114,17 @@ fn issue(
         return Err(keystead_api::messages::members_too_old().into());
     }
     made.token.extend(std::iter::repeat_n(sessions::PADDING, padding));
-    let size = made.token.len();
+    let token_size = made.token.len();
     let credentials = sts::Credentials {
         access_key_id: Some(made.access_key_id.to_string()),
         secret_access_key: Some(made.secret.to_string()),
         session_token: Some(made.token),
         expiration: Some(whole_seconds(session.expires)),
     };
-    let utilization = (size * 100).div_ceil(sessions::MAX_TOKEN_LEN);
-    let (size, utilization) = (i32::try_from(size).ok(), i32::try_from(utilization).ok());
-    Ok(IssuedCredentials { credentials, size, utilization })
+    let utilization = (token_size * 100).div_ceil(sessions::MAX_TOKEN_LEN);
+    let (token_size, utilization) =
+        (i32::try_from(token_size).ok(), i32::try_from(utilization).ok());
+    Ok(IssuedCredentials { credentials, token_size, utilization })
 }
 
 /// Whether nodes of release 0.1.0 would reject the session, or treat its policy as deny-all.
@@ -173,7 +174,10 @@ mod tests {
 
     #[test]
     fn every_sts_operation_has_a_handler() {
-        let open = UNSIGNED_OPERATIONS.iter().map(|(name, _)| *name).filter(|name| *name != SAML);
+        let open = UNSIGNED_OPERATIONS
+            .iter()
+            .map(|(name, _)| *name)
+            .filter(|name| *name != SAML_OPERATION);
         let mut built: Vec<_> = OPERATIONS.iter().map(|(name, _)| *name).chain(open).collect();
         built.sort_unstable();
         let known: Vec<_> = keystead_api::sts_operations().iter().map(|known| known.name).collect();

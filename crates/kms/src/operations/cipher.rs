@@ -95,10 +95,10 @@ impl Cipher {
         let Some(encryption) = spec::of(key.spec).encryption(self.algorithm) else {
             return Err(messages::algorithm_incompatible(self.algorithm, key.spec));
         };
-        if plaintext.len() <= encryption.max_plaintext {
+        if plaintext.len() <= encryption.max_plaintext_len {
             return Ok(());
         }
-        Err(messages::plaintext_too_long(self.algorithm, key.spec, encryption.max_plaintext))
+        Err(messages::plaintext_too_long(self.algorithm, key.spec, encryption.max_plaintext_len))
     }
 
     /// Encrypts under a key's current material.

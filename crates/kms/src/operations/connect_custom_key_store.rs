@@ -21,9 +21,9 @@ impl Operation for ConnectCustomKeyStore {
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
-        key_store::require(store, &[Disconnected, Connecting, Connected])?;
+        key_store::require_state(store, &[Disconnected, Connecting, Connected])?;
         if store.connection == Disconnected {
-            propose::commit(call, key_store::set_connection(store, Connecting)).await?;
+            propose::commit(call, key_store::connection_command(store, Connecting)).await?;
         }
         Ok(Self::Output::default())
     }

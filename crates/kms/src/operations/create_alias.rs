@@ -5,7 +5,7 @@ use keystead_state::proto;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, TargetName};
 use crate::propose;
-use crate::publishing::Publishing;
+use crate::publishing::JwksEffect;
 
 pub struct CreateAlias;
 
@@ -17,7 +17,7 @@ impl Operation for CreateAlias {
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
     const RULES: Rules =
-        Rules::new(StateRule::NotPendingDeletion).publishing(Publishing::Publishes);
+        Rules::new(StateRule::NotPendingDeletion).publishing(JwksEffect::Publishes);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [

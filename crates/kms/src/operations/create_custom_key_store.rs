@@ -29,7 +29,7 @@ impl Operation for CreateCustomKeyStore {
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let empty = KeyStore {
-            id: format!("cks-{:.17}", hex::encode(call.region.entropy()?)),
+            id: format!("cks-{:.17}", hex::encode(call.region.random_id()?)),
             account: call.account(),
             created: call.now(),
             name: String::new(),
@@ -40,7 +40,7 @@ impl Operation for CreateCustomKeyStore {
             revision: 0,
         };
         let store = settings::apply_changes(call, empty, &self.changes)?;
-        settings::verify(call, &store).await?;
+        settings::test_backend(call, &store).await?;
         let (account, settings) = (store.account.number(), Some(store.settings()));
         let result =
             propose::submit(call, proto::CreateKeyStore { id: store.id, account, settings })
@@ -73,12 +73,12 @@ fn empty_backend(
 ) -> Result<Backend, Error> {
     let anchor = [("TrustAnchorCertificate", input.trust_anchor_certificate.is_some())];
     if input.custom_key_store_type() == kms::CustomKeyStoreType::ExternalKeyStore {
-        settings::require("an external key store", &settings::proxy_parameters(changes))?;
-        settings::forbid("an external key store", &anchor)?;
+        settings::require_params("an external key store", &settings::proxy_parameters(changes))?;
+        settings::forbid_params("an external key store", &anchor)?;
         return Ok(Backend::Proxy(proto::ProxyBackend::default()));
     }
-    settings::require("an AWS_CLOUDHSM key store", &settings::hsm_parameters(changes))?;
-    settings::require("an AWS_CLOUDHSM key store", &anchor)?;
+    settings::require_params("an AWS_CLOUDHSM key store", &settings::hsm_parameters(changes))?;
+    settings::require_params("an AWS_CLOUDHSM key store", &anchor)?;
     let trust_anchor = input.trust_anchor_certificate().to_owned();
     Ok(Backend::Hsm(proto::HsmBackend { cluster_id: String::new(), trust_anchor }))
 }

@@ -49,11 +49,11 @@ impl Operation for CreateGrant {
             ] {
                 target = target.condition("kms:GrantConstraintType", if given { name } else { "" });
             }
-            target = target.context(if equals.is_empty() { subset } else { equals });
+            target = target.encryption_context(if equals.is_empty() { subset } else { equals });
         }
         let operations = input.operations().map(|name| parse_name(name.as_text())).collect();
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { principals: principals(input), operations }, plan)
+        (Self { principals: parse_principals(input), operations }, plan)
     }
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
@@ -65,7 +65,7 @@ impl Operation for CreateGrant {
     fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         let key = call.key(0)?;
         for &operation in parsed(&self.operations)? {
-            if !supports(key, operation) {
+            if !is_grantable(key, operation) {
                 let text = format!(
                     "The operation {operation} is not valid for a grant on a key of spec {} and \
                      usage {}.",
@@ -134,8 +134,8 @@ impl CreateGrant {
             retiring: retiring.map(name),
             operations: parsed(&self.operations)?.iter().map(|op| op.code().into()).collect(),
             constraints: constraints.map(|constraints| proto::GrantConstraintsRecord {
-                equals: grants::context(&constraints.encryption_context_equals),
-                subset: grants::context(&constraints.encryption_context_subset),
+                equals: grants::encryption_context(&constraints.encryption_context_equals),
+                subset: grants::encryption_context(&constraints.encryption_context_subset),
                 source_arn: constraints.source_arn().to_owned(),
             }),
             created_ms: 0,
@@ -146,10 +146,10 @@ impl CreateGrant {
 /// The grantee and the optional retiring principal.
 type Principals = (String, Option<String>);
 
-fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
+fn parse_principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
     let choose = |one: &Option<String>, service: &Option<String>, names: [&str; 2]| {
         let given = grants::at_most_one_of(one.as_deref(), service.as_deref(), names[0], names[1])?;
-        given.map(|name| grants::principal(name, service.is_some())).transpose()
+        given.map(|name| grants::normalise_principal(name, service.is_some())).transpose()
     };
     let grantee = choose(
         &input.grantee_principal,
@@ -172,7 +172,7 @@ fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
 }
 
 /// Returns whether a grant on this key may include the operation.
-fn supports(key: &Key, operation: GrantOperation) -> bool {
+fn is_grantable(key: &Key, operation: GrantOperation) -> bool {
     use GrantOperation as Op;
     let symmetric = key.spec == KeySpec::SymmetricDefault;
     match operation {

@@ -78,11 +78,11 @@ impl Operation for CreateKey {
         let mut tags = tags::parse(&input.tags)?;
         tags::check_count(call, &tags)?;
 
-        let fixed = match region.settings.development.is_some() {
-            true => FixedKey::take(&mut tags, spec, origin, input.multi_region())?,
+        let fixed = match region.settings.dev_faults.is_some() {
+            true => FixedKey::take_from_tags(&mut tags, spec, origin, input.multi_region())?,
             false => FixedKey::default(),
         };
-        let id = fixed.id.unwrap_or(KeyId::from_random(region.entropy()?, input.multi_region()));
+        let id = fixed.id.unwrap_or(KeyId::from_random(region.random_id()?, input.multi_region()));
         let material = match (origin, &fixed.material) {
             (Origin::External, _) => None,
             (_, Some(material)) => {
@@ -102,7 +102,7 @@ impl Operation for CreateKey {
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
         let lockout_check = checked.then(|| call.lockout_check(&condition_values, call.account()));
         let family = match input.multi_region() {
-            true => call.region.entropy()?.to_vec(),
+            true => call.region.random_id()?.to_vec(),
             false => Vec::new(),
         };
         let stored = Box::pin(custom_store_key::prepare(call, input, id)).await?;
@@ -114,7 +114,7 @@ impl Operation for CreateKey {
             origin: origin.code().into(),
             description: input.description().to_owned(),
             material,
-            policy: put_key_policy::given_or_default(&input.policy, account),
+            policy: put_key_policy::policy_or_default(&input.policy, account),
             policy_given: input.policy.is_some(),
             lockout_check,
             tags,
@@ -123,7 +123,7 @@ impl Operation for CreateKey {
         };
         let result = propose::submit_raw(call, command).await;
         if let Some(stored) = stored.filter(|_| is_not_created(&result, id)) {
-            Box::pin(custom_store_key::release(call, &stored)).await;
+            Box::pin(custom_store_key::release_key(call, &stored)).await;
         }
         let created = match result? {
             Outcome::KeyCreated(created) => created,
@@ -131,7 +131,7 @@ impl Operation for CreateKey {
                 return Err(fixed_key::already_exists_error(id).into());
             }
             Outcome::Rejected(no) => {
-                return Err(propose::rejection(call, no.reason()).into());
+                return Err(propose::rejection_error(call, no.reason()).into());
             }
             _ => return Err(messages::internal().into()),
         };
@@ -176,7 +176,7 @@ impl CreateKey {
             return Err(Error::new(ErrorCode::ValidationException, text));
         }
         let spec: KeySpec = parse_name(self.spec)?;
-        if !spec::of(spec).supported() {
+        if !spec::of(spec).is_supported() {
             return Err(messages::unsupported_spec(spec));
         }
         if input.key_usage.is_none() && spec != KeySpec::SymmetricDefault {

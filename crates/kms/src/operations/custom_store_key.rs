@@ -4,7 +4,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::double_encryption::DoubleEncryption;
 use keystead_crypto::material::KeyMaterial;
-use keystead_key_stores::{Fault, RequestMetadata, label};
+use keystead_key_stores::{Fault, RequestMetadata, hsm_key_label};
 use keystead_state::proto::{Connection, StoredKey};
 use keystead_state::{Backend, Key};
 use keystead_types::{KeyId, KeySpec, MaterialId, Origin};
@@ -16,7 +16,7 @@ use super::key_store::{self, invalid};
 /// Rejects a key in a custom key store, for operations that do not support such keys.
 pub(super) fn reject_custom_key_store(call: &Call<'_>) -> Result<(), Error> {
     let key = call.key(0)?;
-    match key.stored {
+    match key.backing_key {
         Some(_) => Err(messages::origin_not_valid(call.key_arn(key), key.origin)),
         None => Ok(()),
     }
@@ -50,7 +50,7 @@ pub(super) fn check_create_key_parameters(
     if matches!(store.backend, Backend::Hsm(_)) != (origin == Origin::AwsCloudHsm) {
         return Err(invalid(format!("The custom key store {id} is not of type {origin}.")));
     }
-    key_store::require(store, &[Connection::Connected])
+    key_store::require_state(store, &[Connection::Connected])
 }
 
 /// Checks the external key for a new KMS key, or creates a key for it in the HSM.
@@ -60,8 +60,8 @@ pub(super) async fn prepare(
     id: KeyId,
 ) -> Result<Option<StoredKey>, Error> {
     let Some(store_id) = input.custom_key_store_id.clone() else { return Ok(None) };
-    let name = input.xks_key_id.clone().unwrap_or_else(|| label(&call.view, &store_id, id));
-    let link = key_store::link(call, &store_id).map_err(Fault::into_store_error)?;
+    let name = input.xks_key_id.clone().unwrap_or_else(|| hsm_key_label(&call.view, &store_id, id));
+    let link = key_store::client(call, &store_id).map_err(Fault::into_store_error)?;
     link.prepare_key(&name, key_store::request_metadata(call))
         .await
         .map_err(Fault::into_store_error)?;
@@ -69,8 +69,8 @@ pub(super) async fn prepare(
 }
 
 /// Tries to undo [`prepare`].
-pub(super) async fn release(call: &Call<'_>, stored: &StoredKey) {
-    if let Ok(link) = key_store::link(call, &stored.store_id) {
+pub(super) async fn release_key(call: &Call<'_>, stored: &StoredKey) {
+    if let Ok(link) = key_store::client(call, &stored.store_id) {
         // `release_key` logs its failure. A leftover HSM key is harmless: it never encrypted data.
         let _ = link.release_key(&stored.name).await;
     }
@@ -83,12 +83,12 @@ pub(super) async fn encrypt(
     context: &CanonicalContext,
     plaintext: &[u8],
 ) -> Result<Vec<u8>, Error> {
-    let stored = key.stored.as_deref().ok_or_else(messages::internal)?;
+    let stored = key.backing_key.as_deref().ok_or_else(messages::internal)?;
     let (layers, inner) =
         DoubleEncryption::encrypt(material, &key.id, material_id, context, plaintext)
             .map_err(|_| messages::internal())?;
-    let _step = call.request.trace.step("key store");
-    let link = key_store::link(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
+    let _step = call.request.trace.child_span("key store");
+    let link = key_store::client(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
     let outer = link.encrypt(&stored.name, inner, &layers.aad(), request_metadata(call, key)).await;
     layers.finish(&outer.map_err(Fault::into_key_use_error)?).map_err(|_| messages::internal())
 }
@@ -100,11 +100,11 @@ pub(super) async fn decrypt(
     context: &CanonicalContext,
     ciphertext: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, Error> {
-    let stored = key.stored.as_deref().ok_or_else(messages::internal)?;
+    let stored = key.backing_key.as_deref().ok_or_else(messages::internal)?;
     let (layers, outer) = DoubleEncryption::verify(material, ciphertext, context)
         .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
-    let _step = call.request.trace.step("key store");
-    let link = key_store::link(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
+    let _step = call.request.trace.child_span("key store");
+    let link = key_store::client(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
     let inner = link.decrypt(&stored.name, outer, &layers.aad(), request_metadata(call, key)).await;
     let plaintext = layers.decrypt(&inner.map_err(Fault::into_key_use_error)?);
     plaintext

@@ -5,7 +5,7 @@ use keystead_state::proto;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, TargetName};
 use crate::propose;
-use crate::publishing::Publishing;
+use crate::publishing::JwksEffect;
 
 pub struct DeleteAlias;
 
@@ -16,7 +16,7 @@ impl Operation for DeleteAlias {
     const NAME: &'static str = "DeleteAlias";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
-    const RULES: Rules = Rules::ANY_STATE.publishing(Publishing::Withdraws);
+    const RULES: Rules = Rules::ANY_STATE.publishing(JwksEffect::Withdraws);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [

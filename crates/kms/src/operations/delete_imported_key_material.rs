@@ -39,7 +39,7 @@ impl Operation for DeleteImportedKeyMaterial {
             Outcome::Rejected(rejected) => {
                 return Err(match rejected.reason() {
                     Reason::MaterialNotFound => not_found(),
-                    reason => propose::rejection(call, reason),
+                    reason => propose::rejection_error(call, reason),
                 }
                 .into());
             }

@@ -41,7 +41,7 @@ impl Operation for DescribeCustomKeyStores {
             paging::limit(input.limit, 100, 1000),
             stores.filter(|store| store.id > after),
             |store| store.id.clone(),
-            |store| entry(store),
+            |store| list_entry(store),
         )?;
         Ok(Self::Output {
             custom_key_stores: page.items,
@@ -59,7 +59,7 @@ impl Operation for DescribeCustomKeyStores {
     }
 }
 
-fn entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
+fn list_entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
     let (kind, hsm, proxy) = match &store.backend {
         Backend::Hsm(hsm) => (kms::CustomKeyStoreType::AwsCloudhsm, Some(hsm), None),
         Backend::Proxy(proxy) => (kms::CustomKeyStoreType::ExternalKeyStore, None, Some(proxy)),
@@ -76,11 +76,11 @@ fn entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
         connection_error_code: convert::enum_number(error),
         cloud_hsm_cluster_id: hsm.map(|hsm| hsm.cluster_id.clone()),
         trust_anchor_certificate: hsm.map(|hsm| hsm.trust_anchor.clone()),
-        xks_proxy_configuration: proxy.map(configuration),
+        xks_proxy_configuration: proxy.map(proxy_configuration),
     }
 }
 
-fn configuration(proxy: &ProxyBackend) -> kms::XksProxyConfigurationType {
+fn proxy_configuration(proxy: &ProxyBackend) -> kms::XksProxyConfigurationType {
     let connectivity = match proxy.vpc_service.is_empty() {
         true => kms::XksProxyConnectivityType::PublicEndpoint,
         false => kms::XksProxyConnectivityType::VpcEndpointService,

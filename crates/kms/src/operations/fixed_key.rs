@@ -20,7 +20,7 @@ pub(super) struct FixedKey {
 
 impl FixedKey {
     /// Reads the id tag and the key material tag, and removes the latter from `tags`.
-    pub(super) fn take(
+    pub(super) fn take_from_tags(
         tags: &mut BTreeMap<String, String>,
         spec: KeySpec,
         origin: Origin,
@@ -28,15 +28,15 @@ impl FixedKey {
     ) -> Result<Self, Error> {
         // The id labels the HSM key, so cleanup after a duplicate would destroy the original key.
         if origin == Origin::AwsCloudHsm && tags.contains_key(ID_TAG) {
-            return Err(invalid(format!(
+            return Err(tag_error(format!(
                 "The tag {ID_TAG} does not work with the origin {origin}."
             )));
         }
         Ok(Self {
-            id: tags.get(ID_TAG).map(|text| id(text, multi_region)).transpose()?,
+            id: tags.get(ID_TAG).map(|text| parse_id(text, multi_region)).transpose()?,
             material: tags
                 .remove(MATERIAL_TAG)
-                .map(|text| material(&text, spec, origin))
+                .map(|text| parse_material(&text, spec, origin))
                 .transpose()?,
         })
     }
@@ -46,27 +46,27 @@ pub(super) fn already_exists_error(id: KeyId) -> Error {
     Error::new(ErrorCode::AlreadyExistsException, format!("A key with the id {id} exists already."))
 }
 
-fn id(text: &str, multi_region: bool) -> Result<KeyId, Error> {
+fn parse_id(text: &str, multi_region: bool) -> Result<KeyId, Error> {
     let id = text.trim().parse::<KeyId>().ok().filter(|id| id.multi_region() == multi_region);
     let form = if multi_region { "mrk- and 32 hexadecimal digits" } else { "a UUID" };
     id.ok_or_else(|| {
-        invalid(format!("The tag {ID_TAG} of this key must be {form}, in lower case."))
+        tag_error(format!("The tag {ID_TAG} of this key must be {form}, in lower case."))
     })
 }
 
-fn material(text: &str, spec: KeySpec, origin: Origin) -> Result<KeyMaterial, Error> {
+fn parse_material(text: &str, spec: KeySpec, origin: Origin) -> Result<KeyMaterial, Error> {
     if origin != Origin::AwsKms || !KeyMaterial::is_importable(spec) {
-        return Err(invalid(format!(
+        return Err(tag_error(format!(
             "The tag {MATERIAL_TAG} does not work with the spec {spec} and the origin {origin}."
         )));
     }
     let bytes = STANDARD.decode(text.trim()).map(Zeroizing::new);
-    let bytes = bytes.map_err(|_| invalid(format!("The tag {MATERIAL_TAG} is not base64.")))?;
+    let bytes = bytes.map_err(|_| tag_error(format!("The tag {MATERIAL_TAG} is not base64.")))?;
     KeyMaterial::from_fixture(spec, &bytes).map_err(|_| {
-        invalid(format!("The tag {MATERIAL_TAG} is no {spec} key; a private key must be in DER."))
+        tag_error(format!("The tag {MATERIAL_TAG} is no {spec} key; a private key must be in DER."))
     })
 }
 
-fn invalid(text: String) -> Error {
+fn tag_error(text: String) -> Error {
     Error::new(ErrorCode::TagException, text)
 }

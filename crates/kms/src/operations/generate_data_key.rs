@@ -11,7 +11,7 @@ use crate::recipient;
 
 pub struct GenerateDataKey {
     cipher: Cipher,
-    length: Deferred<usize>,
+    key_len: Deferred<usize>,
 }
 
 impl Operation for GenerateDataKey {
@@ -24,16 +24,16 @@ impl Operation for GenerateDataKey {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let cipher = Cipher::symmetric(&input.encryption_context);
-        let length = data_key_length(input.key_spec(), input.number_of_bytes);
+        let key_len = data_key_length(input.key_spec(), input.number_of_bytes);
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKey")
             .encryption(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { cipher, length }, plan.recipient(&input.recipient))
+        (Self { cipher, key_len }, plan.recipient(&input.recipient))
     }
 
     fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.cipher.check_context()?;
-        parsed(&self.length).map(|_| ())
+        parsed(&self.key_len).map(|_| ())
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -41,7 +41,7 @@ impl Operation for GenerateDataKey {
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        let (data_key, sealed) = new_data_key(call, &self.cipher, self.length?).await?;
+        let (data_key, sealed) = new_data_key(call, &self.cipher, self.key_len?).await?;
         let (plaintext, ciphertext_for_recipient) =
             recipient::encrypt_if_attested(call, &data_key)?;
         Ok(kms::GenerateDataKeyResponse {
@@ -81,13 +81,13 @@ pub(super) fn data_key_length(
     }
 }
 
-/// Generates a data key of `length` bytes. Returns it as plaintext and encrypted under the KMS key.
+/// Generates a data key of `key_len` bytes. Returns it as plaintext and encrypted under the KMS key.
 pub(super) async fn new_data_key(
     call: &Call<'_>,
     cipher: &Cipher,
-    length: usize,
+    key_len: usize,
 ) -> Result<(Zeroizing<Vec<u8>>, Ciphertext), Error> {
-    let mut data_key = Zeroizing::new(vec![0; length]);
+    let mut data_key = Zeroizing::new(vec![0; key_len]);
     keystead_crypto::random::fill(&mut data_key).map_err(|_| messages::internal())?;
     let sealed = cipher.encrypt(call, call.key(0)?, &data_key).await?;
     Ok((data_key, sealed))

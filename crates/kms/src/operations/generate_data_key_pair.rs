@@ -27,7 +27,7 @@ impl Operation for GenerateDataKeyPair {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let cipher = Cipher::symmetric(&input.encryption_context);
-        let spec = pair_spec(input.key_pair_spec());
+        let spec = parse_pair_spec(input.key_pair_spec());
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPair")
             .encryption(cipher.algorithm, &input.encryption_context)
             .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
@@ -47,7 +47,7 @@ impl Operation for GenerateDataKeyPair {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let (pair, sealed) = new_pair(call, &self.cipher, self.spec?).await?;
+        let (pair, sealed) = new_key_pair(call, &self.cipher, self.spec?).await?;
         let (private_key_plaintext, ciphertext_for_recipient) =
             recipient::encrypt_if_attested(call, &pair.private_key)?;
         Ok(kms::GenerateDataKeyPairResponse {
@@ -71,19 +71,19 @@ impl Operation for GenerateDataKeyPair {
 }
 
 /// Parses the key pair spec, and rejects one that is not supported for data key pairs.
-pub(super) fn pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
+pub(super) fn parse_pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
     let spec = super::key_material::parse_name(spec.as_text())?;
-    if spec::of(spec).data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
+    if spec::of(spec).has_data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
 }
 
 /// Generates a key pair and encrypts its private key under the KMS key.
-pub(super) async fn new_pair(
+pub(super) async fn new_key_pair(
     call: &Call<'_>,
     cipher: &Cipher,
     spec: KeySpec,
 ) -> Result<(DataKeyPair, Ciphertext), Error> {
     let generate = move || DataKeyPair::generate(spec);
-    let pair = if spec::of(spec).slow {
+    let pair = if spec::of(spec).is_slow {
         call.region.key_generation_pool.run(call.account(), generate).await?
     } else {
         generate()

@@ -4,7 +4,7 @@ use keystead_api::{Error, kms};
 use keystead_types::{KeySpec, KeyUsage};
 
 use super::cipher::Cipher;
-use super::generate_data_key_pair::{new_pair, pair_spec};
+use super::generate_data_key_pair::{new_key_pair, parse_pair_spec};
 use super::{
     Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key, parsed,
 };
@@ -24,7 +24,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let cipher = Cipher::symmetric(&input.encryption_context);
-        let spec = pair_spec(input.key_pair_spec());
+        let spec = parse_pair_spec(input.key_pair_spec());
         let target =
             Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPairWithoutPlaintext")
                 .encryption(cipher.algorithm, &input.encryption_context)
@@ -45,7 +45,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let (pair, sealed) = new_pair(call, &self.cipher, self.spec?).await?;
+        let (pair, sealed) = new_key_pair(call, &self.cipher, self.spec?).await?;
         Ok(kms::GenerateDataKeyPairWithoutPlaintextResponse {
             private_key_ciphertext_blob: Some(sealed.blob),
             public_key: Some(pair.public_key.into()),

@@ -9,7 +9,7 @@ use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target,
 
 pub struct GenerateDataKeyWithoutPlaintext {
     cipher: Cipher,
-    length: Deferred<usize>,
+    key_len: Deferred<usize>,
 }
 
 impl Operation for GenerateDataKeyWithoutPlaintext {
@@ -22,16 +22,16 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let cipher = Cipher::symmetric(&input.encryption_context);
-        let length = data_key_length(input.key_spec(), input.number_of_bytes);
+        let key_len = data_key_length(input.key_spec(), input.number_of_bytes);
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyWithoutPlaintext")
             .encryption(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { cipher, length }, plan)
+        (Self { cipher, key_len }, plan)
     }
 
     fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.cipher.check_context()?;
-        parsed(&self.length).map(|_| ())
+        parsed(&self.key_len).map(|_| ())
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -39,7 +39,7 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        let (_, sealed) = new_data_key(call, &self.cipher, self.length?).await?;
+        let (_, sealed) = new_data_key(call, &self.cipher, self.key_len?).await?;
         Ok(kms::GenerateDataKeyWithoutPlaintextResponse {
             ciphertext_blob: Some(sealed.blob),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),

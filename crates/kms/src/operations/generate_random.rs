@@ -29,7 +29,7 @@ impl Operation for GenerateRandom {
         let count = u16::try_from(count).map_err(|_| messages::internal())?;
         let mut random = vec![0; count.into()];
         match &input.custom_key_store_id {
-            Some(id) => random = Box::pin(from_hsm(call, id, count)).await?,
+            Some(id) => random = Box::pin(random_from_hsm(call, id, count)).await?,
             None => keystead_crypto::random::fill(&mut random).map_err(|_| messages::internal())?,
         }
         let (plaintext, ciphertext_for_recipient) = recipient::encrypt_if_attested(call, &random)?;
@@ -43,13 +43,13 @@ impl Operation for GenerateRandom {
     }
 }
 
-async fn from_hsm(call: &Call<'_>, store_id: &str, count: u16) -> Result<Vec<u8>, Error> {
+async fn random_from_hsm(call: &Call<'_>, store_id: &str, count: u16) -> Result<Vec<u8>, Error> {
     let store = key_store::find_in_account(call, store_id)?;
     if let Backend::Proxy(_) = store.backend {
         let text = "An external key store cannot generate random bytes.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
     }
-    key_store::require(store, &[Connection::Connected])?;
-    let link = key_store::link(call, store_id).map_err(Fault::into_store_error)?;
+    key_store::require_state(store, &[Connection::Connected])?;
+    let link = key_store::client(call, store_id).map_err(Fault::into_store_error)?;
     link.random(count.into()).await.map_err(Fault::into_store_error)
 }

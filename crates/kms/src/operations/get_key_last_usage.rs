@@ -22,7 +22,7 @@ impl Operation for GetKeyLastUsage {
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         // A new Region has no tracking start date until a node first reports key usage.
-        let known_since = call.view.usage_tracked_since().unwrap_or(call.time());
+        let known_since = call.view.usage_tracked_since().unwrap_or(call.arrival_time());
         Ok(kms::GetKeyLastUsageResponse {
             key_id: Some(call.key_arn(key).to_string()),
             // AWS returns an empty object for a key that was never used.

@@ -1,7 +1,7 @@
 //! GetKeyPolicy: returns the key policy as it was submitted, with current principal names.
 
 use keystead_api::{Error, ErrorCode, kms};
-use keystead_region::naming;
+use keystead_region::policy_text;
 
 use super::list_key_policies::DEFAULT_POLICY_NAME;
 use super::{Call, Failure, Operation, Parameters, Plan, Target};
@@ -23,9 +23,9 @@ impl Operation for GetKeyPolicy {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        check_name(input.policy_name.as_deref())?;
+        check_policy_name(input.policy_name.as_deref())?;
         Ok(kms::GetKeyPolicyResponse {
-            policy: Some(naming::policy_with_current_names(&call.view, &call.key(0)?.policy)),
+            policy: Some(policy_text::policy_with_current_names(&call.view, &call.key(0)?.policy)),
             policy_name: Some(DEFAULT_POLICY_NAME.to_owned()),
         })
     }
@@ -36,7 +36,7 @@ impl Operation for GetKeyPolicy {
 }
 
 /// Rejects any policy name other than `default`.
-pub(super) fn check_name(name: Option<&str>) -> Result<(), Error> {
+pub(super) fn check_policy_name(name: Option<&str>) -> Result<(), Error> {
     match name {
         None | Some(DEFAULT_POLICY_NAME) => Ok(()),
         Some(name) => {

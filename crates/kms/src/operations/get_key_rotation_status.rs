@@ -43,7 +43,7 @@ impl Operation for GetKeyRotationStatus {
 
 /// Returns the start of an on-demand rotation whose key material has not reached all replicas.
 fn on_demand_rotation_start(key: &Key) -> Option<UnixMillis> {
-    let mut spreading = key.materials.iter().filter(|one| one.state == MaterialState::Spreading);
+    let mut spreading = key.materials.iter().filter(|one| one.state == MaterialState::Propagating);
     let rotation = spreading.find_map(|material| material.rotation)?;
     rotation.on_demand.then_some(rotation.at)
 }

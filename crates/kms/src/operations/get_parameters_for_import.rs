@@ -40,7 +40,7 @@ impl Operation for GetParametersForImport {
         let token = ImportToken { algorithm, spec, expires, wrapping };
         Ok(kms::GetParametersForImportResponse {
             key_id: Some(call.key_arn(key).to_string()),
-            import_token: Some(token.seal(call.region, key)?.into()),
+            import_token: Some(token.encrypt(call.region, key)?.into()),
             public_key: Some(token.wrapping.public_key().to_vec().into()),
             parameters_valid_to: Some(convert::timestamp(expires)),
         })

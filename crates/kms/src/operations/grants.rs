@@ -11,7 +11,7 @@ use keystead_types::{AccountId, KeyArn, Principal};
 use super::Call;
 
 /// Limits of a constraint: the number of pairs, and the characters in a value.
-const MAX_PAIRS: usize = 8;
+const MAX_CONSTRAINT_PAIRS: usize = 8;
 
 const MAX_VALUE_CHARS: usize = 384;
 
@@ -23,7 +23,7 @@ pub(super) fn find_on_key<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c Grant,
 }
 
 /// Converts a grant to an entry of ListGrants or ListRetirableGrants.
-pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
+pub(super) fn list_entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
     let account = call.view.key(&grant.key).map_or(grant.issuing_account, |key| key.account);
     let arn = KeyArn { region: call.region.name().clone(), account, id: grant.key };
     let mut entry = kms::GrantListEntry {
@@ -93,7 +93,7 @@ pub(super) fn at_most_one_of<'a>(
 }
 
 /// Normalises an ARN, account id or service name to the form that grants store.
-pub(super) fn principal(name: &str, service: bool) -> Result<String, Error> {
+pub(super) fn normalise_principal(name: &str, service: bool) -> Result<String, Error> {
     if service {
         return Ok(name.to_owned());
     }
@@ -120,7 +120,7 @@ pub(super) fn check_constraints(
                 "Encryption context constraints are valid only for symmetric encryption keys.",
             );
         }
-        if context.len() > MAX_PAIRS {
+        if context.len() > MAX_CONSTRAINT_PAIRS {
             return refused("A grant constraint can have at most 8 encryption context pairs.");
         }
         if context.values().any(|value| value.chars().count() > MAX_VALUE_CHARS) {
@@ -131,6 +131,8 @@ pub(super) fn check_constraints(
 }
 
 /// Converts an encryption context constraint for storage. An empty one means no constraint.
-pub(super) fn context(pairs: &BTreeMap<String, String>) -> Option<proto::EncryptionContextRecord> {
+pub(super) fn encryption_context(
+    pairs: &BTreeMap<String, String>,
+) -> Option<proto::EncryptionContextRecord> {
     (!pairs.is_empty()).then(|| proto::EncryptionContextRecord { pairs: pairs.clone() })
 }

@@ -41,7 +41,7 @@ impl Operation for ImportKeyMaterial {
         if let Some(valid_to) = &input.valid_to {
             target = target.condition("kms:ValidTo", valid_to.seconds.to_string());
         }
-        (Self { model, expires: expiry(model, input.valid_to) }, Plan::new([target]))
+        (Self { model, expires: parse_expiry(model, input.valid_to) }, Plan::new([target]))
     }
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
@@ -74,7 +74,7 @@ impl Operation for ImportKeyMaterial {
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let token = ImportToken::open(call.region, key, input.import_token(), call.now())?;
+        let token = ImportToken::decrypt(call.region, key, input.import_token(), call.now())?;
         let token_expires_ms = token.expires.0;
         let material = unwrap_material(call, key, token, input).await?;
         let id = material.id(&key.id, key.spec).map_err(|_| messages::internal())?;
@@ -91,13 +91,13 @@ impl Operation for ImportKeyMaterial {
         let command = proto::ImportMaterial {
             key: Some(key.id.into()),
             material: Some(record),
-            intent: intent(input).into(),
+            intent: import_intent(input).into(),
             description_given: input.key_material_description.is_some(),
             token_expires_ms,
         };
         let result = propose::submit_raw(call, command).await?;
         if let Outcome::Rejected(rejected) = &result {
-            return Err(rejection(call, key, id, rejected.reason()).into());
+            return Err(rejection_error(call, key, id, rejected.reason()).into());
         }
         Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
@@ -125,9 +125,14 @@ impl Operation for ImportKeyMaterial {
 }
 
 /// Parses `ValidTo`, which must be set exactly if the key material expires.
-fn expiry(model: ExpirationModelType, at: Option<Timestamp>) -> Result<Option<UnixMillis>, Error> {
+fn parse_expiry(
+    model: ExpirationModelType,
+    at: Option<Timestamp>,
+) -> Result<Option<UnixMillis>, Error> {
     match (model == ExpirationModelType::KeyMaterialExpires, at) {
-        (true, Some(at)) => millis(&at).map(Some).ok_or_else(messages::valid_to_out_of_range),
+        (true, Some(at)) => {
+            to_unix_millis(&at).map(Some).ok_or_else(messages::valid_to_out_of_range)
+        }
         (true, None) => Err(messages::valid_to_required()),
         (false, None) => Ok(None),
         (false, Some(_)) => {
@@ -138,13 +143,13 @@ fn expiry(model: ExpirationModelType, at: Option<Timestamp>) -> Result<Option<Un
     }
 }
 
-fn millis(time: &Timestamp) -> Option<UnixMillis> {
+fn to_unix_millis(time: &Timestamp) -> Option<UnixMillis> {
     let seconds = u64::try_from(time.seconds).ok()?.checked_mul(1000)?;
     let part = u64::try_from(time.nanos).ok()? / 1_000_000;
     seconds.checked_add(part).map(UnixMillis)
 }
 
-fn intent(input: &kms::ImportKeyMaterialRequest) -> ImportIntent {
+fn import_intent(input: &kms::ImportKeyMaterialRequest) -> ImportIntent {
     match input.import_type() {
         kms::ImportType::Unspecified => ImportIntent::Unspecified,
         kms::ImportType::NewKeyMaterial => ImportIntent::New,
@@ -173,12 +178,12 @@ async fn unwrap_material(
     call.kms.private_key_pool.run(call.account(), work).await?
 }
 
-fn rejection(call: &Call<'_>, key: &Key, id: MaterialId, reason: Reason) -> Error {
+fn rejection_error(call: &Call<'_>, key: &Key, id: MaterialId, reason: Reason) -> Error {
     if reason != Reason::MaterialPendingRotation {
-        return propose::rejection(call, reason);
+        return propose::rejection_error(call, reason);
     }
     let view = call.region.view();
-    let pending = view.key(&key.id).and_then(|key| key.pending());
+    let pending = view.key(&key.id).and_then(|key| key.pending_material());
     let pending = pending.map(|material| material.id.to_string()).unwrap_or_default();
     messages::material_pending_rotation(id, key.id, pending)
 }

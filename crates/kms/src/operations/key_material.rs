@@ -32,7 +32,7 @@ pub(super) fn supported_algorithm<A: Copy + Display, T>(
 
 /// Returns the current key material.
 pub(super) fn material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, Error> {
-    let record = key.current().ok_or_else(messages::internal)?;
+    let record = key.current_material().ok_or_else(messages::internal)?;
     call.region.material(&call.view, key, record)
 }
 
@@ -43,7 +43,7 @@ pub(super) async fn with_material<T: Send + 'static>(
     work: impl FnOnce(&KeyMaterial) -> Result<T, OperationError> + Send + 'static,
 ) -> Result<T, Error> {
     let material = material(call, key)?;
-    let result = if spec::of(key.spec).slow {
+    let result = if spec::of(key.spec).is_slow {
         call.kms.private_key_pool.run(call.account(), move || work(&material)).await?
     } else {
         work(&material)

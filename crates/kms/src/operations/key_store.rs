@@ -25,7 +25,7 @@ pub(super) fn invalid(text: impl Into<String>) -> Error {
 }
 
 /// Rejects a store that is not in one of the allowed connection states.
-pub(super) fn require(store: &KeyStore, allowed: &[Connection]) -> Result<(), Error> {
+pub(super) fn require_state(store: &KeyStore, allowed: &[Connection]) -> Result<(), Error> {
     if allowed.contains(&store.connection) {
         return Ok(());
     }
@@ -41,13 +41,13 @@ pub(super) fn state_name(connection: Connection) -> &'static str {
 }
 
 /// Builds the command that changes the connection state of a store.
-pub(super) fn set_connection(store: &KeyStore, connection: Connection) -> proto::SetConnection {
+pub(super) fn connection_command(store: &KeyStore, connection: Connection) -> proto::SetConnection {
     let (id, revision) = (store.id.clone(), store.revision);
     proto::SetConnection { id, revision, connection: connection.into(), error_code: String::new() }
 }
 
 /// Returns this node's connection to a store, which may belong to any account.
-pub(super) fn link(call: &Call<'_>, id: &str) -> Result<Arc<KeyStoreClient>, Fault> {
+pub(super) fn client(call: &Call<'_>, id: &str) -> Result<Arc<KeyStoreClient>, Fault> {
     let store = call.view.key_stores().get(id).ok_or(Fault::Internal)?;
     call.kms.key_stores.client_for(store, call.region.keyring())
 }

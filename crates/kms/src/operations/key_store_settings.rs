@@ -21,13 +21,13 @@ pub(super) fn apply_changes(
     let credential = changes.xks_proxy_authentication_credential.as_ref();
     let secret = match &mut store.backend {
         Backend::Hsm(hsm) => {
-            forbid("an AWS_CLOUDHSM key store", &proxy_parameters(changes))?;
-            forbid("an AWS_CLOUDHSM key store", &vpc_service_parameters(changes))?;
+            forbid_params("an AWS_CLOUDHSM key store", &proxy_parameters(changes))?;
+            forbid_params("an AWS_CLOUDHSM key store", &vpc_service_parameters(changes))?;
             set_if_given(&mut hsm.cluster_id, changes.cloud_hsm_cluster_id.as_ref());
             changes.key_store_password.as_deref()
         }
         Backend::Proxy(proxy) => {
-            forbid("an external key store", &hsm_parameters(changes))?;
+            forbid_params("an external key store", &hsm_parameters(changes))?;
             set_if_given(
                 &mut proxy.access_key_id,
                 credential.and_then(|new| new.access_key_id.as_ref()),
@@ -54,7 +54,7 @@ fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Err
     };
     if is_public {
         (proxy.vpc_service, proxy.vpc_service_owner) = Default::default();
-        return forbid("a PUBLIC_ENDPOINT", &vpc_service_parameters(changes));
+        return forbid_params("a PUBLIC_ENDPOINT", &vpc_service_parameters(changes));
     }
     set_if_given(&mut proxy.vpc_service, changes.xks_proxy_vpc_endpoint_service_name.as_ref());
     set_if_given(
@@ -62,7 +62,7 @@ fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Err
         changes.xks_proxy_vpc_endpoint_service_owner.as_ref(),
     );
     let name = ("XksProxyVpcEndpointServiceName", !proxy.vpc_service.is_empty());
-    require("a VPC_ENDPOINT_SERVICE", &[name])
+    require_params("a VPC_ENDPOINT_SERVICE", &[name])
 }
 
 fn set_if_given(setting: &mut String, given: Option<&String>) {
@@ -97,18 +97,18 @@ fn vpc_service_parameters(changes: &Changes) -> [ParameterPresence; 2] {
     ]
 }
 
-pub(super) fn forbid(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
+pub(super) fn forbid_params(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
     let given = members.iter().find(|(_, given)| *given);
     given.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is not valid for {kind}."))))
 }
 
-pub(super) fn require(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
+pub(super) fn require_params(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
     let missing = members.iter().find(|(_, given)| !given);
     missing.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is required for {kind}."))))
 }
 
 /// Tests new settings against the proxy or HSM. As in AWS, a password is only tested on connect.
-pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
+pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.kms.key_stores;
     let _trial = links.acquire_test_permit(store.account).map_err(Fault::into_settings_error)?;
     let test_client =
@@ -128,7 +128,7 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
         return Err(Error::new(ErrorCode::IncorrectTrustAnchorException, text));
     }
     let moves = before.is_some_and(|before| before.backend != store.backend);
-    match stores.any_key(&store.id).filter(|_| moves) {
+    match stores.any_key_name(&store.id).filter(|_| moves) {
         // The new PKCS#11 token must hold the store's existing keys. Checking that needs a login.
         Some(key) => {
             let link = test_client().await.map_err(Fault::into_settings_error)?;

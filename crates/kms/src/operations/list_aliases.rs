@@ -24,7 +24,7 @@ impl Operation for ListAliases {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let key = input.key_id.as_deref().map(|key| own_key(call, key)).transpose()?;
+        let key = input.key_id.as_deref().map(|key| resolve_key_id(call, key)).transpose()?;
         let argument = key.map(|key| key.to_string());
         let list = call.paginator(Self::NAME, &[argument.as_deref()]);
         let after: Option<AliasName> = list.after(input.marker.as_deref())?;
@@ -32,7 +32,7 @@ impl Operation for ListAliases {
             paging::limit(input.limit, 50, 100),
             matching_aliases(call, key, after.as_ref()),
             |listed| listed.name().to_string(),
-            |listed| entry(call, &listed),
+            |listed| list_entry(call, &listed),
         )?;
         Ok(kms::ListAliasesResponse {
             aliases: page.items,
@@ -64,7 +64,7 @@ impl ListedAlias<'_> {
     }
 }
 
-fn entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry {
+fn list_entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry {
     let (region, account) = (call.region.name().clone(), call.account());
     let name = listed.name().clone();
     let named = kms::AliasListEntry {
@@ -84,7 +84,7 @@ fn entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry {
 }
 
 /// Resolves a key in the caller's account. The key policy does not control who lists aliases.
-fn own_key(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
+fn resolve_key_id(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     let (view, region, account, now) = (&call.view, call.region, call.account(), call.now());
     let resolver = Resolver { view, region, account, via_service: false, now };
     let resource = resolver.resolve(Target::id_or_arn(reference, "kms:ListAliases"))?;

@@ -35,7 +35,7 @@ impl Operation for ListGrants {
             paging::limit(input.limit, 50, 100),
             call.view.grants_on(key, after).filter(|grant| matches_filters(call, grant, input)),
             |grant| grant.id.to_string(),
-            |grant| grants::entry(call, grant),
+            |grant| grants::list_entry(call, grant),
         )?;
         Ok(kms::ListGrantsResponse {
             grants: page.items,

@@ -26,11 +26,11 @@ impl Operation for ListKeyRotations {
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string()), include]);
         let start = page_start(key, list.after(input.marker.as_deref())?)?;
         // A key in a custom key store gets an empty list, not an error.
-        if key.stored.is_none() {
+        if key.backing_key.is_none() {
             rotation::check_key_supports(call, Self::NAME)?;
         }
         let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
-            && key.stored.is_none();
+            && key.backing_key.is_none();
         let page = list.page(
             paging::limit(input.limit, 100, 1000),
             key.materials
@@ -38,7 +38,7 @@ impl Operation for ListKeyRotations {
                 .skip(start)
                 .filter(|material| all || is_rotation_complete(material)),
             |material| material.id.to_string(),
-            |material| entry(key, material),
+            |material| list_entry(key, material),
         )?;
         Ok(kms::ListKeyRotationsResponse {
             rotations: page.items,
@@ -58,7 +58,7 @@ impl Operation for ListKeyRotations {
 
 /// Returns whether the rotation to this material is complete, including on all replicas.
 fn is_rotation_complete(material: &Material) -> bool {
-    material.rotation.is_some() && material.state != MaterialState::Spreading
+    material.rotation.is_some() && material.state != MaterialState::Propagating
 }
 
 /// Returns the index of the first key material on the page.
@@ -68,16 +68,16 @@ fn page_start(key: &Key, after: Option<MaterialId>) -> Result<usize, Error> {
     at.map(|at| at + 1).ok_or_else(messages::invalid_marker)
 }
 
-fn entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
+fn list_entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
     let state = match material.state {
         MaterialState::Current => kms::KeyMaterialState::Current,
         MaterialState::NonCurrent => kms::KeyMaterialState::NonCurrent,
         MaterialState::PendingRotation => kms::KeyMaterialState::PendingRotation,
-        MaterialState::Spreading if key.origin == Origin::External => {
+        MaterialState::Propagating if key.origin == Origin::External => {
             kms::KeyMaterialState::PendingMultiRegionImportAndRotation
         }
         // The rotation has started, but this key material is not used for encryption yet.
-        MaterialState::Spreading => kms::KeyMaterialState::NonCurrent,
+        MaterialState::Propagating => kms::KeyMaterialState::NonCurrent,
     };
     let kind = |on_demand| match on_demand {
         true => kms::RotationType::OnDemand,

@@ -29,8 +29,10 @@ impl Operation for ListRetirableGrants {
         let itself =
             service.is_some_and(|name| name.as_str() == input.retiring_service_principal());
         let all = input.retiring_principal.is_some() || itself;
-        let retiring =
-            grants::principal(retiring_principal(input)?, input.retiring_principal.is_none())?;
+        let retiring = grants::normalise_principal(
+            retiring_principal(input)?,
+            input.retiring_principal.is_none(),
+        )?;
         // Grants store users and roles by unique id. An unknown principal matches no grant.
         let id = retiring.parse().ok().and_then(|arn| call.view.unique_id(&arn));
         let page = list.sized_page(
@@ -40,7 +42,7 @@ impl Operation for ListRetirableGrants {
                 // Only a service itself sees all its grants; others see those their account issued.
                 .filter(|grant| all || grant.issuing_account == account),
             |grant| grant.id.to_string(),
-            |grant| grants::entry(call, grant),
+            |grant| grants::list_entry(call, grant),
         )?;
         Ok(kms::ListRetirableGrantsResponse {
             grants: page.items,

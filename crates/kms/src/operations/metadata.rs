@@ -8,7 +8,7 @@ use keystead_types::{KeyArn, KeyState, Origin, Region, UnixMillis};
 
 pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyMetadata {
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
-    let store = key.stored.as_ref().and_then(|stored| view.key_stores().get(&stored.store_id));
+    let store = key.backing_key.as_ref().and_then(|stored| view.key_stores().get(&stored.store_id));
     let names = algorithm_names(key);
     kms::KeyMetadata {
         aws_account_id: Some(key.account.to_string()),
@@ -19,7 +19,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         description: Some(key.description.to_string()),
         key_usage: convert::enum_number(kms::KeyUsageType::from_text(key.usage.as_str())),
         key_state: convert::enum_number(kms::KeyState::from_text(key.state.as_str())),
-        deletion_date: key.deletion.map(convert::timestamp),
+        deletion_date: key.deletion_at.map(convert::timestamp),
         origin: convert::enum_number(kms::OriginType::from_text(key.origin.as_str())),
         key_manager: convert::enum_number(kms::KeyManagerType::from_text(key.manager.as_str())),
         customer_master_key_spec: customer_master_key_spec(key),
@@ -30,11 +30,11 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         key_agreement_algorithms: enum_values(&names, kms::KeyAgreementAlgorithmSpec::from_text),
         encapsulation_algorithms: enum_values(&names, kms::EncapsulationAlgorithmSpec::from_text),
         multi_region: Some(key.id.multi_region()),
-        current_key_material_id: material_id(key),
+        current_key_material_id: current_material_id(key),
         expiration_model: convert::enum_number(expiration_model(key)),
-        valid_to: expiry(key).map(convert::timestamp),
+        valid_to: earliest_expiry(key).map(convert::timestamp),
         multi_region_configuration: multi_region(key),
-        pending_deletion_window_in_days: pending_window(key),
+        pending_deletion_window_in_days: pending_window_days(key),
         custom_key_store_id: store.map(|store| store.id.clone()),
         cloud_hsm_cluster_id: store.and_then(|store| match &store.backend {
             Backend::Hsm(hsm) => Some(hsm.cluster_id.clone()),
@@ -65,7 +65,7 @@ fn multi_region(key: &Key) -> Option<kms::MultiRegionConfiguration> {
 }
 
 /// Returns the waiting period in days that starts when the last replica is deleted.
-fn pending_window(key: &Key) -> Option<i32> {
+fn pending_window_days(key: &Key) -> Option<i32> {
     let waits = key.state == KeyState::PendingReplicaDeletion;
     waits.then(|| i32::try_from(key.pending_window_days).ok()).flatten()
 }
@@ -78,27 +78,27 @@ pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
 /// Returns the expiration model of an imported key; `None` while any key material is missing.
 fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
     let imported = key.origin == Origin::External && key.has_all_material();
-    imported.then(|| match expiry(key) {
+    imported.then(|| match earliest_expiry(key) {
         Some(_) => kms::ExpirationModelType::KeyMaterialExpires,
         None => kms::ExpirationModelType::KeyMaterialDoesNotExpire,
     })
 }
 
 /// Returns the earliest expiry of the permanent key materials; `None` while any is missing.
-fn expiry(key: &Key) -> Option<UnixMillis> {
+fn earliest_expiry(key: &Key) -> Option<UnixMillis> {
     let needed = key.materials.iter().filter(|material| material.is_permanent());
     needed.filter_map(|material| material.expires).min().filter(|_| key.has_all_material())
 }
 
 /// Returns the id of the current key material. Only keys that can rotate expose it.
-fn material_id(key: &Key) -> Option<String> {
-    let material = key.current().filter(|_| key.can_rotate())?;
+fn current_material_id(key: &Key) -> Option<String> {
+    let material = key.current_material().filter(|_| key.can_rotate())?;
     Some(material.id.to_string())
 }
 
 /// Returns the names of the algorithms for the key's spec and usage, in AWS's order.
 pub(super) fn algorithm_names(key: &Key) -> Vec<&'static str> {
-    spec::of(key.spec).usage(key.usage).map(spec::Use::algorithms).unwrap_or_default()
+    spec::of(key.spec).usage(key.usage).map(spec::Usage::algorithms).unwrap_or_default()
 }
 
 /// Returns the algorithms that are values of one enum. Each key usage has an enum of its own.

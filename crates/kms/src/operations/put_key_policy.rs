@@ -30,7 +30,7 @@ impl Operation for PutKeyPolicy {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        get_key_policy::check_name(input.policy_name.as_deref())?;
+        get_key_policy::check_policy_name(input.policy_name.as_deref())?;
         check_document(call, input.policy())?;
         let key = call.key(0)?;
         let checked = !input.bypass_policy_lockout_safety_check();
@@ -57,7 +57,7 @@ impl Operation for PutKeyPolicy {
 
 /// Rejects a key policy that is too large or malformed. The error locates the mistake.
 pub(super) fn check_document(call: &Call<'_>, text: &str) -> Result<(), Error> {
-    let most = call.region.settings.quotas.policy_size;
+    let most = call.region.settings.quotas.max_policy_bytes;
     if text.len() > most {
         return Err(messages::policy_too_large(most));
     }
@@ -71,6 +71,6 @@ pub(super) fn check_document(call: &Call<'_>, text: &str) -> Result<(), Error> {
 }
 
 /// Returns the key policy that a request gives for a new key, or else the default one.
-pub(super) fn given_or_default(given: &Option<String>, owner: AccountId) -> String {
+pub(super) fn policy_or_default(given: &Option<String>, owner: AccountId) -> String {
     given.clone().unwrap_or_else(|| keystead_policy::default_key_policy(owner))
 }

@@ -72,7 +72,7 @@ impl Operation for ReplicateKey {
             key: Some(key.id.into()),
             region: input.replica_region().to_owned(),
             description: input.description().to_owned(),
-            policy: put_key_policy::given_or_default(&input.policy, key.account),
+            policy: put_key_policy::policy_or_default(&input.policy, key.account),
             tags: self.tags?,
             lockout_check: checked
                 .then(|| call.lockout_check(&KeyProperties::from(&**key), key.account)),
@@ -157,13 +157,17 @@ fn build_response(
         created: call.now(),
         current_material: None,
         materials: Box::default(),
-        deletion: None,
-        multi_region: Some(Box::new(MultiRegion { replicas, since, ..related_keys.clone() })),
+        deletion_at: None,
+        multi_region: Some(Box::new(MultiRegion {
+            replicas,
+            offer_revision: since,
+            ..related_keys.clone()
+        })),
         ..Key::clone(primary)
     };
     Ok(kms::ReplicateKeyResponse {
         replica_key_metadata: Some(metadata::key_metadata(&replica, &region, &call.view)),
-        replica_policy: Some(put_key_policy::given_or_default(&input.policy, primary.account)),
+        replica_policy: Some(put_key_policy::policy_or_default(&input.policy, primary.account)),
         replica_tags: input.tags.clone(),
     })
 }

@@ -4,12 +4,12 @@ use keystead_access::resource::Resource;
 use keystead_types::KeyUsage;
 
 use super::StateRule;
-use crate::publishing::Publishing;
+use crate::publishing::JwksEffect;
 
 /// The rules of an operation for its callers and its keys.
 pub struct Rules {
     /// The key states that the operation accepts.
-    pub(crate) states: StateRule,
+    pub(crate) state_rule: StateRule,
     /// The key usage that the operation requires.
     pub(crate) usage: Option<KeyUsage>,
     /// Whether a service may call this on behalf of a user. True for operations that use or
@@ -18,23 +18,23 @@ pub struct Rules {
     /// Whether the operation changes properties that related multi-Region keys share.
     pub(crate) changes_shared_properties: bool,
     /// Whether the operation publishes or withdraws a key when used on a JWKS alias.
-    pub(crate) publishing: Publishing,
+    pub(crate) publishing: JwksEffect,
     /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
     pub(crate) add_cross_resource_conditions: fn(&mut [Resource<'_>]),
 }
 
 impl Rules {
     pub(super) const ANY_STATE: Self = Self {
-        states: StateRule::Any,
+        state_rule: StateRule::Any,
         usage: None,
         allowed_via_service: false,
         changes_shared_properties: false,
-        publishing: Publishing::NoEffect,
+        publishing: JwksEffect::NoEffect,
         add_cross_resource_conditions: |_| {},
     };
 
-    pub(super) const fn new(states: StateRule) -> Self {
-        Self { states, ..Self::ANY_STATE }
+    pub(super) const fn new(state_rule: StateRule) -> Self {
+        Self { state_rule, ..Self::ANY_STATE }
     }
 
     /// Returns the rules of a cryptographic operation, which needs enabled keys of this usage.
@@ -50,7 +50,7 @@ impl Rules {
         Self { changes_shared_properties: true, ..self }
     }
 
-    pub(super) const fn publishing(self, publishing: Publishing) -> Self {
+    pub(super) const fn publishing(self, publishing: JwksEffect) -> Self {
         Self { publishing, ..self }
     }
 

@@ -10,8 +10,8 @@ use crate::propose;
 
 pub struct ScheduleKeyDeletion;
 
-/// The allowed range and the default of the waiting period.
-const WINDOW_DAYS: std::ops::RangeInclusive<i32> = 7..=30;
+/// The allowed range of the waiting period.
+const WINDOW_DAYS_RANGE: std::ops::RangeInclusive<i32> = 7..=30;
 
 const DEFAULT_WINDOW_DAYS: i32 = 30;
 
@@ -34,7 +34,7 @@ impl Operation for ScheduleKeyDeletion {
     }
 
     fn check(&self, _: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        if WINDOW_DAYS.contains(&window_days(input)) {
+        if WINDOW_DAYS_RANGE.contains(&window_days(input)) {
             return Ok(());
         }
         let text = "PendingWindowInDays must be between 7 and 30 (inclusive).";
@@ -84,7 +84,7 @@ impl Operation for ScheduleKeyDeletion {
             .number("pendingWindowInDays", output.pending_window_in_days);
         event.set_response(elements);
         if let Some(last) = call.last_key().and_then(|key| call.last_use(key))
-            && last.at.plus(RECENT_USE_MS) > call.time()
+            && last.at.plus(RECENT_USE_MS) > call.arrival_time()
         {
             let (at, name) = (last.at, last.operation);
             event.add_warning(&format!("The key was used in the last 30 days: at {at} by {name}."));

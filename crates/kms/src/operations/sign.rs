@@ -4,11 +4,11 @@ use keystead_api::{Error, kms};
 use keystead_crypto::material::KeyMaterial;
 use keystead_types::KeyUsage;
 
-use super::signing::Scheme;
+use super::signing::SigningScheme;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
 
 pub struct Sign {
-    scheme: Scheme,
+    scheme: SigningScheme,
 }
 
 impl Operation for Sign {
@@ -20,7 +20,7 @@ impl Operation for Sign {
     const RULES: Rules = Rules::cryptographic(KeyUsage::SignVerify);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let scheme = Scheme::parse(input.signing_algorithm(), input.message_type());
+        let scheme = SigningScheme::parse(input.signing_algorithm(), input.message_type());
         let target = scheme.target(input.key_id(), "kms:Sign");
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { scheme }, plan)

@@ -9,12 +9,12 @@ use super::key_material::parse_name;
 use super::{Deferred, Parameters, Target, parsed};
 
 /// A signing algorithm and a message type.
-pub(super) struct Scheme {
+pub(super) struct SigningScheme {
     pub(super) algorithm: Deferred<SigningAlgorithm>,
     pub(super) message_type: MessageType,
 }
 
-impl Scheme {
+impl SigningScheme {
     /// Parses the scheme of a request. The default message type is `RAW`.
     pub(super) fn parse(algorithm: kms::SigningAlgorithmSpec, message: kms::MessageType) -> Self {
         let message_type = match message {

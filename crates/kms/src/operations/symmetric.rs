@@ -23,9 +23,9 @@ pub(super) async fn encrypt(
     context: &CanonicalContext,
     plaintext: &[u8],
 ) -> Result<Ciphertext, Error> {
-    let record = key.current().ok_or_else(messages::internal)?;
+    let record = key.current_material().ok_or_else(messages::internal)?;
     let material = call.region.material(&call.view, key, record)?;
-    if key.stored.is_some() {
+    if key.backing_key.is_some() {
         // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
             custom_store_key::encrypt(call, key, (&record.id, &material), context, plaintext);
@@ -50,7 +50,7 @@ pub(super) async fn decrypt(
     let parsed = ParsedBlob::parse(ciphertext).map_err(|_| invalid())?;
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
     let material = call.region.material(&call.view, key, record)?;
-    if key.stored.is_some() {
+    if key.backing_key.is_some() {
         let decrypting = custom_store_key::decrypt(call, key, &material, context, ciphertext);
         return Ok((Box::pin(decrypting).await?, None));
     }

@@ -14,7 +14,7 @@ pub(super) fn parse(tags: &[kms::Tag]) -> Result<Tags, Error> {
     let mut map = BTreeMap::new();
     for tag in tags {
         reject_reserved(tag.tag_key())?;
-        if ![tag.tag_key(), tag.tag_value()].iter().all(|text| text.chars().all(is_allowed)) {
+        if ![tag.tag_key(), tag.tag_value()].iter().all(|text| text.chars().all(is_tag_char)) {
             return Err(messages::invalid_tag_characters());
         }
         if map.insert(tag.tag_key().to_owned(), tag.tag_value().to_owned()).is_some() {
@@ -31,7 +31,7 @@ pub(super) fn check_count(call: &Call<'_>, tags: &Tags) -> Result<(), Error> {
 }
 
 /// Returns whether AWS allows this character in tags. The rule is the same for all services.
-fn is_allowed(c: char) -> bool {
+fn is_tag_char(c: char) -> bool {
     c.is_alphanumeric() || (c.is_whitespace() && !c.is_control()) || "+-=._:/@".contains(c)
 }
 

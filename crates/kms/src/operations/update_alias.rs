@@ -5,7 +5,7 @@ use keystead_state::proto;
 
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, TargetName};
 use crate::propose;
-use crate::publishing::Publishing;
+use crate::publishing::JwksEffect;
 
 pub struct UpdateAlias;
 
@@ -16,7 +16,7 @@ impl Operation for UpdateAlias {
     const NAME: &'static str = "UpdateAlias";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
-    const RULES: Rules = Rules::ANY_STATE.publishing(Publishing::Publishes);
+    const RULES: Rules = Rules::ANY_STATE.publishing(JwksEffect::Publishes);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [

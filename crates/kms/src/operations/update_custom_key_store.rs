@@ -29,11 +29,11 @@ impl Operation for UpdateCustomKeyStore {
         let reconnects =
             (&new.backend, &new.sealed_secret) != (&store.backend, &store.sealed_secret);
         match reconnects && !is_same_proxy(store, &new) {
-            true => key_store::require(store, &[Disconnected])?,
-            false => key_store::require(store, &[Disconnected, Connected])?,
+            true => key_store::require_state(store, &[Disconnected])?,
+            false => key_store::require_state(store, &[Disconnected, Connected])?,
         }
         if reconnects {
-            key_store_settings::verify(call, &new).await?;
+            key_store_settings::test_backend(call, &new).await?;
         }
         propose::commit(call, proto::UpdateKeyStore { settings: Some(new.settings()), id: new.id })
             .await?;

@@ -79,7 +79,7 @@ async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Resul
     };
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
     authorise(call, key, &arn, &details)?;
-    key_state::check(UpdatePrimaryRegion::RULES.states, key.origin, details.state, &arn)
+    key_state::check(UpdatePrimaryRegion::RULES.state_rule, key.origin, details.state, &arn)
 }
 
 /// Authorises the request on the replica, with the caller's identity policies from this Region.

@@ -3,11 +3,11 @@
 use keystead_api::kms;
 use keystead_types::KeyUsage;
 
-use super::signing::Scheme;
+use super::signing::SigningScheme;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
 
 pub struct Verify {
-    scheme: Scheme,
+    scheme: SigningScheme,
 }
 
 impl Operation for Verify {
@@ -19,7 +19,7 @@ impl Operation for Verify {
     const RULES: Rules = Rules::cryptographic(KeyUsage::SignVerify);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let scheme = Scheme::parse(input.signing_algorithm(), input.message_type());
+        let scheme = SigningScheme::parse(input.signing_algorithm(), input.message_type());
         let target = scheme.target(input.key_id(), "kms:Verify");
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { scheme }, plan.executes_in_dry_run(true))

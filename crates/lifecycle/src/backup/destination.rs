@@ -28,9 +28,9 @@ pub struct S3Location {
 
 /// The names of the backups at one destination.
 #[derive(Debug, Default)]
-pub struct Copies {
+pub struct CopyListing {
     /// The backups that this cluster wrote, oldest first.
-    pub own: Vec<String>,
+    pub owned: Vec<String>,
     /// Backups that may contain this cluster's keys, but that are not proven to be its own.
     pub unproven: Vec<String>,
 }
@@ -38,7 +38,7 @@ pub struct Copies {
 #[derive(Debug, Default)]
 struct LastListing {
     /// `None` until the destination has been listed once.
-    names: Option<Copies>,
+    names: Option<CopyListing>,
     failure: Option<String>,
 }
 
@@ -76,7 +76,7 @@ impl CopyDestination {
     }
 
     /// Records the listing of the destination, or the error that prevented it.
-    pub fn record_listing(&self, found: Result<Copies, String>) {
+    pub fn record_listing(&self, found: Result<CopyListing, String>) {
         let mut last_listing = self.lock();
         match found {
             Ok(names) => *last_listing = LastListing { names: Some(names), failure: None },
@@ -87,16 +87,16 @@ impl CopyDestination {
     pub fn status(&self) -> CopyStatus {
         let last_listing = self.lock();
         let newest =
-            last_listing.names.as_ref().and_then(|names| parse_creation_time(names.own.last()?));
+            last_listing.names.as_ref().and_then(|names| parse_creation_time(names.owned.last()?));
         let age = newest.map(|at| SystemTime::now().duration_since(at).unwrap_or_default());
         CopyStatus { place: self.text.clone(), age, failure: last_listing.failure.clone() }
     }
 
     /// Returns the paths of copies made before `time`, or the destination's if it was never listed.
-    pub fn made_before(&self, time: SystemTime) -> Vec<String> {
+    pub fn backups_before(&self, time: SystemTime) -> Vec<String> {
         let last_listing = self.lock();
         let Some(names) = &last_listing.names else { return vec![self.text.clone()] };
-        let all = names.unproven.iter().chain(&names.own);
+        let all = names.unproven.iter().chain(&names.owned);
         let old = all.filter(|name| parse_creation_time(name).is_none_or(|made| made <= time));
         old.map(|name| format!("{}/{name}", self.text.trim_end_matches('/'))).collect()
     }
@@ -153,10 +153,10 @@ mod tests {
         let place = CopyDestination::new("s3://kept".to_owned(), None, None).unwrap();
         assert_eq!(place.status().age, None);
         let now = SystemTime::now();
-        assert_eq!(place.made_before(now), ["s3://kept"], "what is not known may be there");
+        assert_eq!(place.backups_before(now), ["s3://kept"], "what is not known may be there");
         let names = ["2020-01-02T030405Z-eu-west-1.backup", "2021-01-02T030405Z-eu-west-1.backup"];
-        place.record_listing(Ok(Copies {
-            own: names.map(str::to_owned).to_vec(),
+        place.record_listing(Ok(CopyListing {
+            owned: names.map(str::to_owned).to_vec(),
             unproven: Vec::new(),
         }));
         place.record_listing(Err("away".to_owned()));
@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(status.age.unwrap().as_secs(), now.duration_since(newest).unwrap().as_secs());
         assert_eq!(status.failure.as_deref(), Some("away"));
         assert_eq!(
-            place.made_before(newest - Duration::from_secs(1)),
+            place.backups_before(newest - Duration::from_secs(1)),
             [format!("s3://kept/{}", names[0])]
         );
     }

@@ -73,7 +73,7 @@ pub struct BackupInfo {
 
 /// A backup whose header has been read. The header is not verified until the rest is read.
 pub struct Backup<R> {
-    about: BackupInfo,
+    info: BackupInfo,
     binding: [u8; 32],
     records: R,
 }
@@ -101,14 +101,14 @@ impl<R: Read> Backup<BufReader<R>> {
         }
         let mut header = vec![0; length as usize];
         records.read_exact(&mut header).map_err(|_| BackupError::NotABackup)?;
-        let about = proto::Header::decode(&header[..]).ok().and_then(BackupInfo::read);
+        let info = proto::Header::decode(&header[..]).ok().and_then(BackupInfo::read);
         let binding = sha256(&[&head[..], &header].concat());
-        Ok(Self { about: about.ok_or(BackupError::NotABackup)?, binding, records })
+        Ok(Self { info: info.ok_or(BackupError::NotABackup)?, binding, records })
     }
 
     /// Returns the header, which is not verified yet.
     pub fn about(&self) -> &BackupInfo {
-        &self.about
+        &self.info
     }
 
     /// Decrypts the backup with one of `seals`. Returns the header, the state and the keyring.
@@ -116,21 +116,21 @@ impl<R: Read> Backup<BufReader<R>> {
     /// # Errors
     /// See [`BackupError`].
     pub fn read(self, seals: &[seal::Seal]) -> Result<(BackupInfo, View, Keyring), BackupError> {
-        let Self { about, binding, records } = self;
-        let root = seal::unseal(seals, &about.sealed_roots, about.cluster)?;
+        let Self { info, binding, records } = self;
+        let root = seal::unseal(seals, &info.sealed_roots, info.cluster)?;
         let keyring = Keyring::new(&root)?;
         let whole =
             StreamContext { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
         let mut rows = Records { reader: OpeningReader::new(whole, records), failure: None };
-        let view = View::from_rows(&mut rows, about.index);
+        let view = View::from_rows(&mut rows, info.index);
         if let Some(error) = rows.failure {
             return Err(error.into());
         }
         let view = view.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-        if view.cluster_id() != Some(about.cluster) || view.region() != Some(&about.region) {
+        if view.cluster_id() != Some(info.cluster) || view.region() != Some(&info.region) {
             return Err(BackupError::NotABackup);
         }
-        Ok((about, view, keyring))
+        Ok((info, view, keyring))
     }
 }
 

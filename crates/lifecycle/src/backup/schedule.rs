@@ -24,7 +24,7 @@ pub struct Schedule {
     pub keep: usize,
     pub copies: Vec<CopyDestination>,
     /// The arguments that make this program run a test restore. The backup's path is appended.
-    pub rehearsal: Vec<OsString>,
+    pub test_restore_args: Vec<OsString>,
     /// The error of the last backup, if it failed.
     pub last_failure: Arc<ArcSwapOption<String>>,
 }
@@ -33,7 +33,7 @@ impl Schedule {
     /// Runs a test restore of `backup` in a child process, so that it cannot affect the node.
     pub fn run_test_restore(&self, backup: &Path) -> io::Result<()> {
         let mut command = Command::new("/proc/self/exe");
-        command.args(&self.rehearsal).arg(backup).stdin(Stdio::null());
+        command.args(&self.test_restore_args).arg(backup).stdin(Stdio::null());
         let output = command.output()?;
         if output.status.success() {
             return fs::remove_file(backup.with_extension(SAMPLES_EXTENSION));

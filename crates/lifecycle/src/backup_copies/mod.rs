@@ -11,14 +11,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::backup::{Copies, CopyDestination, Schedule};
+use crate::backup::{CopyDestination, CopyListing, Schedule};
 use futures::future::join_all;
 use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tokio::time::sleep;
 
 use crate::backup_folder::newest_verified;
-use crate::backup_owner::{self, Owner, Writer};
+use crate::backup_owner::{self, BackupOwner, Writer};
 
 /// How often to check for a new backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -66,14 +66,14 @@ async fn run_copies_to(server: &RegionServer, schedule: &Schedule, place: &CopyD
 async fn copy(
     schedule: &Schedule,
     place: &CopyDestination,
-    owner: &Owner,
+    owner: &BackupOwner,
     name: &str,
-) -> io::Result<Copies> {
+) -> io::Result<CopyListing> {
     let store = Store::open(place).await?;
-    let (mut copies, mut others) = (Copies::default(), Vec::new());
-    for found in store.names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
-        match owner.writer(&found, &store.head(&found).await) {
-            Writer::ThisCluster => copies.own.push(found),
+    let (mut copies, mut others) = (CopyListing::default(), Vec::new());
+    for found in store.list_names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
+        match owner.writer(&found, &store.read_head(&found).await) {
+            Writer::ThisCluster => copies.owned.push(found),
             Writer::Unproven => copies.unproven.push(found),
             Writer::OtherCluster => others.push(found),
         }
@@ -81,17 +81,17 @@ async fn copy(
     backup_owner::warn_about_foreign_backups(place, copies.unproven.len() + others.len());
     let target = owner.name_of_copy(name);
     let is_newest = |found: &String| found == name || *found == target;
-    if !copies.own.iter().any(is_newest) {
+    if !copies.owned.iter().any(is_newest) {
         if copies.unproven.contains(&target) || others.contains(&target) {
             return Err(io::Error::other(format!("{target} exists there with other contents")));
         }
         store.put(&target, &schedule.folder.join(name), owner.node).await?;
-        copies.own.push(target.clone());
+        copies.owned.push(target.clone());
     }
     // Names begin with the time, so this sorts the oldest first.
-    copies.own.sort_unstable();
-    while copies.own.len() > schedule.keep.max(1) && !is_newest(&copies.own[0]) {
-        store.remove(&copies.own.remove(0)).await?;
+    copies.owned.sort_unstable();
+    while copies.owned.len() > schedule.keep.max(1) && !is_newest(&copies.owned[0]) {
+        store.remove(&copies.owned.remove(0)).await?;
     }
     Ok(copies)
 }
@@ -105,18 +105,18 @@ impl Store {
     }
 
     /// Lists the files at the destination, without subdirectories.
-    async fn names(&self) -> io::Result<Vec<String>> {
+    async fn list_names(&self) -> io::Result<Vec<String>> {
         match self {
             Self::Folder(folder) => run_blocking(folder.clone(), backup_owner::file_names).await,
-            Self::S3(bucket) => bucket.names().await,
+            Self::S3(bucket) => bucket.list_names().await,
         }
     }
 
     /// Reads the start of a file, which contains the backup header.
-    async fn head(&self, name: &str) -> io::Result<Vec<u8>> {
+    async fn read_head(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
-            Self::Folder(folder) => run_blocking(folder.join(name), backup_owner::head).await,
-            Self::S3(bucket) => bucket.head(name, backup_owner::HEAD_BYTES).await,
+            Self::Folder(folder) => run_blocking(folder.join(name), backup_owner::read_head).await,
+            Self::S3(bucket) => bucket.read_head(name, backup_owner::HEAD_BYTES).await,
         }
     }
 

@@ -15,11 +15,11 @@ impl Bucket {
         Err(io::Error::other("this program was built without the feature `s3`, and cannot call it"))
     }
 
-    pub(super) async fn names(&self) -> io::Result<Vec<String>> {
+    pub(super) async fn list_names(&self) -> io::Result<Vec<String>> {
         match *self {}
     }
 
-    pub(super) async fn head(&self, _name: &str, _length: u64) -> io::Result<Vec<u8>> {
+    pub(super) async fn read_head(&self, _name: &str, _length: u64) -> io::Result<Vec<u8>> {
         match *self {}
     }
 

@@ -53,7 +53,7 @@ impl Bucket {
     }
 
     /// Lists the objects directly under the prefix.
-    pub(super) async fn names(&self) -> io::Result<Vec<String>> {
+    pub(super) async fn list_names(&self) -> io::Result<Vec<String>> {
         let listing = self.client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
         let (mut pages, mut names) = (listing.delimiter("/").into_paginator().send(), Vec::new());
         while let Some(page) = pages.next().await {
@@ -65,7 +65,7 @@ impl Bucket {
     }
 
     /// Reads the first `length` bytes of an object.
-    pub(super) async fn head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
+    pub(super) async fn read_head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
         let request = self.client.get_object().bucket(&self.bucket).key(self.key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
         let (mut body, mut head) = (object.map_err(to_io_error)?.body, Vec::new());

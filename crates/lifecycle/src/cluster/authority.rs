@@ -4,7 +4,7 @@
 
 use keystead_crypto::CryptoError;
 use keystead_crypto::keyring::Purpose;
-use keystead_raft::peer::Realm;
+use keystead_raft::peer::ClusterIdentity;
 use keystead_region::region::{RegionServer, decryption_error};
 use keystead_types::{ClusterId, NodeId};
 use rcgen::{
@@ -16,7 +16,7 @@ use time::{Duration, OffsetDateTime};
 use zeroize::Zeroizing;
 
 /// The associated data (AAD) of the sealed private key. It equals no access key id.
-const KEY_BINDING: &[u8] = b"cluster authority";
+const CA_KEY_AAD: &[u8] = b"cluster authority";
 /// How long the CA certificate is valid.
 const CA_VALIDITY: Duration = Duration::days(20 * 365);
 /// How long a node's certificate is valid. Members renew theirs after half of this time.
@@ -25,7 +25,7 @@ const NODE_CERT_VALIDITY: Duration = Duration::hours(24);
 const CLOCK_SKEW: Duration = Duration::hours(24);
 /// The length of an uncompressed point on P-256.
 const POINT_BYTES: usize = 65;
-const UNCOMPRESSED: u8 = 4;
+const UNCOMPRESSED_TAG: u8 = 4;
 
 /// Why a certificate could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +46,7 @@ pub enum AuthorityError {
 
 /// A CA with its private key.
 pub struct Authority {
-    realm: Realm,
+    cluster_identity: ClusterIdentity,
     key: KeyPair,
     certificate: Vec<u8>,
 }
@@ -56,18 +56,22 @@ impl Authority {
     ///
     /// # Errors
     /// Generating the key or the certificate failed.
-    pub fn generate(realm: Realm) -> Result<Self, AuthorityError> {
+    pub fn generate(cluster_identity: ClusterIdentity) -> Result<Self, AuthorityError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let certificate = parameters(realm.cluster).self_signed(&key)?.der().to_vec();
-        Ok(Self { realm, key, certificate })
+        let certificate = ca_parameters(cluster_identity.cluster).self_signed(&key)?.der().to_vec();
+        Ok(Self { cluster_identity, key, certificate })
     }
 
     /// Loads a CA from its certificate (DER) and its private key (PKCS#8).
     ///
     /// # Errors
     /// The key cannot be read.
-    pub fn load(realm: Realm, certificate: &[u8], key: &[u8]) -> Result<Self, AuthorityError> {
-        Ok(Self { realm, key: read_key(key)?, certificate: certificate.to_vec() })
+    pub fn load(
+        cluster_identity: ClusterIdentity,
+        certificate: &[u8],
+        key: &[u8],
+    ) -> Result<Self, AuthorityError> {
+        Ok(Self { cluster_identity, key: read_key(key)?, certificate: certificate.to_vec() })
     }
 
     /// Returns the CA's certificate as DER.
@@ -85,18 +89,19 @@ impl Authority {
     /// # Errors
     /// See [`AuthorityError`].
     pub fn sign(&self, node: NodeId, public_key: &[u8]) -> Result<Vec<u8>, AuthorityError> {
-        let is_point = public_key.len() == POINT_BYTES && public_key.first() == Some(&UNCOMPRESSED);
+        let is_point =
+            public_key.len() == POINT_BYTES && public_key.first() == Some(&UNCOMPRESSED_TAG);
         if !is_point {
             return Err(AuthorityError::PublicKey);
         }
-        let mut node_parameters = CertificateParams::new(self.realm.names(node))?;
+        let mut node_parameters = CertificateParams::new(self.cluster_identity.dns_names(node))?;
         node_parameters.distinguished_name.push(DnType::CommonName, format!("node {node}"));
         node_parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         node_parameters.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         node_parameters.use_authority_key_identifier_extension = true;
         set_validity(&mut node_parameters, NODE_CERT_VALIDITY);
-        let issuer_parameters = parameters(self.realm.cluster);
+        let issuer_parameters = ca_parameters(self.cluster_identity.cluster);
         let issuer = Issuer::from_params(&issuer_parameters, &self.key);
         let signed = node_parameters.signed_by(&Point(public_key), &issuer)?;
         Ok(signed.der().to_vec())
@@ -111,7 +116,7 @@ pub(super) fn read_key(key: &[u8]) -> Result<KeyPair, AuthorityError> {
 
 /// Returns the CA certificate's parameters. As an issuer, the CA is identified by name and key
 /// only.
-fn parameters(cluster: ClusterId) -> CertificateParams {
+fn ca_parameters(cluster: ClusterId) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     let name = format!("Keystead cluster {cluster}");
     parameters.distinguished_name = rcgen::DistinguishedName::new();
@@ -147,10 +152,10 @@ impl PublicKeyData for Point<'_> {
 pub fn load_authority(server: &RegionServer) -> Result<Authority, AuthorityError> {
     let view = server.view();
     let stored = view.authority().ok_or(AuthorityError::Missing)?;
-    let key = server.keyring().open_value(Purpose::Credential, KEY_BINDING, &stored.sealed_key);
+    let key = server.keyring().open_value(Purpose::Credential, CA_KEY_AAD, &stored.sealed_key);
     let key = key.map_err(|_| decryption_error("the key of the cluster's authority"));
     let key = key.map_err(|_| AuthorityError::Unreadable)?;
-    Authority::load(server.node().status().realm, &stored.certificate, &key)
+    Authority::load(server.node().status().cluster_identity, &stored.certificate, &key)
 }
 
 /// Encrypts the private key of a CA for the replicated state.
@@ -158,5 +163,5 @@ pub(super) fn seal_key(
     server: &RegionServer,
     authority: &Authority,
 ) -> Result<Vec<u8>, CryptoError> {
-    server.keyring().seal_value(Purpose::Credential, KEY_BINDING, &authority.key())
+    server.keyring().seal_value(Purpose::Credential, CA_KEY_AAD, &authority.key())
 }

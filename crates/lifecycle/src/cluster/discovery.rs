@@ -12,7 +12,7 @@ use keystead_crypto::random;
 use keystead_crypto::region::Receiver;
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_raft::peer::join::{
-    self, Admission, Applicant, Greeting, JoinHost, JoinRequestError, Secret, root_message_binding,
+    self, Admission, Greeting, JoinHost, JoinRequestError, JoiningNode, Secret, root_key_aad,
 };
 use keystead_raft::peer::{PeerListener, addresses};
 use keystead_raft::{Format, RocksStore};
@@ -21,11 +21,11 @@ use keystead_types::{NodeId, Region};
 use zeroize::Zeroizing;
 
 use super::authority::AuthorityError;
-use super::identity::{Credentials, IdentityFileError};
+use super::identity::{IdentityFileError, NodeKey};
 use super::token;
-use crate::boot::DATABASE;
+use crate::boot::DATABASE_DIR;
+use crate::join_credential::JoinCredential;
 use crate::seals::AutomaticSeals;
-use crate::ticket::Ticket;
 
 /// How often the seed nodes are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,7 +41,7 @@ pub enum DiscoveryError {
     OtherRegion { found: Region, wanted: Region },
     /// A request to a member failed.
     #[error(transparent)]
-    Ask(#[from] JoinRequestError),
+    Request(#[from] JoinRequestError),
     /// The directory could not be formatted.
     #[error(transparent)]
     Boot(#[from] RegionError),
@@ -61,7 +61,7 @@ pub struct ClusterDiscovery<'a> {
     pub name: &'a str,
     /// Addresses at which members may be reached.
     pub seeds: &'a [String],
-    pub ticket: &'a Ticket,
+    pub ticket: &'a JoinCredential,
     /// The number of new nodes that must be present before they create a cluster.
     pub expect: Option<usize>,
 }
@@ -106,7 +106,7 @@ impl ClusterDiscovery<'_> {
                 Ok(SearchResult::Joined) => return Ok(true),
                 Ok(SearchResult::Bootstrap) => return Ok(false),
                 Ok(SearchResult::Pending(why)) => why,
-                Err(error @ DiscoveryError::Ask(_)) => error.to_string(),
+                Err(error @ DiscoveryError::Request(_)) => error.to_string(),
                 Err(error) => return Err(error),
             };
             if last_logged != why {
@@ -127,7 +127,7 @@ impl ClusterDiscovery<'_> {
                     match join_through(region, data_dir, seals, seed, ticket).await {
                         Ok(()) => return Ok(SearchResult::Joined),
                         // This member may be cut off from its cluster, so try the other seeds.
-                        Err(DiscoveryError::Ask(error)) => refused = Some(error),
+                        Err(DiscoveryError::Request(error)) => refused = Some(error),
                         Err(error) => return Err(error),
                     }
                 }
@@ -158,10 +158,10 @@ impl ClusterDiscovery<'_> {
     }
 }
 
-/// Returns a seed that is a member of a cluster, whether or not `ticket` is valid for it.
+/// Returns a seed that is a member of a cluster, whether or not `join_credential` is valid for it.
 pub fn find_member_seed<'a>(
     seeds: &'a [String],
-    ticket: Option<&'a Ticket>,
+    ticket: Option<&'a JoinCredential>,
 ) -> BoxFuture<'a, Option<String>> {
     Box::pin(async move {
         // Without a ticket, send a dummy secret. A member reveals itself by rejecting it.
@@ -189,7 +189,7 @@ pub fn join<'a>(
     data_dir: &'a Path,
     seals: &'a AutomaticSeals,
     seeds: &'a [String],
-    ticket: &'a Ticket,
+    ticket: &'a JoinCredential,
 ) -> BoxFuture<'a, Result<(), DiscoveryError>> {
     Box::pin(async move {
         // Collect every error: if one seed consumes the token and then fails, later seeds only
@@ -199,7 +199,7 @@ pub fn join<'a>(
             let why = match join::greet(seed, &ticket.secret).await {
                 Ok(Greeting { member: true, .. }) => {
                     match join_through(region, data_dir, seals, seed, ticket).await {
-                        Err(DiscoveryError::Ask(error)) => error.to_string(),
+                        Err(DiscoveryError::Request(error)) => error.to_string(),
                         joined => return joined,
                     }
                 }
@@ -220,26 +220,26 @@ async fn join_through(
     data_dir: &Path,
     seals: &AutomaticSeals,
     seed: &str,
-    ticket: &Ticket,
+    ticket: &JoinCredential,
 ) -> Result<(), DiscoveryError> {
     let node = NodeId(u64::from_be_bytes(random::bytes().map_err(RegionError::from)?));
-    let credentials = Credentials::generate(node)?;
+    let credentials = NodeKey::generate(node)?;
     let public_key = credentials.public_key().to_vec();
-    let Ticket { secret, .. } = ticket;
+    let JoinCredential { secret, .. } = ticket;
     if !secret.is_token() {
-        let applicant = Applicant { node, public_key, letter_keys: Vec::new() };
-        let admission = join::ask(seed, secret, applicant).await?;
+        let applicant = JoiningNode { node, public_key, letter_keys: Vec::new() };
+        let admission = join::request_admission(seed, secret, applicant).await?;
         return format_as_member(region, data_dir, seals, &credentials, admission);
     }
     let receiver = Receiver::generate().map_err(RegionError::from)?;
     let letter_keys = receiver.public().to_vec();
-    let applicant = Applicant { node, public_key, letter_keys };
-    let mut admission = join::ask(seed, secret, applicant).await?;
+    let applicant = JoiningNode { node, public_key, letter_keys };
+    let mut admission = join::request_admission(seed, secret, applicant).await?;
     if !token::matches_authority(ticket, &admission.authority) {
         return Err(DiscoveryError::OtherCluster);
     }
-    let cluster = admission.realm.cluster;
-    let root = receiver.open(&root_message_binding(cluster, node), &admission.letter);
+    let cluster = admission.cluster_identity.cluster;
+    let root = receiver.open(&root_key_aad(cluster, node), &admission.encrypted_key);
     let root = root.and_then(|root| RootKey::decode(&root));
     let root = root.map_err(|_| JoinRequestError::NoAnswer("its letter cannot be read".into()))?;
     // The node may share no seal with the other members, so add its own seals to the cluster.
@@ -260,7 +260,7 @@ fn format_as_member(
     region: &Region,
     data_dir: &Path,
     seals: &AutomaticSeals,
-    credentials: &Credentials,
+    credentials: &NodeKey,
     admission: Admission,
 ) -> Result<(), DiscoveryError> {
     let node = credentials.node();
@@ -269,11 +269,11 @@ fn format_as_member(
         return Err(DiscoveryError::OtherRegion { found, wanted });
     }
     let format = Format {
-        cluster_id: admission.realm.cluster,
+        cluster_id: admission.cluster_identity.cluster,
         node_id: node,
         region: admission.region,
         sealed_roots: admission.roots,
-        incarnation: admission.realm.incarnation,
+        incarnation: admission.cluster_identity.incarnation,
     };
     // Check the automatic seals, because the node could not start if they do not unwrap the root
     // key. A node without automatic seals waits for manual unsealing instead.
@@ -286,7 +286,7 @@ fn format_as_member(
     std::fs::create_dir_all(data_dir).map_err(RegionError::from)?;
     credentials.store(data_dir, &admission.certificate, &[&admission.authority])?;
     // Write the format last, because it marks the directory as a member's.
-    let store = RocksStore::open(&data_dir.join(DATABASE)).map_err(RegionError::from)?;
+    let store = RocksStore::open(&data_dir.join(DATABASE_DIR)).map_err(RegionError::from)?;
     format.write(&store).map_err(RegionError::from)?;
     tracing::info!(%node, cluster = %format.cluster_id, "joined a cluster");
     Ok(())
@@ -311,7 +311,7 @@ pub fn join_with_admission(
     seals: &AutomaticSeals,
     issued: IssuedAdmission,
 ) -> Result<(), DiscoveryError> {
-    let credentials = Credentials::load(issued.node, &issued.key)?;
+    let credentials = NodeKey::load(issued.node, &issued.key)?;
     format_as_member(region, data_dir, seals, &credentials, issued.admission)
 }
 
@@ -327,11 +327,11 @@ impl JoinHost for NonMemberHost {
         Greeting { name: self.name.clone(), member: false, life: self.life }
     }
 
-    fn secret_of(&self, _token: &[u8]) -> Option<Secret> {
+    fn token_secret(&self, _token: &[u8]) -> Option<Secret> {
         None
     }
 
-    async fn admit(&self, _: Applicant, _: Option<&[u8]>) -> Result<Admission, String> {
+    async fn admit(&self, _: JoiningNode, _: Option<&[u8]>) -> Result<Admission, String> {
         Err("this node is no member itself".into())
     }
 

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use keystead_raft::Standing;
+use keystead_raft::MembershipStatus;
 use keystead_raft::peer::{PeerIdentity, addresses};
-use keystead_raft::seams::NoAnswer;
+use keystead_raft::traits::NoAnswer;
 use keystead_region::region::RegionServer;
 
-use super::identity::renew;
+use super::identity::renew_certificate;
 
 /// How often a membership request is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,10 +34,10 @@ impl Enrolment {
     /// Returns whether the node has reached its intended role, voter or learner. A node that is
     /// still catching up serves requests, but no other node may be taken down in the meantime.
     pub fn is_full_member(&self, region: &RegionServer) -> bool {
-        match region.node().standing() {
-            Standing::Voter => true,
-            Standing::Learner => self.learner,
-            Standing::Absent => false,
+        match region.node().membership_status() {
+            MembershipStatus::Voter => true,
+            MembershipStatus::Learner => self.learner,
+            MembershipStatus::Absent => false,
         }
     }
 
@@ -80,7 +80,7 @@ pub fn check_for_rollback<'a>(
             return Ok(());
         }
         // A rolled-back disk may have an expired certificate, which nothing else would renew.
-        if let Err(error) = renew(region, identity, data_dir) {
+        if let Err(error) = renew_certificate(region, identity, data_dir) {
             tracing::warn!(%error, "cannot renew the certificate of this node");
         }
         let own = addresses(&[region.node().address().to_owned()]).await;
@@ -92,7 +92,7 @@ pub fn check_for_rollback<'a>(
 
 async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
     let node = region.node();
-    let wanted = if learner { Standing::Learner } else { Standing::Voter };
+    let wanted = if learner { MembershipStatus::Learner } else { MembershipStatus::Voter };
     let mut last_logged = String::new();
     loop {
         let seeds = addresses(seeds).await;
@@ -100,7 +100,9 @@ async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
             return;
         }
         match node.enrol(&seeds, learner).await {
-            Ok(Standing::Voter) => return tracing::info!("this node is a member and votes"),
+            Ok(MembershipStatus::Voter) => {
+                return tracing::info!("this node is a member and votes");
+            }
             Ok(standing) if standing == wanted => {
                 return tracing::info!("this node is a member without a vote");
             }

@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use keystead_audit::{AuditTrail, Event, Operator, Parameters};
 use keystead_crypto::seal::SealedRoot;
-use keystead_raft::peer::join::{
-    Admission, Applicant, Greeting, JoinHost, Secret, root_message_binding,
-};
+use keystead_raft::peer::join::{Admission, Greeting, JoinHost, JoiningNode, Secret, root_key_aad};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
@@ -48,7 +46,7 @@ impl MemberHost {
 
     /// Encrypts the root key for `node`, to the public `keys` that the node generated.
     fn encrypt_root_key(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
-        let bound = root_message_binding(self.region.node().status().realm.cluster, node);
+        let bound = root_key_aad(self.region.node().status().cluster_identity.cluster, node);
         let letter = self.region.keyring().seal_root_for_receiver(keys, &bound);
         letter.map_err(|error| error.to_string())
     }
@@ -61,12 +59,16 @@ impl JoinHost for MemberHost {
         Greeting { name: self.name.clone(), member: true, life: 0 }
     }
 
-    fn secret_of(&self, token: &[u8]) -> Option<Secret> {
-        token::secret_of(&self.region, token).ok()
+    fn token_secret(&self, token: &[u8]) -> Option<Secret> {
+        token::derive_secret(&self.region, token).ok()
     }
 
-    async fn admit(&self, applicant: Applicant, token: Option<&[u8]>) -> Result<Admission, String> {
-        let Applicant { node, public_key, letter_keys } = applicant;
+    async fn admit(
+        &self,
+        applicant: JoiningNode,
+        token: Option<&[u8]>,
+    ) -> Result<Admission, String> {
+        let JoiningNode { node, public_key, letter_keys } = applicant;
         let region = &self.region;
         let Some(token) = token else {
             // Require a quorum: a member that is cut off must not admit a node to a dead cluster.
@@ -78,7 +80,7 @@ impl JoinHost for MemberHost {
         self.consume_token(used).await?;
         let mut admission = admission(region, node, &public_key)?;
         if !letter_keys.is_empty() {
-            admission.letter = self.encrypt_root_key(node, &letter_keys)?;
+            admission.encrypted_key = self.encrypt_root_key(node, &letter_keys)?;
         }
         Ok(admission)
     }
@@ -129,11 +131,11 @@ pub fn admission(
     let certificate = authority.sign(node, public_key).map_err(|error| error.to_string())?;
     tracing::info!(%node, "a certificate was signed for a new node");
     Ok(Admission {
-        realm: region.node().status().realm,
+        cluster_identity: region.node().status().cluster_identity,
         region: region.name().clone(),
         certificate,
         authority: authority.certificate().to_vec(),
         roots: view.sealed_roots().to_vec(),
-        letter: Vec::new(),
+        encrypted_key: Vec::new(),
     })
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
-use keystead_raft::peer::{IdentityError, PeerIdentity, Realm};
+use keystead_raft::peer::{ClusterIdentity, IdentityError, PeerIdentity};
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
@@ -21,10 +21,10 @@ use zeroize::Zeroizing;
 use super::authority::{self, Authority, AuthorityError};
 use crate::cluster::authority::load_authority;
 
-const FOLDER: &str = "peer";
-const AUTHORITY: &str = "authority.crt";
-const CERTIFICATE: &str = "node.crt";
-const KEY: &str = "node.key";
+const IDENTITY_DIR: &str = "peer";
+const CA_FILE: &str = "authority.crt";
+const CERT_FILE: &str = "node.crt";
+const KEY_FILE: &str = "node.key";
 /// The age at which a certificate is renewed: half of its validity of one day.
 const RENEW_AFTER_MS: u64 = UnixMillis::DAY / 2;
 /// How often to check whether a renewal is due.
@@ -51,12 +51,12 @@ pub enum IdentityFileError {
 }
 
 /// A node's id and key pair.
-pub struct Credentials {
+pub struct NodeKey {
     key: KeyPair,
     node: NodeId,
 }
 
-impl Credentials {
+impl NodeKey {
     /// Generates a key pair for a node.
     ///
     /// # Errors
@@ -98,12 +98,12 @@ impl Credentials {
         certificate: &[u8],
         authorities: &[&[u8]],
     ) -> Result<(), IdentityFileError> {
-        let folder = data_dir.join(FOLDER);
+        let folder = data_dir.join(IDENTITY_DIR);
         let failed = |path: PathBuf| move |cause| IdentityFileError::Io { path, cause };
         fs::create_dir_all(&folder).map_err(failed(folder.clone()))?;
         let key = Zeroizing::new(self.key.serialize_pem());
         let trusted: String = authorities.iter().copied().map(pem).collect();
-        let files = [(AUTHORITY, &*trusted), (KEY, &**key), (CERTIFICATE, &*pem(certificate))];
+        let files = [(CA_FILE, &*trusted), (KEY_FILE, &**key), (CERT_FILE, &*pem(certificate))];
         for (name, text) in files {
             let path = folder.join(name);
             write_atomically(&path, text.as_bytes()).map_err(failed(path))?;
@@ -116,7 +116,7 @@ impl Credentials {
 /// Whether a data directory has a certificate. A joining node gets one before its directory is
 /// formatted; the node that creates a cluster gets one after the cluster exists.
 pub fn has_identity(data_dir: &Path) -> bool {
-    data_dir.join(FOLDER).join(CERTIFICATE).exists()
+    data_dir.join(IDENTITY_DIR).join(CERT_FILE).exists()
 }
 
 /// Loads a member's identity from its files. If they are missing, creates them with a certificate
@@ -130,19 +130,19 @@ pub fn ensure_identity<'a>(
 ) -> BoxFuture<'a, Result<PeerIdentity, IdentityFileError>> {
     Box::pin(async move {
         let status = region.node().status();
-        let (realm, node) = (status.realm, status.node_id);
+        let (cluster_identity, node) = (status.cluster_identity, status.node_id);
         if has_identity(data_dir) {
-            match load(realm, node, data_dir) {
+            match load(cluster_identity, node, data_dir) {
                 // The files are from a join that failed before the directory was formatted.
                 Err(IdentityFileError::Identity { cause: IdentityError::OtherNode(_), .. }) => {}
                 loaded => return loaded,
             }
         }
         let authority = ensure_authority(region).await?;
-        let credentials = Credentials::generate(node)?;
+        let credentials = NodeKey::generate(node)?;
         let certificate = authority.sign(node, credentials.public_key())?;
         credentials.store(data_dir, &certificate, &[authority.certificate()])?;
-        load(realm, node, data_dir)
+        load(cluster_identity, node, data_dir)
     })
 }
 
@@ -162,7 +162,7 @@ pub fn run_renewals<'a>(
                 renewed.is_none_or(|at: UnixMillis| at.plus(RENEW_AFTER_MS) <= now || now < at);
             let current = region.view().authority().map(|authority| authority.step);
             if due || step != current {
-                match renew(region, identity, data_dir) {
+                match renew_certificate(region, identity, data_dir) {
                     Ok(()) => (renewed, step) = (Some(now), current),
                     // A node that has just joined receives the CA with the state, within seconds.
                     Err(IdentityFileError::Authority(AuthorityError::Missing)) => {}
@@ -179,27 +179,27 @@ pub fn run_renewals<'a>(
 }
 
 /// Signs a new certificate for this node's key, and updates the trusted CAs from the state.
-pub(super) fn renew(
+pub(super) fn renew_certificate(
     region: &RegionServer,
     identity: &PeerIdentity,
     data_dir: &Path,
 ) -> Result<(), IdentityFileError> {
     let (view, authority) = (region.view(), load_authority(region)?);
     let stored = view.authority().ok_or(AuthorityError::Missing)?;
-    let path = data_dir.join(FOLDER).join(AUTHORITY);
+    let path = data_dir.join(IDENTITY_DIR).join(CA_FILE);
     let before = fs::read_to_string(&path);
     let before = before.map_err(|cause| IdentityFileError::Io { path, cause })?;
-    if !stored.trusted().iter().any(|one| before.contains(&pem(one))) {
+    if !stored.trusted_cas().iter().any(|one| before.contains(&pem(one))) {
         // The operator uses an external CA and renews its certificates.
         region.node().set_authority_step(u64::MAX);
         return Ok(());
     }
-    let credentials = Credentials::load(region.node().id(), identity.key())?;
+    let credentials = NodeKey::load(region.node().id(), identity.key())?;
     let certificate = authority.sign(credentials.node(), credentials.public_key())?;
     // Update memory before the disk, so that a full disk does not disconnect the node.
-    identity.trust(&stored.trusted())?;
+    identity.trust(&stored.trusted_cas())?;
     identity.renew(&certificate)?;
-    credentials.store(data_dir, &certificate, &stored.trusted())?;
+    credentials.store(data_dir, &certificate, &stored.trusted_cas())?;
     region.node().set_authority_step(stored.step);
     Ok(())
 }
@@ -208,7 +208,7 @@ pub(super) fn renew(
 pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, IdentityFileError> {
     let boot = |error| IdentityFileError::Boot(Box::new(error));
     if region.view().authority().is_none() {
-        let new = Authority::generate(region.node().status().realm)?;
+        let new = Authority::generate(region.node().status().cluster_identity)?;
         let sealed_key = authority::seal_key(region, &new).map_err(|error| boot(error.into()))?;
         let certificate = new.certificate().to_vec();
         let operation = proto::CreateAuthority { certificate, sealed_key };
@@ -218,15 +218,19 @@ pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, Identi
     Ok(load_authority(region)?)
 }
 
-fn load(realm: Realm, node: NodeId, data_dir: &Path) -> Result<PeerIdentity, IdentityFileError> {
-    let folder = data_dir.join(FOLDER);
+fn load(
+    cluster_identity: ClusterIdentity,
+    node: NodeId,
+    data_dir: &Path,
+) -> Result<PeerIdentity, IdentityFileError> {
+    let folder = data_dir.join(IDENTITY_DIR);
     let read = |name: &str| {
         let path = folder.join(name);
         fs::read(&path).map_err(|cause| IdentityFileError::Io { path, cause })
     };
-    let key = Zeroizing::new(read(KEY)?);
-    let (authority, certificate) = (read(AUTHORITY)?, read(CERTIFICATE)?);
-    PeerIdentity::from_pem((realm, node), &authority, &certificate, &key)
+    let key = Zeroizing::new(read(KEY_FILE)?);
+    let (authority, certificate) = (read(CA_FILE)?, read(CERT_FILE)?);
+    PeerIdentity::from_pem((cluster_identity, node), &authority, &certificate, &key)
         .map_err(|cause| IdentityFileError::Identity { folder, cause })
 }
 

@@ -1,10 +1,10 @@
 //! Join tokens. A token is valid once, until it expires. It admits one new node, or gives the root
 //! key to one sealed member.
 //!
-//! `token = "kjt-" ‖ base64url(about ‖ secret (32) ‖ SHA-256 of the CA certificate (32))`, where
-//! `about = id (8) ‖ expires (8)`, followed by the node id (8) if the token unseals a member.
+//! `token = "kjt-" ‖ base64url(header ‖ secret (32) ‖ SHA-256 of the CA certificate (32))`, where
+//! `header = id (8) ‖ expires (8)`, followed by the node id (8) if the token unseals a member.
 //!
-//! Members do not store tokens: they derive the secret from `about` and the root key. The state
+//! Members do not store tokens: they derive the secret from `header` and the root key. The state
 //! records the used tokens. Neither side sends the secret; both prove that they know it.
 
 use base64::Engine;
@@ -17,9 +17,9 @@ use keystead_state::proto;
 use keystead_types::{NodeId, UnixMillis};
 use zeroize::Zeroizing;
 
-use crate::cluster::Ticket;
+use crate::cluster::JoinCredential;
 use crate::cluster::authority::{AuthorityError, load_authority};
-use crate::ticket::PREFIX;
+use crate::join_credential::TOKEN_PREFIX;
 
 const ID_LEN: usize = 8;
 
@@ -32,26 +32,26 @@ pub fn issue(
     expires: UnixMillis,
     sealed: Option<NodeId>,
 ) -> Result<Zeroizing<String>, AuthorityError> {
-    let mut about = [random::bytes::<ID_LEN>()?, expires.0.to_be_bytes()].concat();
-    about.extend(sealed.iter().flat_map(|node| node.0.to_be_bytes()));
-    let secret = region.keyring().join_secret(&about)?;
+    let mut header = [random::bytes::<ID_LEN>()?, expires.0.to_be_bytes()].concat();
+    header.extend(sealed.iter().flat_map(|node| node.0.to_be_bytes()));
+    let secret = region.keyring().join_secret(&header)?;
     let authority = sha256(load_authority(region)?.certificate());
-    let token = Zeroizing::new([&about[..], &secret[..], &authority].concat());
-    Ok(Zeroizing::new([PREFIX, &URL_SAFE_NO_PAD.encode(&token)].concat()))
+    let token = Zeroizing::new([&header[..], &secret[..], &authority].concat());
+    Ok(Zeroizing::new([TOKEN_PREFIX, &URL_SAFE_NO_PAD.encode(&token)].concat()))
 }
 
-/// Derives a token's secret from `about`: the token's id, expiry and optional node id.
-pub(super) fn secret_of(region: &RegionServer, about: &[u8]) -> Result<Secret, CryptoError> {
-    Ok(Secret::from_token(about.to_vec(), &*region.keyring().join_secret(about)?))
+/// Derives a token's secret from `header`: the token's id, expiry and optional node id.
+pub(super) fn derive_secret(region: &RegionServer, header: &[u8]) -> Result<Secret, CryptoError> {
+    Ok(Secret::from_token(header.to_vec(), &*region.keyring().join_secret(header)?))
 }
 
 /// Returns the record of a token's use, or `None` if the token is for another purpose or node.
 pub(super) fn usage_record(
-    about: &[u8],
+    header: &[u8],
     node: NodeId,
     is_sealed: bool,
 ) -> Option<proto::UsedJoinToken> {
-    let (id, rest) = about.split_first_chunk::<ID_LEN>()?;
+    let (id, rest) = header.split_first_chunk::<ID_LEN>()?;
     let (expires, sealed) = rest.split_first_chunk()?;
     let meant: &[u8] = if is_sealed { &node.0.to_be_bytes() } else { &[] };
     if sealed != meant {
@@ -61,7 +61,7 @@ pub(super) fn usage_record(
     Some(proto::UsedJoinToken { id: id.to_vec(), expires_ms, node_id: node.0 })
 }
 
-/// Whether a CA certificate is the one for which the token was issued.
-pub(super) fn matches_authority(ticket: &Ticket, authority: &[u8]) -> bool {
+/// Whether a token was issued for this CA certificate. A join secret names no CA, so it matches all.
+pub(super) fn matches_authority(ticket: &JoinCredential, authority: &[u8]) -> bool {
     ticket.authority.is_none_or(|meant| sha256(authority) == meant)
 }

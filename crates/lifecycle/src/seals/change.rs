@@ -11,7 +11,7 @@ use keystead_state::proto as state;
 use keystead_state::proto::command;
 use zeroize::Zeroizing;
 
-use super::{AutomaticSeals, PreparedChanges, SealChangeError, Secrets};
+use super::{AutomaticSeals, PreparedChanges, SealChangeError, SecretCollector};
 
 pub enum NewSeal {
     /// A seal file on this node.
@@ -83,9 +83,10 @@ pub async fn confirm_seal(
 ) -> Result<(), SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     let root = prepared.seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let root = root.filter(|root| root.seal_id == id).ok_or(SealChangeError::PreparedSealLost)?;
+    let root =
+        root.filter(|root| root.seal_id == id).ok_or(SealChangeError::PreparedSealNotFound)?;
     if !shares.is_empty() {
-        let (mut secrets, roots) = (Secrets::default(), [root.clone()]);
+        let (mut secrets, roots) = (SecretCollector::default(), [root.clone()]);
         let mut opened = None;
         for share in shares {
             opened = secrets.submit(share, &roots, cluster)?.1;
@@ -140,7 +141,7 @@ pub async fn remove_seals(
 }
 
 /// Describes the seals of `roots`, and whether the node's automatic seals open each of them.
-pub fn states(roots: &[SealedRoot], automatic: &AutomaticSeals) -> Vec<SealState> {
+pub fn seal_states(roots: &[SealedRoot], automatic: &AutomaticSeals) -> Vec<SealState> {
     let (open_seals, _) = automatic.open(roots);
     let state = |root: &SealedRoot| SealState {
         id: root.seal_id.clone(),

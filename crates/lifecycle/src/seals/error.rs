@@ -30,7 +30,7 @@ pub enum SealChangeError {
     Exists(String),
     /// The seal was prepared on another node, or before this node started.
     #[error("this seal no longer exists; nothing was changed: run the command again")]
-    PreparedSealLost,
+    PreparedSealNotFound,
     /// The shares do not open the seal.
     #[error("not enough different shares")]
     TooFewShares,
@@ -45,7 +45,7 @@ pub enum SealChangeError {
     Unavailable(#[from] Unavailable),
     /// The root key was prepared on another node, or before this node started.
     #[error("the root key has changed meanwhile; nothing was changed: run the command again")]
-    PreparedRootLost,
+    PreparedRootNotFound,
     /// The membership changed after the preparation. A removed member may know the next root key.
     #[error("the members have changed meanwhile; nothing was changed: run the command again")]
     MembersChanged,
@@ -54,7 +54,7 @@ pub enum SealChangeError {
         "cannot reach enough members to distribute the new root key; nothing was changed: try \
         again when they are reachable"
     )]
-    TooFewReached,
+    TooFewMembersReached,
     /// The change was not acknowledged, but may still be committed.
     #[error(
         "{0} The rotation may still complete: keep both the old and the new shares until `keystead \

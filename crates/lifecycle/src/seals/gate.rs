@@ -11,12 +11,12 @@ use keystead_crypto::keyring::RootKey;
 use keystead_crypto::region::Receiver;
 use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot};
 use keystead_raft::Format;
-use keystead_raft::peer::join::{self, JoinRequestError, root_message_binding};
+use keystead_raft::peer::join::{self, JoinRequestError, root_key_aad};
 use keystead_types::ClusterId;
 use tokio::sync::{Notify, watch};
 
-use super::{AutomaticSeals, FailedAttempts, Progress, SecretError, Secrets};
-use crate::ticket::Ticket;
+use super::{AutomaticSeals, FailedAttempts, SecretCollector, SecretError, UnsealProgress};
+use crate::join_credential::JoinCredential;
 
 /// The marker file of a node that an operator sealed. It prevents automatic unsealing.
 const SEALED_MARKER: &str = "sealed";
@@ -50,7 +50,7 @@ pub enum UnsealError {
 #[derive(Debug, Clone)]
 pub struct SealedStatus {
     pub roots: Vec<SealedRoot>,
-    pub progress: Option<Progress>,
+    pub progress: Option<UnsealProgress>,
 }
 
 /// A seal that unwraps the node's root key.
@@ -67,14 +67,14 @@ pub struct UnsealGate {
     seeds: Vec<String>,
     automatic: AutomaticSeals,
     state: Mutex<GateState>,
-    secrets: Mutex<Secrets>,
+    secrets: Mutex<SecretCollector>,
     wake: Notify,
     seal_requested: watch::Sender<bool>,
 }
 
 #[derive(Default)]
 struct GateState {
-    waiting: Option<Format>,
+    sealed_format: Option<Format>,
     failed_attempts: FailedAttempts,
     opened: Option<OpenedSeal>,
 }
@@ -138,7 +138,7 @@ impl UnsealGate {
                     );
                     last_logged = why;
                 }
-                lock(&self.state).waiting = Some(format.clone());
+                lock(&self.state).sealed_format = Some(format.clone());
                 // Wait until an operator unseals the node or the next retry is due.
                 let _ = tokio::time::timeout(RETRY_DELAY, self.wake.notified()).await;
                 lock(&self.secrets).expire_shares();
@@ -163,7 +163,7 @@ impl UnsealGate {
         cluster: ClusterId,
     ) -> BoxFuture<'static, Result<Seal, SealError>> {
         let (automatic, roots) = (self.automatic.clone(), roots.to_vec());
-        let opening = move || first_that_opens(&automatic, &roots, cluster);
+        let opening = move || first_working_seal(&automatic, &roots, cluster);
         Box::pin(async move {
             let opened = tokio::task::spawn_blocking(opening).await;
             opened.unwrap_or_else(|error| Err(SealError::External(error.to_string())))
@@ -172,19 +172,19 @@ impl UnsealGate {
 
     fn finish_unseal(&self, opened: OpenedSeal) -> OpenedSeal {
         *lock(&self.state) = GateState::default();
-        *lock(&self.secrets) = Secrets::default();
+        *lock(&self.secrets) = SecretCollector::default();
         tracing::info!(seal = opened.seal.id(), "the node is unsealed");
         opened
     }
 
     /// Whether the node is sealed and waiting to be unsealed.
     pub fn is_waiting(&self) -> bool {
-        lock(&self.state).waiting.is_some()
+        lock(&self.state).sealed_format.is_some()
     }
 
     /// Returns the seals and the unsealing progress, or `None` if the node is not sealed.
     pub fn sealed_status(&self) -> Option<SealedStatus> {
-        let roots = lock(&self.state).waiting.clone()?.sealed_roots;
+        let roots = lock(&self.state).sealed_format.clone()?.sealed_roots;
         let progress = lock(&self.secrets).progress(&roots);
         Some(SealedStatus { roots, progress })
     }
@@ -193,7 +193,7 @@ impl UnsealGate {
     ///
     /// # Errors
     /// See [`UnsealError`].
-    pub fn submit(&self, secret: &str) -> Result<Progress, UnsealError> {
+    pub fn submit(&self, secret: &str) -> Result<UnsealProgress, UnsealError> {
         // Serialise the attempts, so that concurrent ones cannot exceed the rate limit.
         let mut secrets = lock(&self.secrets);
         let format = {
@@ -201,7 +201,7 @@ impl UnsealGate {
             if state.failed_attempts.is_limit_reached() {
                 return Err(UnsealError::TooManyAttempts);
             }
-            state.waiting.clone().ok_or(UnsealError::NotSealed)?
+            state.sealed_format.clone().ok_or(UnsealError::NotSealed)?
         };
         match secrets.submit(secret, &format.sealed_roots, format.cluster_id) {
             Ok((progress, opened)) => {
@@ -222,19 +222,22 @@ impl UnsealGate {
         self.wake.notify_one();
     }
 
-    /// Requests the root key from the other members. The token in `ticket` authorises this node.
+    /// Requests the root key from the other members. The token in `join_credential` authorises this node.
     ///
     /// # Errors
     /// See [`UnsealError`].
-    pub async fn unseal_through_members(&self, ticket: &Ticket) -> Result<Progress, UnsealError> {
-        let format = lock(&self.state).waiting.clone().ok_or(UnsealError::NotSealed)?;
+    pub async fn unseal_through_members(
+        &self,
+        ticket: &JoinCredential,
+    ) -> Result<UnsealProgress, UnsealError> {
+        let format = lock(&self.state).sealed_format.clone().ok_or(UnsealError::NotSealed)?;
         let mut failures = Vec::new();
         for seed in &self.seeds {
             match fetch_root_key(seed, ticket, &format).await {
                 Ok(opened) => {
                     self.open(opened);
                     let seal_id = format!("the member at {seed}");
-                    return Ok(Progress { seal_id, given: 1, needed: 1 });
+                    return Ok(UnsealProgress { seal_id, given: 1, needed: 1 });
                 }
                 Err(error) => failures.push(format!("{seed}: {error}")),
             }
@@ -250,8 +253,8 @@ impl UnsealGate {
     /// # Errors
     /// See [`UnsealError`].
     pub async fn unseal_automatically(&self) -> Result<(), UnsealError> {
-        let waiting = lock(&self.state).waiting.clone();
-        let format = waiting.ok_or(UnsealError::NotSealed)?;
+        let sealed_format = lock(&self.state).sealed_format.clone();
+        let format = sealed_format.ok_or(UnsealError::NotSealed)?;
         self.open_automatic_seal(&format.sealed_roots, format.cluster_id)
             .await
             .map_err(SecretError::from)?;
@@ -291,7 +294,7 @@ impl UnsealGate {
 /// Fetches the root key from a member and wraps it with a seal that exists only in this process.
 async fn fetch_root_key(
     seed: &str,
-    ticket: &Ticket,
+    ticket: &JoinCredential,
     format: &Format,
 ) -> Result<OpenedSeal, JoinRequestError> {
     let failed = |error: &dyn fmt::Display| JoinRequestError::NoAnswer(error.to_string());
@@ -299,7 +302,7 @@ async fn fetch_root_key(
     let receiver = Receiver::generate().map_err(|error| failed(&error))?;
     let letter =
         join::request_root_key(seed, &ticket.secret, node, receiver.public().to_vec()).await?;
-    let root = receiver.open(&root_message_binding(cluster, node), &letter);
+    let root = receiver.open(&root_key_aad(cluster, node), &letter);
     let root = root.and_then(|root| RootKey::decode(&root)).map_err(|error| failed(&error))?;
     let seal = Seal::in_memory().map_err(|error| failed(&error))?;
     let root = seal.wrap(&root, cluster).map_err(|error| failed(&error))?;
@@ -310,7 +313,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn first_that_opens(
+fn first_working_seal(
     seals: &AutomaticSeals,
     roots: &[SealedRoot],
     cluster: ClusterId,
@@ -331,6 +334,6 @@ fn first_that_opens(
     // If every seal opened, let `unseal` report why none of them unwraps the root key.
     Err(failures.into_iter().next().unwrap_or_else(|| {
         let failure = seal::unseal(&others, roots, cluster).err();
-        failure.unwrap_or(SealError::None)
+        failure.unwrap_or(SealError::NoSeal)
     }))
 }

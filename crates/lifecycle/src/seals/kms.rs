@@ -56,7 +56,10 @@ impl KmsKey {
             let call = self.client().await.encrypt().key_id(&self.key).plaintext(plaintext);
             call.encryption_context(CONTEXT_KEY, seal_id).send().await
         })?;
-        encrypted.ciphertext_blob.map(Blob::into_inner).ok_or_else(|| self.failed("no ciphertext"))
+        encrypted
+            .ciphertext_blob
+            .map(Blob::into_inner)
+            .ok_or_else(|| self.seal_error("no ciphertext"))
     }
 
     /// Decrypts the key of a seal.
@@ -75,7 +78,7 @@ impl KmsKey {
         })?;
         let plaintext = decrypted.plaintext.map(Blob::into_inner).map(Zeroizing::new);
         let key = plaintext.and_then(|bytes| bytes.as_slice().try_into().ok());
-        key.map(Zeroizing::new).ok_or_else(|| self.failed("this is no key of a seal"))
+        key.map(Zeroizing::new).ok_or_else(|| self.seal_error("this is no key of a seal"))
     }
 
     async fn client(&self) -> Client {
@@ -100,19 +103,19 @@ impl KmsKey {
     {
         let waiting = || {
             let runtime = Builder::new_current_thread().enable_all().build();
-            let runtime = runtime.map_err(|error| self.failed(error))?;
+            let runtime = runtime.map_err(|error| self.seal_error(error))?;
             let answer = runtime.block_on(call);
             // Otherwise dropping the runtime would wait for a DNS lookup that hangs.
             runtime.shutdown_background();
-            answer.map_err(|error| self.failed(reason(&error)))
+            answer.map_err(|error| self.seal_error(error_message(&error)))
         };
         // Disable logging, because the SDK may log a whole request, which contains the seal's key.
         let waiting = || with_default(NoSubscriber::default(), waiting);
         let answered = thread::scope(|scope| scope.spawn(waiting).join());
-        answered.unwrap_or_else(|_| Err(self.failed("the call ended early")))
+        answered.unwrap_or_else(|_| Err(self.seal_error("the call ended early")))
     }
 
-    fn failed(&self, why: impl Display) -> SealError {
+    fn seal_error(&self, why: impl Display) -> SealError {
         let Self { key, region, endpoint } = self;
         let place = endpoint.as_deref().unwrap_or("AWS");
         SealError::External(format!("key {key} in Region {region} of {place}: {why}"))
@@ -120,7 +123,7 @@ impl KmsKey {
 }
 
 /// Returns the KMS's error message or the root cause. The full error could include a plaintext key.
-fn reason<E: Error + ProvideErrorMetadata + 'static>(error: &SdkError<E>) -> String {
+fn error_message<E: Error + ProvideErrorMetadata + 'static>(error: &SdkError<E>) -> String {
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return format!("{code}: {message}");
     }

@@ -18,7 +18,7 @@ mod root_rotation;
 mod secrets;
 
 pub use automatic::AutomaticSeals;
-pub use change::{NewSeal, SealState, has_manual_seal, states, warnings};
+pub use change::{NewSeal, SealState, has_manual_seal, seal_states, warnings};
 pub use change::{
     add_seal, add_sealed_root, confirm_seal, remove_seals, unverified_remaining_seals,
 };
@@ -31,4 +31,4 @@ pub use prepared::{NextRootKey, PreparedChanges};
 pub use root_rotation::ManualSeals;
 pub use root_rotation::{prepare_root, rotate_root};
 pub use secrets::FailedAttempts;
-pub use secrets::{Progress, SecretError, Secrets};
+pub use secrets::{SecretCollector, SecretError, UnsealProgress};

@@ -31,7 +31,7 @@ pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFut
         let (mut missed, mut wait, mut due) = (Vec::new(), INITIAL_RETRY_DELAY, Instant::now());
         let mut usable = None;
         loop {
-            watch_seals(&server, &automatic, &mut usable).await;
+            report_usable_seals(&server, &automatic, &mut usable).await;
             let closed = closed_seals(&server);
             let changed = closed != missed;
             if !closed.is_empty() && (changed || due <= Instant::now()) {
@@ -47,7 +47,11 @@ pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFut
 
 /// Reports how many seals this node could restart with, and logs an error when none is left. A seal
 /// file may disappear long before the node restarts.
-async fn watch_seals(server: &RegionServer, automatic: &AutomaticSeals, last: &mut Option<usize>) {
+async fn report_usable_seals(
+    server: &RegionServer,
+    automatic: &AutomaticSeals,
+    last: &mut Option<usize>,
+) {
     let roots = server.view().sealed_roots().to_vec();
     let kept = |root: &&SealedRoot| {
         let kind = Kind::of(&root.seal_id);
@@ -58,7 +62,7 @@ async fn watch_seals(server: &RegionServer, automatic: &AutomaticSeals, last: &m
     let automatic = automatic.clone();
     let files = tokio::task::spawn_blocking(move || automatic.count_usable_files(&roots)).await;
     let now = kept + files.unwrap_or_default();
-    metrics::automatic_seals(now);
+    metrics::set_automatic_seals(now);
     if now == 0 && last.is_some_and(|last| last > 0) {
         tracing::error!(
             "no automatic seal can be used any more: after a restart this node would be sealed; \

@@ -81,7 +81,7 @@ pub async fn rotate_root(
     id: &str,
 ) -> Result<Vec<NodeId>, SealChangeError> {
     let next = prepared.root.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootLost)?;
+    let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootNotFound)?;
     let view = latest_view(server).await?;
     // A member that was removed in the meantime may have received the key.
     if next.members != members(server) {
@@ -90,7 +90,7 @@ pub async fn rotate_root(
     let domain_keys = rewrap_domain_keys(&view, &next.root)?;
     let (_, unreached) = server.node().send_next_root(&next.root, &next.sealed).await;
     if !server.node().is_majority_without(&unreached) {
-        return Err(SealChangeError::TooFewReached);
+        return Err(SealChangeError::TooFewMembersReached);
     }
     server.keyring().add_pending_root(Arc::clone(&next.root), next.sealed.clone());
     let rotate = proto::RotateRoot {

@@ -48,7 +48,7 @@ pub enum SecretError {
 
 /// The progress of opening a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Progress {
+pub struct UnsealProgress {
     pub seal_id: String,
     /// The number of shares submitted.
     pub given: usize,
@@ -58,12 +58,12 @@ pub struct Progress {
 
 /// The shares submitted so far.
 #[derive(Debug, Default)]
-pub struct Secrets {
+pub struct SecretCollector {
     shares: Vec<Share>,
-    last: Option<Instant>,
+    last_share_at: Option<Instant>,
 }
 
-impl Secrets {
+impl SecretCollector {
     /// Submits a passphrase or a share for a cluster's root key, which may take about 0.1 s per
     /// seal. Returns the progress, and the seal once it is open.
     ///
@@ -74,7 +74,7 @@ impl Secrets {
         secret: &str,
         roots: &[SealedRoot],
         cluster: ClusterId,
-    ) -> Result<(Progress, Option<Seal>), SecretError> {
+    ) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
         self.expire_shares();
         let (progress, opened) = match Share::parse(secret) {
             Ok(share) => self.add(share, roots)?,
@@ -90,19 +90,19 @@ impl Secrets {
     }
 
     /// Returns the progress of opening a share-based seal, if a share has been submitted.
-    pub fn progress(&mut self, roots: &[SealedRoot]) -> Option<Progress> {
+    pub fn progress(&mut self, roots: &[SealedRoot]) -> Option<UnsealProgress> {
         self.expire_shares();
         let seal_id = self.shares.first()?.seal_id();
         let root = roots.iter().find(|root| root.seal_id == seal_id)?;
         let needed = usize::from(ShareScheme::read(root).ok()?.needed);
-        Some(Progress { seal_id: seal_id.to_owned(), given: self.shares.len(), needed })
+        Some(UnsealProgress { seal_id: seal_id.to_owned(), given: self.shares.len(), needed })
     }
 
     fn add(
         &mut self,
         share: Share,
         roots: &[SealedRoot],
-    ) -> Result<(Progress, Option<Seal>), SealError> {
+    ) -> Result<(UnsealProgress, Option<Seal>), SealError> {
         let root = roots.iter().find(|root| root.seal_id == share.seal_id());
         let root = root.ok_or_else(|| ShareError::OtherSeal(share.seal_id().to_owned()))?;
         share.verify(root)?;
@@ -110,15 +110,16 @@ impl Secrets {
         self.shares
             .retain(|known| known.seal_id() == share.seal_id() && known.number() != share.number());
         self.shares.push(share);
-        self.last = Some(Instant::now());
+        self.last_share_at = Some(Instant::now());
         let (given, needed) = (self.shares.len(), usize::from(ShareScheme::read(root)?.needed));
         let seal = if given < needed { None } else { Some(shares::combine(&self.shares, root)?) };
-        Ok((Progress { seal_id: root.seal_id.clone(), given, needed }, seal))
+        Ok((UnsealProgress { seal_id: root.seal_id.clone(), given, needed }, seal))
     }
 
     /// Discards an incomplete set of shares after `SHARE_TIMEOUT`.
     pub(super) fn expire_shares(&mut self) {
-        if self.last.is_some_and(|last| last.elapsed() >= SHARE_TIMEOUT) {
+        if self.last_share_at.is_some_and(|last_share_at| last_share_at.elapsed() >= SHARE_TIMEOUT)
+        {
             *self = Self::default();
         }
     }
@@ -127,13 +128,13 @@ impl Secrets {
 fn open_with_passphrase(
     text: &str,
     roots: &[SealedRoot],
-) -> Result<(Progress, Option<Seal>), SecretError> {
+) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
     let mut failure = SecretError::NoPassphrase;
     for root in roots.iter().filter(|root| Kind::of(&root.seal_id) == Some(Kind::Passphrase)) {
         match passphrase::open(text, root) {
             Ok(seal) => {
                 let seal_id = root.seal_id.clone();
-                return Ok((Progress { seal_id, given: 1, needed: 1 }, Some(seal)));
+                return Ok((UnsealProgress { seal_id, given: 1, needed: 1 }, Some(seal)));
             }
             Err(error) => failure = error.into(),
         }
@@ -157,11 +158,13 @@ mod tests {
         let cluster = ClusterId::new([1; 16]);
         let (seal, shares) = shares::create(2, 3).unwrap();
         let roots = [seal.wrap(&RootKey::generate().unwrap(), cluster).unwrap()];
-        let mut secrets = Secrets::default();
+        let mut secrets = SecretCollector::default();
         for share in &shares[..2] {
             let (progress, opened) = secrets.submit(&share.to_text(), &roots, cluster).unwrap();
             assert_eq!((progress.given, opened.is_none()), (1, true));
-            secrets.last = secrets.last.and_then(|last| last.checked_sub(SHARE_TIMEOUT));
+            secrets.last_share_at = secrets
+                .last_share_at
+                .and_then(|last_share_at| last_share_at.checked_sub(SHARE_TIMEOUT));
         }
         assert!(secrets.progress(&roots).is_none() && secrets.shares.is_empty());
     }

@@ -18,10 +18,10 @@ use serde::Deserialize;
 use super::faults;
 use super::regions::DevNode;
 
-const PREFIX: &str = "/_keystead/";
+const ROUTE_PREFIX: &str = "/_keystead/";
 const ROUTES_HELP: &str = "use POST /_keystead/reset; GET or DELETE /_keystead/calls; \
                       GET, POST or DELETE /_keystead/faults";
-const MAX_BODY: usize = 4096;
+const MAX_BODY_BYTES: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service for DevNode {
@@ -41,7 +41,7 @@ impl Service for DevNode {
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture {
         Box::pin(async move {
-            if !request.uri().path().starts_with(PREFIX) {
+            if !request.uri().path().starts_with(ROUTE_PREFIX) {
                 let front = self.current().running.front.clone();
                 return front.answer(request, caller).await;
             }
@@ -66,17 +66,18 @@ async fn handle_control_request(
     node: Arc<DevNode>,
     mut request: Request<Incoming>,
 ) -> Result<Response<Body>> {
-    let body = keystead_net::body::read(&mut request, MAX_BODY, BODY_TIMEOUT).await;
-    let body = body.map_err(|error| anyhow!("read a body of at most {MAX_BODY} bytes: {error}"))?;
+    let body = keystead_net::body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT).await;
+    let body =
+        body.map_err(|error| anyhow!("read a body of at most {MAX_BODY_BYTES} bytes: {error}"))?;
     let (head, _) = request.into_parts();
     let regions = node.current();
-    let route = head.uri.path().trim_start_matches(PREFIX).trim_end_matches('/');
+    let route = head.uri.path().trim_start_matches(ROUTE_PREFIX).trim_end_matches('/');
     match (head.method, route, head.uri.query().filter(|query| !query.is_empty())) {
         (Method::GET, "calls", query) => {
-            return Ok(json(recorded_calls_json(&regions.calls, query)?));
+            return Ok(json_response(recorded_calls_json(&regions.calls, query)?));
         }
         (_, _, Some(_)) => return Err(anyhow!("only GET /_keystead/calls takes a query")),
-        (Method::GET, "faults", _) => return Ok(json(faults::list(&regions.faults))),
+        (Method::GET, "faults", _) => return Ok(json_response(faults::list(&regions.faults))),
         (Method::POST, "faults", _) => faults::add(&regions.faults, &body)?,
         (Method::DELETE, "faults", _) => regions.faults.list().clear(),
         (Method::DELETE, "calls", _) => regions.calls.clear(),
@@ -100,7 +101,7 @@ fn recorded_calls_json(recent: &RecentEvents, query: Option<&str>) -> Result<Vec
         event_name: &'a str,
     }
     let name = query.map_or(Some("*"), |query| query.strip_prefix("operation="));
-    let wanted = faults::operation(name.context("the only query is ?operation=NAME")?)?;
+    let wanted = faults::parse_operation(name.context("the only query is ?operation=NAME")?)?;
     let is_wanted = |line: &&[u8]| {
         let name = || serde_json::from_slice::<AuditEvent>(line).ok().map(|named| named.event_name);
         wanted.is_none() || wanted == name()
@@ -111,7 +112,7 @@ fn recorded_calls_json(recent: &RecentEvents, query: Option<&str>) -> Result<Vec
     Ok([start.as_bytes(), &lines.join(&b','), b"]}"].concat())
 }
 
-fn json(body: impl Into<Bytes>) -> Response<Body> {
+fn json_response(body: impl Into<Bytes>) -> Response<Body> {
     response(StatusCode::OK, "application/json", body.into())
 }
 

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
-use keystead_lifecycle::boot::DATABASE;
+use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_types::Region;
 
 /// The name of the seal file in a Region's directory.
@@ -30,23 +30,23 @@ fn find_server_directory(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
         return Some(folder.to_owned());
     }
     let absolute = folder.canonicalize().or_else(|_| std::path::absolute(folder)).ok()?;
-    let is_of_server = |path: &&Path| has_database(path) && !is_development(path);
+    let is_of_server = |path: &&Path| has_database(path) && !is_dev_region_dir(path);
     if let Some(above) = absolute.ancestors().skip(1).find(is_of_server) {
         return Some(above.to_owned());
     }
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let nodes = entries.map(|entry| entry.path()).filter(|path| has_database(path));
-    let (development, servers): (Vec<_>, Vec<_>) = nodes.partition(|path| is_development(path));
+    let (development, servers): (Vec<_>, Vec<_>) = nodes.partition(|path| is_dev_region_dir(path));
     // If development nodes already use the directory, a server in another subdirectory is allowed.
     let is_served = |path: &Path| regions.iter().any(|region| path.ends_with(region.as_str()));
     servers.into_iter().find(|path| development.is_empty() || is_served(path))
 }
 
 fn has_database(folder: &Path) -> bool {
-    ["CURRENT", "IDENTITY"].iter().any(|file| folder.join(DATABASE).join(file).exists())
+    ["CURRENT", "IDENTITY"].iter().any(|file| folder.join(DATABASE_DIR).join(file).exists())
 }
 
-fn is_development(folder: &Path) -> bool {
+fn is_dev_region_dir(folder: &Path) -> bool {
     let name = folder.file_name().and_then(|name| name.to_str());
     name.is_some_and(|name| name.parse::<Region>().is_ok())
         && folder.join(SEAL_FILE).exists()

@@ -30,9 +30,9 @@ pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
     ensure!(error.is_some() || delay_ms.is_some(), "a fault needs error or delay_ms");
     ensure!(delay_ms <= Some(MAX_DELAY_MS), "delay_ms must be at most {MAX_DELAY_MS}");
     let fault = Fault {
-        operation: operation(&name)?,
+        operation: parse_operation(&name)?,
         delay: Duration::from_millis(delay_ms.unwrap_or(0)),
-        error: error.as_deref().map(error_code).transpose()?,
+        error: error.as_deref().map(parse_error_code).transpose()?,
         times,
     };
     let mut list = faults.list();
@@ -53,7 +53,7 @@ pub fn list(faults: &Faults) -> String {
 
 /// Parses an operation name; `*` gives `None`. Rejects unknown names, so that a typo cannot make a
 /// test pass.
-pub fn operation(name: &str) -> Result<Option<&'static str>> {
+pub fn parse_operation(name: &str) -> Result<Option<&'static str>> {
     let all = operations().iter().chain(iam_operations()).chain(sts_operations());
     let found = all.map(|operation| operation.name).find(|known| *known == name);
     ensure!(
@@ -63,7 +63,7 @@ pub fn operation(name: &str) -> Result<Option<&'static str>> {
     Ok(found)
 }
 
-fn error_code(name: &str) -> Result<ErrorCode> {
+fn parse_error_code(name: &str) -> Result<ErrorCode> {
     let found = ErrorCode::ALL.iter().copied().find(|code| code.as_str() == name);
     found.with_context(|| format!("{name:?} is no error of KMS, such as ThrottlingException"))
 }

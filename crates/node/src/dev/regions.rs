@@ -20,7 +20,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::directory::SEAL_FILE;
 use crate::declared;
-use crate::serve::{self, Running};
+use crate::serve::{self, RunningRegions};
 use crate::setup::kms_options;
 
 /// The node's initial state. The files are read once, so each reset gives the same state.
@@ -38,14 +38,14 @@ pub struct DevConfig {
 
 /// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
 pub struct Regions {
-    pub running: Running,
+    pub running: RunningRegions,
     pub audit: Arc<AuditTrail>,
     pub calls: Arc<RecentEvents>,
     pub faults: Arc<Faults>,
 }
 
-impl Borrow<Running> for Regions {
-    fn borrow(&self) -> &Running {
+impl Borrow<RunningRegions> for Regions {
+    fn borrow(&self) -> &RunningRegions {
         &self.running
     }
 }
@@ -55,7 +55,7 @@ pub struct DevNode {
     pub regions: watch::Sender<Arc<Regions>>,
     /// The readiness of the current Regions.
     pub readiness: watch::Sender<Arc<Readiness>>,
-    resetting: Mutex<()>,
+    reset_lock: Mutex<()>,
 }
 
 impl DevNode {
@@ -66,7 +66,7 @@ impl DevNode {
             config,
             regions: watch::Sender::new(first),
             readiness,
-            resetting: Mutex::new(()),
+            reset_lock: Mutex::new(()),
         })
     }
 
@@ -76,7 +76,7 @@ impl DevNode {
 
     /// Replaces the Regions of an ephemeral node by new ones. Connections stay open.
     pub async fn reset(self: Arc<Self>) -> Result<()> {
-        let _alone = self.resetting.lock().await;
+        let _alone = self.reset_lock.lock().await;
         let new = self.config.start().await?;
         self.readiness.send_replace(new.running.readiness.clone());
         self.regions.send_replace(new).running.discard().await
@@ -105,7 +105,7 @@ impl DevConfig {
             let options =
                 RegionOptions { kms: kms_options(&self.external, name)?, ..Default::default() };
             let settings =
-                RequestSettings { development: Some(faults.clone()), ..Default::default() };
+                RequestSettings { dev_faults: Some(faults.clone()), ..Default::default() };
             let region = self.open(name).await.with_context(|| format!("start {name}"))?;
             regions.push(ServedRegion::new(region.with_settings(settings), audit.clone(), options));
         }
@@ -118,9 +118,10 @@ impl DevConfig {
         calls.clear();
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);
-        let options = FrontOptions { bearer_tokens: true, refuse_origin: true, jwks_account };
+        let options =
+            FrontOptions { accept_access_keys: true, reject_browsers: true, jwks_account };
         let front = Front::new(regions.clone(), readiness.clone(), options);
-        Ok(Regions { running: Running::start(front, readiness), audit, calls, faults })
+        Ok(Regions { running: RunningRegions::start(front, readiness), audit, calls, faults })
     }
 
     async fn open(&self, region: &Region) -> Result<RegionServer> {

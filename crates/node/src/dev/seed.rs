@@ -49,7 +49,7 @@ pub struct KeySeed {
 }
 
 /// Parses an account given as `ID` or `ID:ACCESS_KEY:SECRET`.
-pub fn account(text: &str) -> Result<AccountSeed, String> {
+pub fn parse_account(text: &str) -> Result<AccountSeed, String> {
     let mut parts = text.splitn(3, ':').map(str::to_owned);
     let seed = AccountSeed {
         id: parts.next().unwrap_or_default(),
@@ -59,19 +59,19 @@ pub fn account(text: &str) -> Result<AccountSeed, String> {
     if seed.access_key_id.is_some() != seed.secret_access_key.is_some() {
         return Err("expected ID or ID:ACCESS_KEY:SECRET".into());
     }
-    seed.check().map_err(|error| format!("{error:#}"))?;
+    seed.parse_ids().map_err(|error| format!("{error:#}"))?;
     Ok(seed)
 }
 
 impl AccountSeed {
-    fn check(&self) -> Result<(AccountId, AccessKeyId)> {
+    fn parse_ids(&self) -> Result<(AccountId, AccessKeyId)> {
         // The account id is the default access key id, as in the AWS emulators.
         let access_key_id = self.access_key_id.as_ref().unwrap_or(&self.id);
         Ok((self.id.parse()?, access_key_id.parse()?))
     }
 
     pub fn to_new_account(&self) -> Result<NewAccount> {
-        let (account, access_key_id) = self.check()?;
+        let (account, access_key_id) = self.parse_ids()?;
         let secret = self.secret_access_key.as_deref().unwrap_or(DEFAULT_SECRET);
         Ok(NewAccount { account, access_key_id, secret: secret.to_owned().into(), service: None })
     }
@@ -121,7 +121,7 @@ impl KeySeed {
     fn material(&self) -> Result<KeyMaterial> {
         let named: Option<KeySpec> = self.spec.as_deref().map(str::parse).transpose()?;
         if self.material.contains("-----BEGIN") {
-            let key = private_key(&self.material).context(
+            let key = parse_private_key(&self.material).context(
                 "material is no unencrypted RSA or ECDSA private key of a size that KMS has, in \
                 PKCS#8; convert it with `openssl pkey`",
             )?;
@@ -139,7 +139,7 @@ impl KeySeed {
     }
 }
 
-fn private_key(pem: &str) -> Option<KeyMaterial> {
+fn parse_private_key(pem: &str) -> Option<KeyMaterial> {
     let unindented: Vec<_> = pem.lines().map(str::trim).collect();
     let der = PrivateKeyDer::from_pem_slice(unindented.join("\n").as_bytes()).ok()?;
     let mut specs = KeySpec::ALL.iter().filter(|spec| spec::of(**spec).public_key);

@@ -12,14 +12,14 @@ use keystead_region::region::RegionServer;
 use keystead_state::RegionPeer;
 use keystead_types::{KeyId, KeyState};
 
-use super::fixture::{HERE, THERE, TwoRegions, fail_over, promote, replicate, rotate};
+use super::fixture::{REGION_A, REGION_B, TwoRegions, fail_over, promote, replicate, rotate};
 use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 
 /// The number of random runs. `KEYSTEAD_WORLDS` overrides it.
 const RUNS: u64 = 3;
-const DISASTERS: usize = 4;
+const OUTAGES: usize = 4;
 const KEYS: usize = 3;
 /// The number of operations before each outage, and again during the outage.
 const STEPS: usize = 8;
@@ -59,7 +59,7 @@ impl RegionTransport for BreakableTransport {
 fn encrypt(region: &RegionServer, id: KeyId) -> Option<Vec<u8>> {
     let view = region.view();
     let key = view.key(&id).filter(|key| is_usable(key.state))?;
-    let record = key.current()?;
+    let record = key.current_material()?;
     let material = region.material(&view, key, record).unwrap();
     Some(blob::encrypt(&material, &id, &record.id, &CanonicalContext::empty(), b"kept").unwrap())
 }
@@ -87,7 +87,7 @@ async fn random_operation(
     match random.usize(0..6) {
         0 => drop(rotate(region, id).await),
         1 => {
-            let to = if region.name().as_str() == HERE { THERE } else { HERE };
+            let to = if region.name().as_str() == REGION_A { REGION_B } else { REGION_A };
             promote(region, id, &to.parse().unwrap()).await;
         }
         _ => kept.extend(encrypt(region, id).map(|ciphertext| (id, ciphertext))),
@@ -103,7 +103,7 @@ async fn failover_keeps_ciphertexts_decryptable_and_one_primary() {
     for seed in first..first + worlds {
         ciphertexts += run_seed(seed).await;
     }
-    println!("{worlds} worlds with {DISASTERS} disasters each: {ciphertexts} ciphertexts; 0 lost");
+    println!("{worlds} worlds with {OUTAGES} disasters each: {ciphertexts} ciphertexts; 0 lost");
     assert!(ciphertexts > 0);
 }
 
@@ -114,15 +114,15 @@ async fn run_seed(seed: u64) -> usize {
     })
     .await;
     world.start_exchanges();
-    let regions = [&*world.here, &*world.there];
+    let regions = [&*world.a, &*world.b];
     let mut keys = Vec::new();
     for _ in 0..KEYS {
-        keys.push(replicate(&world.here, THERE).await);
+        keys.push(replicate(&world.a, REGION_B).await);
     }
     world.wait_until_settled().await;
 
     let (mut random, mut kept) = (Rng::with_seed(seed), Vec::new());
-    for disaster in 0..DISASTERS {
+    for disaster in 0..OUTAGES {
         for _ in 0..STEPS {
             random_operation(
                 regions[random.usize(0..2)],

@@ -9,7 +9,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::{Key, RegionPeer};
 use keystead_types::{KeyId, KeyState};
 
-use super::fixture::{HERE, THERE, TwoRegions, promote, replicate, rotate};
+use super::fixture::{REGION_A, REGION_B, TwoRegions, promote, replicate, rotate};
 use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
@@ -95,10 +95,10 @@ fn primary(world: &TwoRegions, id: KeyId) -> Option<&Arc<RegionServer>> {
     let is_primary = |region: &RegionServer| {
         region.view().key(&id).is_some_and(|key| key.as_primary().is_some())
     };
-    let (here, there) = (is_primary(&world.here), is_primary(&world.there));
-    match (here, there) {
-        (true, false) => Some(&world.here),
-        (false, true) => Some(&world.there),
+    let (a, b) = (is_primary(&world.a), is_primary(&world.b));
+    match (a, b) {
+        (true, false) => Some(&world.a),
+        (false, true) => Some(&world.b),
         _ => None,
     }
 }
@@ -137,7 +137,7 @@ async fn run_seed(seed: u64) -> (usize, usize) {
     world.start_exchanges();
     let mut keys = Vec::new();
     for _ in 0..KEYS {
-        keys.push((replicate(&world.here, THERE).await, 1));
+        keys.push((replicate(&world.a, REGION_B).await, 1));
     }
     let mut random = Rng::with_seed(seed);
     let mut promotions = 0;
@@ -145,7 +145,7 @@ async fn run_seed(seed: u64) -> (usize, usize) {
         let (id, materials) = &mut keys[random.usize(0..KEYS)];
         let Some(region) = primary(&world, *id) else { continue };
         if random.usize(0..3) == 0 {
-            let to = if region.name() == world.here.name() { THERE } else { HERE };
+            let to = if region.name() == world.a.name() { REGION_B } else { REGION_A };
             promotions += usize::from(promote(region, *id, &to.parse().unwrap()).await);
         } else {
             *materials += usize::from(rotate(region, *id).await);
@@ -157,11 +157,11 @@ async fn run_seed(seed: u64) -> (usize, usize) {
     let mut rotations = 0;
     for (id, materials) in keys {
         assert!(primary(&world, id).is_some(), "seed {seed}: {id} has no one primary");
-        let views = [world.here.view(), world.there.view()];
-        let [here, there] = views.each_ref().map(|view| view.key(&id).unwrap());
-        assert_eq!(shared_properties(here), shared_properties(there), "seed {seed}: {id}");
-        assert_eq!([here.state, there.state], [KeyState::Enabled; 2]);
-        assert_eq!(here.materials.len(), materials, "seed {seed}: rotations of {id}");
+        let views = [world.a.view(), world.b.view()];
+        let [a, b] = views.each_ref().map(|view| view.key(&id).unwrap());
+        assert_eq!(shared_properties(a), shared_properties(b), "seed {seed}: {id}");
+        assert_eq!([a.state, b.state], [KeyState::Enabled; 2]);
+        assert_eq!(a.materials.len(), materials, "seed {seed}: rotations of {id}");
         rotations += materials - 1;
     }
     (rotations, promotions)

@@ -19,19 +19,19 @@ use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 use crate::{Exchange, ExchangeError};
 
-pub(super) const HERE: &str = "us-east-1";
-pub(super) const THERE: &str = "eu-west-1";
+pub(super) const REGION_A: &str = "us-east-1";
+pub(super) const REGION_B: &str = "eu-west-1";
 const ACCOUNT: &str = "000000000000";
 /// How long two Regions may take to converge without faults.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Two connected Regions, `here` and `there`.
+/// Two connected Regions, `a` and `b`.
 pub(super) struct TwoRegions {
-    pub(super) here: Arc<RegionServer>,
-    pub(super) there: Arc<RegionServer>,
+    pub(super) a: Arc<RegionServer>,
+    pub(super) b: Arc<RegionServer>,
     /// The exchange of each Region.
-    pub(super) from_here: Arc<Exchange>,
-    pub(super) from_there: Arc<Exchange>,
+    pub(super) exchange_a: Arc<Exchange>,
+    pub(super) exchange_b: Arc<Exchange>,
     /// The tasks that run the exchanges. They are aborted when the fixture is dropped.
     tasks: Mutex<JoinSet<()>>,
 }
@@ -61,13 +61,13 @@ impl Transcript {
 }
 
 /// A transport that forwards and records every signed message.
-pub(super) struct Recorder {
+pub(super) struct RecordingTransport {
     pub(super) inner: LocalRegionTransport,
     pub(super) transcript: Arc<Transcript>,
 }
 
 #[async_trait::async_trait]
-impl RegionTransport for Recorder {
+impl RegionTransport for RecordingTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         self.transcript.record(MessageKind::Greeting, &greeting);
         let welcome = self.inner.greet(peer, greeting).await?;
@@ -114,30 +114,30 @@ impl TwoRegions {
     pub(super) async fn new(
         transport: impl Fn(LocalRegionTransport) -> Arc<dyn RegionTransport>,
     ) -> Self {
-        let (here, there) = (region(HERE).await, region(THERE).await);
+        let (a, b) = (region(REGION_A).await, region(REGION_B).await);
         let exchanges =
-            [&here, &there].map(|region| Exchange::new(Arc::clone(region), null_audit_trail()));
+            [&a, &b].map(|region| Exchange::new(Arc::clone(region), null_audit_trail()));
         for exchange in &exchanges {
             // Set this transport first, because `connect` does not replace an existing one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));
         }
         LocalRegionTransport::connect(&exchanges).await.unwrap();
-        let [from_here, from_there] = exchanges;
-        Self { here, there, from_here, from_there, tasks: Mutex::default() }
+        let [exchange_a, exchange_b] = exchanges;
+        Self { a, b, exchange_a, exchange_b, tasks: Mutex::default() }
     }
 
     /// Starts the background exchange of both Regions.
     pub(super) fn start_exchanges(&self) {
         let mut tasks = self.tasks.lock().unwrap();
-        for exchange in [&self.from_here, &self.from_there] {
+        for exchange in [&self.exchange_a, &self.exchange_b] {
             tasks.spawn(Arc::clone(exchange).run());
         }
     }
 
     /// Runs enough exchanges in both directions to deliver all messages.
-    pub(super) async fn settle(&self) {
+    pub(super) async fn deliver_all(&self) {
         for _ in 0..6 {
-            for (from, to) in [(&self.from_here, &self.there), (&self.from_there, &self.here)] {
+            for (from, to) in [(&self.exchange_a, &self.b), (&self.exchange_b, &self.a)] {
                 let peer = peer_of(from.region(), to);
                 from.exchange(&peer).await.unwrap();
             }
@@ -155,10 +155,11 @@ impl TwoRegions {
     }
 
     fn is_settled(&self) -> bool {
-        [(&self.here, THERE), (&self.there, HERE)].into_iter().all(|(region, peer)| {
+        [(&self.a, REGION_B), (&self.b, REGION_A)].into_iter().all(|(region, peer)| {
             let view = region.view();
             let settled = |key: &Arc<Key>| {
-                !matches!(key.state, KeyState::Creating | KeyState::Updating) && !key.is_spreading()
+                !matches!(key.state, KeyState::Creating | KeyState::Updating)
+                    && !key.is_propagating()
             };
             view.outbox_len(&peer.parse().unwrap()) == 0
                 && view.multi_region_keys().filter_map(|id| view.key(&id)).all(settled)

@@ -8,7 +8,8 @@ use keystead_types::{KeyId, KeyState};
 use prost::Message;
 
 use super::fixture::{
-    MessageKind, Recorder, THERE, Transcript, TwoRegions, peer_of, region, replicate, rotate,
+    MessageKind, REGION_B, RecordingTransport, Transcript, TwoRegions, peer_of, region, replicate,
+    rotate,
 };
 use crate::tests::fixture::null_audit_trail;
 use crate::transport::RegionTransport;
@@ -33,9 +34,9 @@ fn forge(random: &mut Rng, recorded: &[(MessageKind, Signed)], of: &Signed) -> S
     let mut forged = of.clone();
     let other = &recorded[random.usize(0..recorded.len())].1;
     match random.usize(0..8) {
-        0 => flip(random, &mut forged.from),
-        1 | 2 => flip(random, &mut forged.statement),
-        3 => flip(random, &mut forged.signature),
+        0 => flip_bit(random, &mut forged.from),
+        1 | 2 => flip_bit(random, &mut forged.statement),
+        3 => flip_bit(random, &mut forged.signature),
         4 => forged.statement.clone_from(&other.statement),
         5 => forged.signature.clone_from(&other.signature),
         6 => forged.from.clone_from(&other.from),
@@ -47,14 +48,14 @@ fn forge(random: &mut Rng, recorded: &[(MessageKind, Signed)], of: &Signed) -> S
     forged
 }
 
-fn flip(random: &mut Rng, bytes: &mut [u8]) {
+fn flip_bit(random: &mut Rng, bytes: &mut [u8]) {
     let at = random.usize(0..bytes.len());
     bytes[at] ^= 1 << random.usize(0..8);
 }
 
 /// A transport that returns a prepared response once.
 struct ForgingTransport {
-    recorder: Recorder,
+    recorder: RecordingTransport,
     welcome: Mutex<Option<Signed>>,
     receipt: Mutex<Option<Signed>>,
 }
@@ -95,21 +96,22 @@ fn seeded_rng() -> Rng {
 #[tokio::test]
 async fn forged_and_replayed_requests_are_rejected() {
     let transcript = Arc::new(Transcript::default());
-    let world =
-        TwoRegions::new(|inner| Arc::new(Recorder { inner, transcript: Arc::clone(&transcript) }))
-            .await;
-    let id = replicate(&world.here, THERE).await;
-    world.settle().await;
+    let world = TwoRegions::new(|inner| {
+        Arc::new(RecordingTransport { inner, transcript: Arc::clone(&transcript) })
+    })
+    .await;
+    let id = replicate(&world.a, REGION_B).await;
+    world.deliver_all().await;
     for _ in 0..5 {
-        assert!(rotate(&world.here, id).await);
-        world.settle().await;
+        assert!(rotate(&world.a, id).await);
+        world.deliver_all().await;
     }
-    assert!(rotate(&world.here, id).await);
-    let (view, peer) = (world.here.view(), peer_of(&world.here, &world.there));
-    let standing = world.from_here.ask(&view, &peer, id).await.unwrap();
+    assert!(rotate(&world.a, id).await);
+    let (view, peer) = (world.a.view(), peer_of(&world.a, &world.b));
+    let standing = world.exchange_a.ask(&view, &peer, id).await.unwrap();
     assert_eq!(standing.state, KeyState::Enabled);
     let recorded = transcript.all();
-    let before = replicated_state(&world.there.view(), "us-east-1", id);
+    let before = replicated_state(&world.b.view(), "us-east-1", id);
     let mut random = seeded_rng();
     let (mut tried, mut taken) = (0, 0);
     while tried < forgery_count() {
@@ -122,19 +124,19 @@ async fn forged_and_replayed_requests_are_rejected() {
         // A replayed greeting is answered, but an attacker cannot sign a delivery for that session.
         if !is_said(MessageKind::Greeting) {
             tried += 1;
-            taken += usize::from(world.from_there.answer_greeting(&forged).await.is_ok());
+            taken += usize::from(world.exchange_b.answer_greeting(&forged).await.is_ok());
         }
         if *kind != MessageKind::Greeting {
             tried += 1;
-            taken += usize::from(world.from_there.receive_delivery(&forged).await.is_ok());
-            taken += usize::from(world.from_there.answer_question(&forged).await.is_ok());
+            taken += usize::from(world.exchange_b.receive_delivery(&forged).await.is_ok());
+            taken += usize::from(world.exchange_b.answer_question(&forged).await.is_ok());
         }
     }
     println!("{tried} altered or replayed: {taken} taken");
     assert_eq!(taken, 0);
-    assert_eq!(replicated_state(&world.there.view(), "us-east-1", id), before);
-    world.settle().await;
-    assert_eq!(world.there.view().key(&id).unwrap().materials.len(), 7);
+    assert_eq!(replicated_state(&world.b.view(), "us-east-1", id), before);
+    world.deliver_all().await;
+    assert_eq!(world.b.view().key(&id).unwrap().materials.len(), 7);
 }
 
 #[tokio::test]
@@ -142,20 +144,20 @@ async fn forged_and_replayed_responses_are_rejected() {
     let transcript = Arc::new(Transcript::default());
     let liars = Mutex::new(Vec::new());
     let world = TwoRegions::new(|inner| {
-        let recorder = Recorder { inner, transcript: Arc::clone(&transcript) };
+        let recorder = RecordingTransport { inner, transcript: Arc::clone(&transcript) };
         let (welcome, receipt) = (Mutex::default(), Mutex::default());
         let liar = Arc::new(ForgingTransport { recorder, welcome, receipt });
         liars.lock().unwrap().push(Arc::clone(&liar));
         liar
     })
     .await;
-    let id = replicate(&world.here, THERE).await;
-    world.settle().await;
+    let id = replicate(&world.a, REGION_B).await;
+    world.deliver_all().await;
     let recorded = transcript.all();
     let liar = Arc::clone(&liars.lock().unwrap()[0]);
-    assert!(rotate(&world.here, id).await);
-    let peer = peer_of(&world.here, &world.there);
-    let before = replicated_state(&world.here.view(), THERE, id);
+    assert!(rotate(&world.a, id).await);
+    let peer = peer_of(&world.a, &world.b);
+    let before = replicated_state(&world.a.view(), REGION_B, id);
     let mut random = seeded_rng();
     let mut believed = 0;
     for _ in 0..forgery_count() / 10 {
@@ -168,12 +170,12 @@ async fn forged_and_replayed_responses_are_rejected() {
         let lie = if replayed { signed.clone() } else { forge(&mut random, &recorded, signed) };
         let place = if random.bool() { &liar.welcome } else { &liar.receipt };
         *place.lock().unwrap() = Some(lie);
-        believed += usize::from(world.from_here.exchange(&peer).await.is_ok());
+        believed += usize::from(world.exchange_a.exchange(&peer).await.is_ok());
     }
     assert_eq!(believed, 0);
-    assert_eq!(replicated_state(&world.here.view(), THERE, id), before);
-    world.settle().await;
-    assert_eq!(world.there.view().key(&id).unwrap().materials.len(), 2);
+    assert_eq!(replicated_state(&world.a.view(), REGION_B, id), before);
+    world.deliver_all().await;
+    assert_eq!(world.b.view().key(&id).unwrap().materials.len(), 2);
 }
 
 /// Messages signed by a Region that is not a peer are rejected, whichever sender they name.
@@ -184,17 +186,17 @@ async fn messages_from_a_non_peer_region_are_rejected() {
     ensure_identity(&stranger).await.unwrap();
     let exchange = Exchange::new(Arc::clone(&stranger), null_audit_trail());
     let view = stranger.view();
-    let to = world.there.view().cluster_id().unwrap().bytes().to_vec();
+    let to = world.b.view().cluster_id().unwrap().bytes().to_vec();
     let own = view.cluster_id().unwrap().bytes().to_vec();
-    let peers = world.here.view().cluster_id().unwrap().bytes().to_vec();
+    let peers = world.a.view().cluster_id().unwrap().bytes().to_vec();
     for from in [own, peers] {
         let between = Some(Between { from, to: to.clone() });
         let greeting = Greeting { between: between.clone(), nonce: vec![7; 32] };
         let delivery = Delivery { between: between.clone(), ..Delivery::default() };
         let forged = exchange.sign(&view, &greeting).unwrap();
-        assert!(world.from_there.answer_greeting(&forged).await.is_err());
+        assert!(world.exchange_b.answer_greeting(&forged).await.is_err());
         let forged = exchange.sign(&view, &delivery).unwrap();
-        assert!(world.from_there.receive_delivery(&forged).await.is_err());
+        assert!(world.exchange_b.receive_delivery(&forged).await.is_err());
     }
 }
 
@@ -202,19 +204,19 @@ async fn messages_from_a_non_peer_region_are_rejected() {
 #[tokio::test]
 async fn signatures_are_valid_for_one_message_type_only() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
-    let view = world.here.view();
-    let between = world.from_here.addressing(&view, &peer_of(&world.here, &world.there)).unwrap();
+    let view = world.a.view();
+    let between = world.exchange_a.addressing(&view, &peer_of(&world.a, &world.b)).unwrap();
     let (between, session) = (Some(between), vec![7; 16]);
     let receipt = Receipt { between: between.clone(), session: session.clone(), through: 0 };
     let delivery = Delivery { between: between.clone(), session, letter: Vec::new() };
     let [receipt, delivery] = [
-        world.from_here.sign(&view, &receipt).unwrap(),
-        world.from_here.sign(&view, &delivery).unwrap(),
+        world.exchange_a.sign(&view, &receipt).unwrap(),
+        world.exchange_a.sign(&view, &delivery).unwrap(),
     ];
     assert_eq!(receipt.statement, delivery.statement);
-    let there = world.there.view();
-    assert!(world.from_there.verify_message::<Delivery>(&there, &delivery).is_ok());
-    assert!(world.from_there.verify_message::<Delivery>(&there, &receipt).is_err());
-    assert!(world.from_there.verify_message::<Welcome>(&there, &delivery).is_err());
+    let b = world.b.view();
+    assert!(world.exchange_b.verify_message::<Delivery>(&b, &delivery).is_ok());
+    assert!(world.exchange_b.verify_message::<Delivery>(&b, &receipt).is_err());
+    assert!(world.exchange_b.verify_message::<Welcome>(&b, &delivery).is_err());
     assert!(Signed::decode(&*delivery.encode_to_vec()).is_ok());
 }

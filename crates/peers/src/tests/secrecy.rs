@@ -5,7 +5,7 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::fixture::{
-    Recorder, THERE, Transcript, TwoRegions, create_key, promote, replicate, rotate,
+    REGION_B, RecordingTransport, Transcript, TwoRegions, create_key, promote, replicate, rotate,
 };
 
 /// Whether `needle` occurs in `bytes`.
@@ -16,33 +16,34 @@ fn occurs_in(needle: &[u8], bytes: &[u8]) -> bool {
 #[tokio::test]
 async fn peer_traffic_leaks_no_key_material_or_metadata() {
     let transcript = Arc::new(Transcript::default());
-    let world =
-        TwoRegions::new(|inner| Arc::new(Recorder { inner, transcript: Arc::clone(&transcript) }))
-            .await;
-    let own = create_key(&world.here, false).await;
-    let shared = replicate(&world.here, THERE).await;
-    world.settle().await;
+    let world = TwoRegions::new(|inner| {
+        Arc::new(RecordingTransport { inner, transcript: Arc::clone(&transcript) })
+    })
+    .await;
+    let own = create_key(&world.a, false).await;
+    let shared = replicate(&world.a, REGION_B).await;
+    world.deliver_all().await;
     for _ in 0..3 {
-        assert!(rotate(&world.here, shared).await);
-        world.settle().await;
+        assert!(rotate(&world.a, shared).await);
+        world.deliver_all().await;
     }
-    assert!(promote(&world.here, shared, world.there.name()).await);
-    world.settle().await;
+    assert!(promote(&world.a, shared, world.b.name()).await);
+    world.deliver_all().await;
 
     let recorded = transcript.all();
     let recorded: Vec<_> = recorded.iter().map(|(_, signed)| signed.encode_to_vec()).collect();
-    let view = world.there.view();
+    let view = world.b.view();
     let key = view.key(&shared).unwrap();
     assert_eq!(key.materials.len(), 4);
     for material in &key.materials {
-        let plain = world.there.material(&view, key, material).unwrap().encode();
+        let plain = world.b.material(&view, key, material).unwrap().encode();
         assert!(!recorded.iter().any(|bytes| occurs_in(&plain, bytes)), "material is said");
         assert!(
             !recorded.iter().any(|bytes| occurs_in(&material.wrapped, bytes)),
             "a wrap is said"
         );
     }
-    let view = world.here.view();
+    let view = world.a.view();
     let description = view.key(&own).unwrap().description.clone();
     for id in [own, shared] {
         let names: [&[u8]; 2] = [id.bytes(), &id.to_string().into_bytes()];
@@ -53,11 +54,11 @@ async fn peer_traffic_leaks_no_key_material_or_metadata() {
     assert!(!recorded.iter().any(|bytes| occurs_in(description.as_bytes(), bytes)));
 
     // Positive control: the search does find the key material in a message before encryption.
-    assert!(rotate(&world.there, shared).await);
-    let view = world.there.view();
-    let (_, message) = view.outbox(world.here.name()).next().unwrap();
-    let open = world.from_there.unwrap_message(&view, message).unwrap().encode_to_vec();
+    assert!(rotate(&world.b, shared).await);
+    let view = world.b.view();
+    let (_, message) = view.outbox(world.a.name()).next().unwrap();
+    let open = world.exchange_b.unwrap_message(&view, message).unwrap().encode_to_vec();
     let key = view.key(&shared).unwrap();
-    let newest = world.there.material(&view, key, key.materials.last().unwrap()).unwrap();
+    let newest = world.b.material(&view, key, key.materials.last().unwrap()).unwrap();
     assert!(occurs_in(&newest.encode(), &open) && occurs_in(shared.bytes(), &open));
 }

@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use keystead_region::peer_status::PeerTracker;
 
-use super::fixture::{THERE, TwoRegions, replicate, rotate};
+use super::fixture::{REGION_B, TwoRegions, replicate, rotate};
 
 #[tokio::test]
 async fn view_from_before_the_first_peer_response_is_stale() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
-    let id = replicate(&world.here, THERE).await;
-    world.settle().await;
-    let before = world.here.view();
-    assert!(rotate(&world.here, id).await);
-    let after = world.here.view();
+    let id = replicate(&world.a, REGION_B).await;
+    world.deliver_all().await;
+    let before = world.a.view();
+    assert!(rotate(&world.a, id).await);
+    let after = world.a.view();
     let (old, new) = (before.key(&id).unwrap(), after.key(&id).unwrap());
 
     let tracker = PeerTracker::new();
     assert!(!tracker.peers_have_responded(&after, new));
-    tracker.record_success(&THERE.parse().unwrap(), &after);
+    tracker.record_success(&REGION_B.parse().unwrap(), &after);
     assert!(
         !tracker.peers_have_responded(&before, old) && tracker.wait_for_peers(&before, old).await
     );
@@ -27,7 +27,7 @@ async fn view_from_before_the_first_peer_response_is_stale() {
     );
 
     // Only the first response counts: later responses do not make a View stale.
-    world.settle().await;
-    tracker.record_success(&THERE.parse().unwrap(), &world.here.view());
+    world.deliver_all().await;
+    tracker.record_success(&REGION_B.parse().unwrap(), &world.a.view());
     assert!(tracker.peers_have_responded(&after, new));
 }

@@ -320,7 +320,7 @@ fn retiring_a_grant_ignores_the_key_policy_and_other_grants() {
     };
     let issuer = "444455556666".parse().unwrap();
     let ask = |policies| may_retire(&query, &policies, &grant, None, issuer);
-    let allowed = Verdict::Allow { by: By::Grant("g"), and: None };
+    let allowed = Verdict::Allow { by: By::Grant("g"), also_by: None };
     let policies = Policies { key: Some(&denied), identity: &identity, ..Policies::default() };
     assert_eq!(ask(policies), allowed);
     let policies = Policies { grants: &another, ..Policies::default() };
@@ -334,12 +334,12 @@ fn verdicts_and_mismatches_display_as_text() {
     let of_key = StatementRef { source: Source::Key, document: "", index: 0, sid: None };
     let by = By::Statement(of_key);
     for (verdict, text) in [
-        (Verdict::Allow { by, and: None }, "allowed by key policy, statement 1"),
+        (Verdict::Allow { by, also_by: None }, "allowed by key policy, statement 1"),
         (
-            Verdict::Allow { by, and: Some(By::Statement(mine)) },
+            Verdict::Allow { by, also_by: Some(By::Statement(mine)) },
             "allowed by key policy, statement 1 and identity-based policy mine, statement 2 (a)",
         ),
-        (Verdict::Allow { by: By::Grant("g"), and: None }, "allowed by grant g"),
+        (Verdict::Allow { by: By::Grant("g"), also_by: None }, "allowed by grant g"),
         (Verdict::ExplicitDeny(mine), "denied by identity-based policy mine, statement 2 (a)"),
         (Verdict::ImplicitDeny(Missing::Identity), "denied: no identity-based policy allows it"),
     ] {

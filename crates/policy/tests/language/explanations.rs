@@ -41,11 +41,11 @@ fn explanations_name_the_statement_and_the_reasons() {
     assert_eq!(verdict, decide(&query, &policies));
     let all = StatementRef { source: Source::Key, document: "", index: 4, sid: Some("all") };
     let admin = StatementRef { source: Source::Identity, document: "admin", index: 0, sid: None };
-    let expected = Verdict::Allow { by: By::Statement(all), and: Some(By::Statement(admin)) };
+    let expected = Verdict::Allow { by: By::Statement(all), also_by: Some(By::Statement(admin)) };
     assert_eq!(verdict, expected);
     let condition = Mismatch::Condition { operator: "StringEquals", key: "kms:ViaService" };
     let misses: Vec<_> = steps.iter().map(|step| step.miss).collect();
-    let (inert, principal) = (Some(Mismatch::Inert), Some(Mismatch::Principal));
+    let (inert, principal) = (Some(Mismatch::Incomplete), Some(Mismatch::Principal));
     let expected = [None, inert, principal, Some(condition), Some(Mismatch::Action), None];
     assert_eq!(misses, expected);
     assert!(steps.iter().all(|step| step.effect == Effect::Allow));

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::{Answer, Case, TestCaller, TestGrant};
 
 /// The operations on keys that AWS KMS's API reference marks "Cross-account use: Yes".
-const CROSS_ACCOUNT: [&str; 22] = [
+const CROSS_ACCOUNT_OPERATIONS: [&str; 22] = [
     "kms:CreateGrant",
     "kms:Decapsulate",
     "kms:Decrypt",
@@ -39,18 +39,19 @@ pub fn answer(case: &Case) -> Answer {
     let key: Vec<_> = case.key.iter().collect();
     // An explicit deny in any policy wins.
     let all = [&identity, &session, &boundary, &key];
-    if all.iter().any(|documents| !matching(case, documents, "Deny").is_empty()) {
+    if all.iter().any(|documents| !matching_statements(case, documents, "Deny").is_empty()) {
         return Answer::ExplicitDeny;
     }
     let home = account(&case.who) == Some(case.owner);
-    if !home && case.action.starts_with("kms:") && !CROSS_ACCOUNT.contains(&case.action) {
+    if !home && case.action.starts_with("kms:") && !CROSS_ACCOUNT_OPERATIONS.contains(&case.action)
+    {
         return Answer::ImplicitDeny;
     }
     // The boundary and the session policies must allow the request.
-    let limits = (boundary.is_empty() || !matching(case, &boundary, "Allow").is_empty())
-        && (session.is_empty() || !matching(case, &session, "Allow").is_empty());
+    let limits = (boundary.is_empty() || !matching_statements(case, &boundary, "Allow").is_empty())
+        && (session.is_empty() || !matching_statements(case, &session, "Allow").is_empty());
     let root = matches!(case.who, TestCaller::Root(_));
-    let own = root || !matching(case, &identity, "Allow").is_empty();
+    let own = root || !matching_statements(case, &identity, "Allow").is_empty();
     // Callers without an account have no identity policies, so naming them is enough.
     let service = matches!(case.who, TestCaller::Service(_))
         || (case.trust && matches!(case.who, TestCaller::Provider(_)));
@@ -59,7 +60,7 @@ pub fn answer(case: &Case) -> Answer {
         return yes(home && own && limits);
     }
     // Check the allows in the resource policy.
-    for statement in matching(case, &key, "Allow") {
+    for statement in matching_statements(case, &key, "Allow") {
         let named =
             |test: &dyn Fn(&str, &str) -> bool| any_principal(&statement["Principal"], test);
         let everybody = named(&|kind, text| kind == "AWS" && text == "*");
@@ -84,7 +85,7 @@ pub fn answer(case: &Case) -> Answer {
     }
     // Check the grants.
     let granted = !case.trust
-        && case.grants.iter().filter(|grant| covers(case, grant)).any(|grant| {
+        && case.grants.iter().filter(|grant| grant_covers(case, grant)).any(|grant| {
             let by_account = is_account(case, &grant.grantee) && !root;
             limits && (!by_account || own)
         });
@@ -166,7 +167,7 @@ fn any_principal(element: &Value, test: &dyn Fn(&str, &str) -> bool) -> bool {
 }
 
 /// Returns the statements with this effect that apply.
-fn matching<'a>(case: &Case, documents: &[&'a Value], effect: &str) -> Vec<&'a Value> {
+fn matching_statements<'a>(case: &Case, documents: &[&'a Value], effect: &str) -> Vec<&'a Value> {
     let mut found = vec![];
     for document in documents {
         let variables = document["Version"] == "2012-10-17";
@@ -201,7 +202,7 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
             return false;
         }
     }
-    if has("NotPrincipal") && exempt(case, &statement["NotPrincipal"]) {
+    if has("NotPrincipal") && is_exempt(case, &statement["NotPrincipal"]) {
         return false;
     }
     let action = |value: &&Value| {
@@ -227,14 +228,14 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
     match statement.get("Condition") {
         Some(Value::Object(operators)) => operators.iter().all(|(operator, block)| {
             let block: &Map<_, _> = block.as_object().unwrap();
-            block.iter().all(|(key, list)| condition(case, operator, key, list, variables))
+            block.iter().all(|(key, list)| condition_holds(case, operator, key, list, variables))
         }),
         _ => true,
     }
 }
 
 /// Whether `NotPrincipal` exempts the caller: its account, role and session must all be listed.
-fn exempt(case: &Case, element: &Value) -> bool {
+fn is_exempt(case: &Case, element: &Value) -> bool {
     let listed = |test: &dyn Fn(&Case, &str) -> bool| {
         any_principal(element, &|kind, text| kind == "AWS" && test(case, text))
     };
@@ -279,8 +280,8 @@ fn pad_arn(arn: &str) -> String {
 enum Token {
     /// A literal character, and whether it came from a variable's value.
     Literal(char, bool),
-    One,
-    Any,
+    AnyChar,
+    AnyString,
 }
 
 fn tokens(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<Vec<Token>> {
@@ -300,8 +301,8 @@ fn tokens(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<V
             continue;
         }
         out.push(match chars[i] {
-            '*' if wildcards => Token::Any,
-            '?' if wildcards => Token::One,
+            '*' if wildcards => Token::AnyString,
+            '?' if wildcards => Token::AnyChar,
             c => Token::Literal(c, false),
         });
         i += 1;
@@ -335,15 +336,17 @@ fn glob(pattern: &[Token], text: &str) -> bool {
 fn glob_chars(pattern: &[Token], text: &[char]) -> bool {
     match pattern.split_first() {
         None => text.is_empty(),
-        Some((Token::Any, rest)) => (0..=text.len()).any(|skip| glob_chars(rest, &text[skip..])),
-        Some((Token::One, rest)) => !text.is_empty() && glob_chars(rest, &text[1..]),
+        Some((Token::AnyString, rest)) => {
+            (0..=text.len()).any(|skip| glob_chars(rest, &text[skip..]))
+        }
+        Some((Token::AnyChar, rest)) => !text.is_empty() && glob_chars(rest, &text[1..]),
         Some((Token::Literal(c, _), rest)) => {
             text.first() == Some(c) && glob_chars(rest, &text[1..])
         }
     }
 }
 
-fn condition(case: &Case, operator: &str, key: &str, list: &Value, variables: bool) -> bool {
+fn condition_holds(case: &Case, operator: &str, key: &str, list: &Value, variables: bool) -> bool {
     let texts: Vec<String> = values(list)
         .iter()
         .map(|value| match value {
@@ -414,7 +417,7 @@ fn compare(case: &Case, base: &str, given: &str, wanted: &str, variables: bool) 
         "IpAddress" => in_network(given, wanted),
         "ArnEquals" | "ArnLike" => arn_like(&pattern(true), given),
         _ if base.starts_with("Numeric") => ordered(number(given), number(wanted)),
-        _ if base.starts_with("Date") => ordered(seconds(given), seconds(wanted)),
+        _ if base.starts_with("Date") => ordered(parse_time(given), parse_time(wanted)),
         _ => panic!("{base}"),
     }
 }
@@ -424,7 +427,7 @@ fn arn_like(pattern: &[Token], given: &str) -> bool {
     if parts.len() < 6 {
         return false;
     }
-    if pattern == [Token::Any] {
+    if pattern == [Token::AnyString] {
         return true;
     }
     let sections: Vec<_> =
@@ -437,7 +440,7 @@ fn number(text: &str) -> Option<f64> {
 }
 
 /// Parses a time into seconds. Supports only the forms that the cases use.
-fn seconds(text: &str) -> Option<f64> {
+fn parse_time(text: &str) -> Option<f64> {
     if let Some(seconds) = number(text) {
         return Some(seconds);
     }
@@ -488,7 +491,7 @@ fn in_network(given: &str, network: &str) -> bool {
     given.len() == address.len() && given.iter().zip(&address).take(prefix).all(|(a, b)| a == b)
 }
 
-fn covers(case: &Case, grant: &TestGrant) -> bool {
+fn grant_covers(case: &Case, grant: &TestGrant) -> bool {
     let Some(operation) = case.action.strip_prefix("kms:") else { return false };
     let grantee = grant.grantee.as_str();
     let named = is_user_or_session(case, grantee)

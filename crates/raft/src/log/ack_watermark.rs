@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use prost::Message;
 
-use crate::seams::Store;
+use crate::traits::Store;
 use crate::types::{LogId, Vote};
 use crate::wire::{LogIdForm, VoteForm, Wire};
 
@@ -78,7 +78,7 @@ impl WatermarkStore {
     }
 
     /// Returns the current end of the log, which becomes the watermark once it is synced.
-    pub(super) fn end(&self, last: Option<LogId>) -> LogEnd {
+    pub(super) fn log_end(&self, last: Option<LogId>) -> LogEnd {
         LogEnd { last, truncations: self.lock().truncations }
     }
 

@@ -16,31 +16,31 @@ const ENTRY_OVERHEAD: usize = 128;
 pub(super) struct Cache {
     entries: VecDeque<Entry>,
     // The index after the last log entry, even if the cache is empty.
-    next: u64,
+    next_index: u64,
     bytes: usize,
 }
 
 impl Cache {
-    /// Creates an empty cache for a log whose next entry has the index `next`.
-    pub(super) fn new(next: u64) -> Self {
-        Self { entries: VecDeque::new(), next, bytes: 0 }
+    /// Creates an empty cache for a log whose next entry has the index `next_index`.
+    pub(super) fn new(next_index: u64) -> Self {
+        Self { entries: VecDeque::new(), next_index, bytes: 0 }
     }
 
     /// Returns the index of the first cached entry, or the next index if the cache is empty.
-    pub(super) fn first(&self) -> u64 {
-        self.next - self.entries.len() as u64
+    pub(super) fn first_index(&self) -> u64 {
+        self.next_index - self.entries.len() as u64
     }
 
-    /// Returns the entries from `start` on. `start` must not be less than [`Cache::first`].
-    pub(super) fn from(&self, start: u64) -> impl Iterator<Item = &Entry> {
-        let skip = usize::try_from(start.saturating_sub(self.first())).unwrap_or(usize::MAX);
+    /// Returns the entries from `start` on. `start` must not be less than [`Cache::first_index`].
+    pub(super) fn entries_from(&self, start: u64) -> impl Iterator<Item = &Entry> {
+        let skip = usize::try_from(start.saturating_sub(self.first_index())).unwrap_or(usize::MAX);
         self.entries.iter().skip(skip)
     }
 
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             self.bytes += entry_bytes(&entry);
-            self.next = entry.log_id.index.saturating_add(1);
+            self.next_index = entry.log_id.index.saturating_add(1);
             self.entries.push_back(entry);
         }
         while self.bytes > MAX_BYTES {
@@ -48,12 +48,12 @@ impl Cache {
         }
     }
 
-    /// Removes the entries from `next` on.
-    pub(super) fn truncate(&mut self, next: u64) {
-        while let Some(entry) = self.entries.pop_back_if(|entry| entry.log_id.index >= next) {
+    /// Removes the entries from `next_index` on.
+    pub(super) fn truncate(&mut self, next_index: u64) {
+        while let Some(entry) = self.entries.pop_back_if(|entry| entry.log_id.index >= next_index) {
             self.bytes -= entry_bytes(&entry);
         }
-        self.next = self.next.min(next);
+        self.next_index = self.next_index.min(next_index);
     }
 
     /// Removes the entries up to `upto`, which may lie beyond the end.
@@ -61,7 +61,7 @@ impl Cache {
         while self.entries.front().is_some_and(|entry| entry.log_id.index <= upto) {
             self.pop_front();
         }
-        self.next = self.next.max(upto.saturating_add(1));
+        self.next_index = self.next_index.max(upto.saturating_add(1));
     }
 
     fn pop_front(&mut self) {
@@ -95,7 +95,7 @@ mod tests {
     }
 
     fn indexes(cache: &Cache, start: u64) -> Vec<u64> {
-        cache.from(start).map(|entry| entry.log_id.index).collect()
+        cache.entries_from(start).map(|entry| entry.log_id.index).collect()
     }
 
     #[test]
@@ -105,8 +105,8 @@ mod tests {
             cache.append(vec![entry(index, 1 << 20)]);
         }
         assert!(cache.bytes <= MAX_BYTES);
-        assert_eq!(indexes(&cache, cache.first()).last(), Some(&39));
-        assert!(cache.first() > 0);
+        assert_eq!(indexes(&cache, cache.first_index()).last(), Some(&39));
+        assert!(cache.first_index() > 0);
     }
 
     #[test]
@@ -116,9 +116,9 @@ mod tests {
         cache.truncate(8);
         assert_eq!(indexes(&cache, 6), [6, 7]);
         cache.purge(6);
-        assert_eq!((cache.first(), indexes(&cache, 7)), (7, vec![7]));
+        assert_eq!((cache.first_index(), indexes(&cache, 7)), (7, vec![7]));
         cache.purge(100);
-        assert_eq!((cache.first(), cache.bytes), (101, 0));
+        assert_eq!((cache.first_index(), cache.bytes), (101, 0));
         cache.append(vec![entry(101, 1)]);
         assert_eq!(indexes(&cache, 101), [101]);
     }

@@ -11,13 +11,13 @@ use tokio::time::Instant;
 use super::ack_watermark::{LogEnd, WatermarkStore};
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
-use crate::seams::{Clock, Store};
+use crate::traits::{Clock, Store};
 use crate::types::{IoFlushed, Vote};
 
 /// A write that waits for a sync.
 pub(super) enum SyncWaiter {
     /// Entries that were appended.
-    Append { callback: IoFlushed, entries: usize, end: LogEnd },
+    Append { callback: IoFlushed, entry_count: usize, end: LogEnd },
     /// A vote that was saved.
     Vote { vote: Vote, waiter: oneshot::Sender<io::Result<()>> },
 }
@@ -33,7 +33,7 @@ pub(super) struct Flusher {
 
 struct Thread {
     // Taken when the flusher stops. The thread ends once the sender is dropped.
-    waiting: Mutex<Option<Sender<SyncWaiter>>>,
+    waiter_tx: Mutex<Option<Sender<SyncWaiter>>>,
     handle: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -53,7 +53,7 @@ impl Flusher {
         health: Health,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
-        let blocks = store.blocks();
+        let blocks = store.is_blocking();
         let syncer = Arc::new(Syncer { store, watermarks, health, clock });
         let thread = if blocks { Some(Thread::start(Arc::clone(&syncer))?) } else { None };
         Ok(Self { syncer, thread })
@@ -66,7 +66,7 @@ impl Flusher {
         let Some(thread) = &self.thread else {
             return self.syncer.start_sync(done);
         };
-        let sender = thread.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let sender = thread.waiter_tx.lock().unwrap_or_else(PoisonError::into_inner);
         let refused = match &*sender {
             Some(sender) => sender.send(done).err().map(|error| error.0),
             None => Some(done),
@@ -79,7 +79,7 @@ impl Flusher {
     /// Stops the thread after it has completed all waiters.
     pub(super) fn stop(&self) {
         let Some(thread) = &self.thread else { return };
-        thread.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+        thread.waiter_tx.lock().unwrap_or_else(PoisonError::into_inner).take();
         let handle = thread.handle.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(handle) = handle
             && handle.join().is_err()
@@ -91,11 +91,11 @@ impl Flusher {
 
 impl Thread {
     fn start(syncer: Arc<Syncer>) -> io::Result<Self> {
-        let (waiting, arrivals) = channel();
+        let (waiter_tx, arrivals) = channel();
         let handle = std::thread::Builder::new()
             .name("keystead-flush".to_owned())
             .spawn(move || syncer.run(&arrivals))?;
-        Ok(Self { waiting: Mutex::new(Some(waiting)), handle: Mutex::new(Some(handle)) })
+        Ok(Self { waiter_tx: Mutex::new(Some(waiter_tx)), handle: Mutex::new(Some(handle)) })
     }
 }
 
@@ -131,14 +131,15 @@ impl Syncer {
         sync: impl FnOnce() -> io::Result<()>,
     ) {
         let synced = self.health.run("syncing the disk", sync);
-        let synced = synced
-            .and_then(|()| self.health.run("noting what is promised", || self.record(&waiting)));
+        let synced = synced.and_then(|()| {
+            self.health.run("noting what is promised", || self.advance_watermark(&waiting))
+        });
         let took = self.clock.monotonic().duration_since(began);
-        let entries: usize = waiting.iter().map(SyncWaiter::entries).sum();
+        let entry_count: usize = waiting.iter().map(SyncWaiter::entry_count).sum();
         metrics::histogram!("keystead_raft_sync_duration_seconds").record(took);
-        metrics::histogram!("keystead_raft_sync_batch_entries").record(entries as f64);
+        metrics::histogram!("keystead_raft_sync_batch_entries").record(entry_count as f64);
         metrics::histogram!("keystead_raft_sync_seconds").record(took.as_secs_f64());
-        metrics::histogram!("keystead_raft_sync_batch").record(entries as f64);
+        metrics::histogram!("keystead_raft_sync_batch").record(entry_count as f64);
         for done in waiting {
             done.complete(match &synced {
                 Ok(()) => Ok(()),
@@ -148,21 +149,21 @@ impl Syncer {
     }
 
     /// Advances the watermark to the writes that are about to be acknowledged.
-    fn record(&self, waiting: &[SyncWaiter]) -> io::Result<()> {
+    fn advance_watermark(&self, waiting: &[SyncWaiter]) -> io::Result<()> {
         let vote = waiting.iter().rev().find_map(SyncWaiter::vote);
-        self.watermarks.record(waiting.iter().filter_map(SyncWaiter::end), vote)
+        self.watermarks.record(waiting.iter().filter_map(SyncWaiter::log_end), vote)
     }
 }
 
 impl SyncWaiter {
-    fn entries(&self) -> usize {
+    fn entry_count(&self) -> usize {
         match self {
-            Self::Append { entries, .. } => *entries,
+            Self::Append { entry_count, .. } => *entry_count,
             Self::Vote { .. } => 0,
         }
     }
 
-    fn end(&self) -> Option<LogEnd> {
+    fn log_end(&self) -> Option<LogEnd> {
         match self {
             Self::Append { end, .. } => Some(*end),
             Self::Vote { .. } => None,

@@ -23,7 +23,7 @@ use openraft::storage::RaftLogStorage;
 
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
-use crate::seams::{Batch, Clock, Column, Order, Store};
+use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
 use crate::wire::Wire;
 
@@ -61,7 +61,7 @@ struct State {
     committed: Option<LogId>,
     cache: Cache,
     // Counts truncations and purges, so that readers of the store can detect them.
-    removals: u64,
+    removal_count: u64,
 }
 
 impl LogStore {
@@ -86,12 +86,12 @@ impl LogStore {
     }
 
     /// Returns the index up to which entries are purged, both in memory and in the store.
-    pub(crate) fn purged(&self) -> Option<u64> {
+    pub(crate) fn purged_index(&self) -> Option<u64> {
         self.shared.lock().purged.map(|log_id| log_id.index)
     }
 
     /// Returns the id of the last entry, even if that entry was purged.
-    pub(crate) fn last(&self) -> Option<LogId> {
+    pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.shared.lock().last
     }
 
@@ -163,8 +163,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             crash_point(failpoint::LOG_AFTER_WRITE);
         }
         state.append(entries);
-        let end = self.shared.watermarks.end(state.last);
-        self.shared.flusher.submit(SyncWaiter::Append { callback, entries: count, end });
+        let end = self.shared.watermarks.log_end(state.last);
+        self.shared.flusher.submit(SyncWaiter::Append { callback, entry_count: count, end });
         Ok(())
     }
 
@@ -218,7 +218,7 @@ pub(crate) fn begin_after(batch: &mut Batch, last: LogId, vote: &Vote) {
 ///
 /// # Errors
 /// The log is damaged or has a gap, or `each` failed.
-pub(crate) fn for_each(
+pub(crate) fn for_each_entry(
     store: &dyn Store,
     indexes: RangeInclusive<u64>,
     mut each: impl FnMut(Entry) -> io::Result<()>,
@@ -263,7 +263,7 @@ impl State {
         }
         let last = last.map(|entry| entry.log_id).or(purged);
         let cache = Cache::new(last.map_or(0, |log_id| log_id.index.saturating_add(1)));
-        Ok(Self { purged, first: expected, last, vote, committed, cache, removals: 0 })
+        Ok(Self { purged, first: expected, last, vote, committed, cache, removal_count: 0 })
     }
 
     /// Checks that all entries are readable, even applied ones. An unreadable entry would otherwise
@@ -319,7 +319,7 @@ impl State {
     fn truncate(&mut self, next: u64, last: Option<LogId>) {
         self.cache.truncate(next);
         self.last = last.or(self.purged);
-        self.removals += 1;
+        self.removal_count += 1;
     }
 
     fn purge(&mut self, upto: LogId) {
@@ -330,7 +330,7 @@ impl State {
             self.last = Some(upto);
         }
         self.cache.purge(upto.index);
-        self.removals += 1;
+        self.removal_count += 1;
     }
 
     /// The index after the last entry.
@@ -360,7 +360,7 @@ fn first_entry_in_order(store: &dyn Store, order: Order) -> io::Result<Option<En
 }
 
 /// Decodes the entry in a row, and checks that its index matches the row key.
-fn decode_row((key, value): crate::seams::Row) -> io::Result<Entry> {
+fn decode_row((key, value): crate::traits::Row) -> io::Result<Entry> {
     let key: [u8; 8] = key
         .try_into()
         .map_err(|_| damaged("a key of the log is not eight bytes long".to_owned()))?;

@@ -11,7 +11,7 @@ use openraft::RaftLogReader;
 use super::cache::entry_bytes;
 use super::{Shared, damaged, decode_row, log_key};
 use crate::blocking::run_blocking;
-use crate::seams::{Column, Order};
+use crate::traits::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
 
 /// The size limit of a chunked read, chosen to fit well into one message to a peer.
@@ -39,10 +39,10 @@ impl LogReader {
             if part.start == part.first_cached {
                 return Ok(part.entries);
             }
-            let removals = part.removals;
+            let removal_count = part.removal_count;
             let entries = self.prepend_from_store(part, max_bytes).await;
             // Retry if entries were removed or replaced between reading the cache and the store.
-            if self.shared.lock().removals == removals {
+            if self.shared.lock().removal_count == removal_count {
                 return entries;
             }
         }
@@ -55,7 +55,7 @@ impl LogReader {
     ) -> io::Result<Vec<Entry>> {
         let shared = Arc::clone(&self.shared);
         let (start, end) = (part.start, part.first_cached);
-        let blocks = self.shared.store.blocks();
+        let blocks = self.shared.store.is_blocking();
         let mut entries =
             run_blocking(blocks, move || read_rows(&shared, start, end, max_bytes)).await?;
         let read = entries.last().map(|entry| entry.log_id.index.saturating_add(1));
@@ -117,7 +117,7 @@ struct CachedRange {
     // The index of the first entry that is read from the cache.
     first_cached: u64,
     entries: Vec<Entry>,
-    removals: u64,
+    removal_count: u64,
 }
 
 impl CachedRange {
@@ -125,14 +125,14 @@ impl CachedRange {
         let state = shared.lock();
         let start = start.max(state.first);
         let end = end.min(state.next_index());
-        let first_cached = state.cache.first().clamp(start, end.max(start));
+        let first_cached = state.cache.first_index().clamp(start, end.max(start));
         let mut entries = Vec::new();
         if start < end {
             let count = usize::try_from(end - first_cached).unwrap_or(usize::MAX);
-            let cached = state.cache.from(first_cached).take(count).cloned();
+            let cached = state.cache.entries_from(first_cached).take(count).cloned();
             take_bytes(&mut entries, cached, max_bytes);
         }
-        Self { start, first_cached, entries, removals: state.removals }
+        Self { start, first_cached, entries, removal_count: state.removal_count }
     }
 }
 

@@ -12,25 +12,25 @@ const MAX_DIGESTS: usize = 32_768;
 pub(super) struct RecentDigests {
     digests: VecDeque<StateDigest>,
     /// The index after that of the last digest.
-    next: u64,
+    next_index: u64,
 }
 
 impl RecentDigests {
     /// Adds a digest. If it does not follow the last one, the state was replaced, and the earlier
     /// digests are dropped.
     pub(super) fn push(&mut self, index: u64, digest: StateDigest) {
-        if index != self.next {
+        if index != self.next_index {
             self.digests.clear();
         }
         if self.digests.len() == MAX_DIGESTS {
             self.digests.pop_front();
         }
         self.digests.push_back(digest);
-        self.next = index + 1;
+        self.next_index = index + 1;
     }
 
     pub(super) fn at(&self, index: u64) -> Option<StateDigest> {
-        let from_end = usize::try_from(self.next.checked_sub(index)?).ok()?;
+        let from_end = usize::try_from(self.next_index.checked_sub(index)?).ok()?;
         self.digests.get(self.digests.len().checked_sub(from_end)?).copied()
     }
 }

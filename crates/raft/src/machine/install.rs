@@ -11,14 +11,14 @@ use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
 use crate::format;
 use crate::health::Health;
-use crate::seams::{Batch, Column, Store};
 use crate::snapshot_data::SnapshotData;
+use crate::traits::{Batch, Column, Store};
 use crate::types::SnapshotMeta;
 
 /// A key in the column `raft_meta`. While it exists, the state is being replaced and is invalid.
-const INSTALLING: [u8; 1] = [0x05];
+const INSTALLING_KEY: [u8; 1] = [0x05];
 
-const MARK: [u8; 1] = [1];
+const INSTALLING_VALUE: [u8; 1] = [1];
 
 const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: empty the data directory, and the node \
                     joins again";
@@ -65,7 +65,7 @@ impl Installation {
     /// stops halfway installs that snapshot at its next start.
     pub(super) fn replace(&self, view: &View) -> io::Result<()> {
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, INSTALLING, MARK);
+        batch.put(Column::RaftMeta, INSTALLING_KEY, INSTALLING_VALUE);
         self.store.write(batch)?;
         self.store.sync()?;
         crash_point(failpoint::INSTALL_AFTER_MARK);
@@ -85,7 +85,7 @@ impl Installation {
         let mut batch = Batch::default();
         rows::write_position(&mut batch, &position);
         format::put_sealed_roots(&mut batch, view.sealed_roots());
-        batch.delete(Column::RaftMeta, INSTALLING);
+        batch.delete(Column::RaftMeta, INSTALLING_KEY);
         self.store.write(batch)?;
         self.store.sync()?;
         crash_point(failpoint::INSTALL_AFTER_CLEAR);
@@ -104,7 +104,7 @@ pub(super) fn install_if_needed(
     health: &Health,
     snapshots: &Arc<SnapshotStore>,
 ) -> io::Result<()> {
-    let is_interrupted = store.get(Column::RaftMeta, &INSTALLING)?.is_some();
+    let is_interrupted = store.get(Column::RaftMeta, &INSTALLING_KEY)?.is_some();
     let Some(current) = snapshots.current() else {
         return if is_interrupted { Err(io::Error::other(SNAPSHOT_MISSING)) } else { Ok(()) };
     };
@@ -126,7 +126,7 @@ pub(super) fn install_if_needed(
 /// # Errors
 /// The snapshot is not there any more, or the store failed.
 pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
-    if store.get(Column::RaftMeta, &INSTALLING)?.is_none() {
+    if store.get(Column::RaftMeta, &INSTALLING_KEY)?.is_none() {
         return Ok(());
     }
     if snapshots.current().is_none() {
@@ -135,7 +135,7 @@ pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) 
     tracing::warn!("the installation of a snapshot was interrupted: the state is wiped");
     let mut batch = Batch::default();
     rows::wipe(&mut batch);
-    batch.delete(Column::RaftMeta, INSTALLING);
+    batch.delete(Column::RaftMeta, INSTALLING_KEY);
     store.write(batch)?;
     store.sync()
 }

@@ -6,10 +6,10 @@
 //!            last applied log id, membership ─────┘
 //! ```
 
-pub mod at_rest;
 mod digests;
 mod install;
-mod published;
+pub mod offline;
+mod publisher;
 mod replace;
 mod rows;
 mod snapshot;
@@ -33,13 +33,13 @@ use crate::failpoint::{self, crash_point};
 use crate::format;
 use crate::health::Health;
 use crate::removed_members::RemovedMembers;
-use crate::seams::{Batch, Store};
 use crate::snapshot_data::SnapshotData;
+use crate::traits::{Batch, Store};
 use crate::types::{
     Entry, LogId, Proposal, Reply, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
 
-pub(crate) use published::ViewPublisher;
+pub(crate) use publisher::ViewPublisher;
 pub(crate) use replace::StateReplacer;
 pub use snapshot::SnapshotStore;
 pub(crate) use snapshot::verify_digest;
@@ -55,11 +55,11 @@ pub(crate) struct Machine {
     codec: Codec,
     health: Health,
     snapshots: Arc<SnapshotStore>,
-    published: Arc<ViewPublisher>,
+    publisher: Arc<ViewPublisher>,
     position: AppliedPosition,
     removed_members: Arc<RemovedMembers>,
     /// Read-locked while the state is changed or snapshotted. A [`StateReplacer`] write-locks it.
-    in_use: Arc<RwLock<()>>,
+    replace_lock: Arc<RwLock<()>>,
     // Nothing is ever sent: the receiver only detects that the machine was dropped.
     _alive: oneshot::Sender<()>,
 }
@@ -104,14 +104,15 @@ impl Machine {
         health: Health,
         snapshots: Arc<SnapshotStore>,
     ) -> io::Result<(Self, StopSignal)> {
-        let (blocks, load_store, load_codec) = (store.blocks(), Arc::clone(&store), codec.clone());
+        let (blocks, load_store, load_codec) =
+            (store.is_blocking(), Arc::clone(&store), codec.clone());
         let kept = Arc::clone(&snapshots);
         let (position, view) = run_blocking(blocks, move || {
             install::wipe_if_interrupted(&*load_store, &kept)?;
             rows::load(&*load_store, &load_codec)
         })
         .await?;
-        let published = Arc::new(ViewPublisher::new(view, position.applied));
+        let publisher = Arc::new(ViewPublisher::new(view, position.applied));
         let removed_members = Arc::new(RemovedMembers::load(&*store)?);
         let (alive, ended) = oneshot::channel();
         let machine = Self {
@@ -119,18 +120,18 @@ impl Machine {
             codec,
             health,
             snapshots,
-            published,
+            publisher,
             position,
             removed_members,
-            in_use: Arc::default(),
+            replace_lock: Arc::default(),
             _alive: alive,
         };
         Ok((machine, StopSignal(ended)))
     }
 
     /// Returns the handle through which the current View is read.
-    pub(crate) fn published(&self) -> Arc<ViewPublisher> {
-        Arc::clone(&self.published)
+    pub(crate) fn publisher(&self) -> Arc<ViewPublisher> {
+        Arc::clone(&self.publisher)
     }
 
     /// Returns a handle that can replace the state while the machine runs.
@@ -140,8 +141,8 @@ impl Machine {
             codec: self.codec.clone(),
             health: self.health.clone(),
             snapshots: Arc::clone(&self.snapshots),
-            published: self.published(),
-            in_use: Arc::clone(&self.in_use),
+            publisher: self.publisher(),
+            replace_lock: Arc::clone(&self.replace_lock),
         }
     }
 
@@ -150,7 +151,7 @@ impl Machine {
     }
 
     /// Writes one batch, publishes the View, and responds to the proposers, in this order.
-    fn commit(&mut self, pending: PendingBatch) -> io::Result<()> {
+    fn write_batch(&mut self, pending: PendingBatch) -> io::Result<()> {
         if pending.replies.is_empty() {
             return Ok(());
         }
@@ -160,7 +161,7 @@ impl Machine {
         for former in &pending.former {
             self.removed_members.record(&mut batch, former, &pending.position.membership);
         }
-        if pending.view.sealed_roots() != self.published.view().sealed_roots() {
+        if pending.view.sealed_roots() != self.publisher.view().sealed_roots() {
             format::put_sealed_roots(&mut batch, pending.view.sealed_roots());
         }
         self.health.run("writing the state", || {
@@ -170,7 +171,7 @@ impl Machine {
             Ok(())
         })?;
         self.position = pending.position;
-        self.published.publish(pending.view, self.position.applied, &pending.digests);
+        self.publisher.publish(pending.view, self.position.applied, &pending.digests);
         for (responder, reply) in pending.replies {
             if let Some(responder) = responder {
                 responder.send(reply);
@@ -179,9 +180,9 @@ impl Machine {
         Ok(())
     }
 
-    fn pending(&self) -> PendingBatch {
+    fn new_batch(&self) -> PendingBatch {
         PendingBatch {
-            view: (*self.published.view()).clone(),
+            view: (*self.publisher.view()).clone(),
             position: self.position.clone(),
             changes: Changes::default(),
             replies: Vec::new(),
@@ -254,14 +255,14 @@ fn apply_command(
     let unknown = |why: String| {
         io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {why}"))
     };
-    let plain = codec.open_command(&proposal.id, &proposal.sealed)?;
+    let plain = codec.decrypt_command(&proposal.id, &proposal.sealed)?;
     let command = Command::decode(&plain[..]).map_err(|error| unknown(error.to_string()))?;
     keystead_state::apply(view, index, &command).map_err(|error| unknown(error.to_string()))
 }
 
 impl RaftStateMachine<TypeConfig> for Machine {
     type SnapshotData = SnapshotData;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         self.health.check()?;
@@ -272,29 +273,29 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Entries: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
-        let _in_use = Arc::clone(&self.in_use).read_owned().await;
-        let mut pending = self.pending();
+        let _in_use = Arc::clone(&self.replace_lock).read_owned().await;
+        let mut pending = self.new_batch();
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             if let Err(error) = pending.apply(&self.codec, entry, responder) {
                 // Commit the entries before the failed one, and respond to their proposers.
-                self.commit(pending)?;
+                self.write_batch(pending)?;
                 return Err(self.health.fail("applying the log", error));
             }
             if pending.is_full() {
-                self.commit(pending)?;
-                pending = self.pending();
+                self.write_batch(pending)?;
+                pending = self.new_batch();
             }
         }
-        self.commit(pending)
+        self.write_batch(pending)
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        let in_use = Some(Arc::clone(&self.in_use).read_owned().await);
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        let replace_lock = Some(Arc::clone(&self.replace_lock).read_owned().await);
         // View and position are taken together, so that the metadata matches the contents.
-        Builder {
-            in_use,
-            view: self.published.view(),
+        SnapshotBuilder {
+            replace_lock,
+            view: self.publisher.view(),
             position: self.position.clone(),
             codec: self.codec.clone(),
             snapshots: Arc::clone(&self.snapshots),
@@ -307,7 +308,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         snapshot: SnapshotData,
     ) -> io::Result<()> {
         self.health.check()?;
-        let _in_use = Arc::clone(&self.in_use).read_owned().await;
+        let _in_use = Arc::clone(&self.replace_lock).read_owned().await;
         let installation = install::Installation {
             store: Arc::clone(&self.store),
             codec: self.codec.clone(),
@@ -315,7 +316,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             snapshots: Arc::clone(&self.snapshots),
             meta: meta.clone(),
         };
-        let blocks = self.store.blocks();
+        let blocks = self.store.is_blocking();
         let view = run_blocking(blocks, move || installation.run(&snapshot)).await?;
         metrics::counter!("keystead_raft_snapshots_installed_total").increment(1);
         let mut batch = Batch::default();
@@ -323,7 +324,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.health.run("writing who has left", || self.store.write(batch))?;
         self.position =
             AppliedPosition { applied: meta.last_log_id, membership: meta.last_membership.clone() };
-        self.published.replace(view, self.position.applied);
+        self.publisher.replace(view, self.position.applied);
         Ok(())
     }
 
@@ -334,23 +335,23 @@ impl RaftStateMachine<TypeConfig> for Machine {
 }
 
 /// Builds a snapshot of the state as it was when the builder was created.
-pub(crate) struct Builder {
+pub(crate) struct SnapshotBuilder {
     /// Blocks repairs, so that a snapshot of the old state cannot overwrite the repaired one.
-    in_use: Option<OwnedRwLockReadGuard<()>>,
+    replace_lock: Option<OwnedRwLockReadGuard<()>>,
     view: Arc<View>,
     position: AppliedPosition,
     codec: Codec,
     snapshots: Arc<SnapshotStore>,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot<SnapshotData>> {
         let (view, codec) = (Arc::clone(&self.view), self.codec.clone());
         let snapshots = Arc::clone(&self.snapshots);
-        let (meta, _in_use) = (self.position.meta(), self.in_use.take());
-        let blocks = snapshots.blocks();
+        let (meta, _in_use) = (self.position.meta(), self.replace_lock.take());
+        let blocks = snapshots.is_blocking();
         run_blocking(blocks, move || snapshot::write(&snapshots, meta, &view, &codec)).await
     }
 }

@@ -19,7 +19,7 @@ use crate::blocking::run_blocking;
 use crate::codec::Codec;
 use crate::health::Health;
 use crate::log;
-use crate::seams::{PeerSnapshot, Store};
+use crate::traits::{PeerSnapshot, Store};
 
 /// A handle for exporting or replacing the state of a running state machine.
 #[derive(Clone)]
@@ -28,8 +28,8 @@ pub(crate) struct StateReplacer {
     pub(super) codec: Codec,
     pub(super) health: Health,
     pub(super) snapshots: Arc<SnapshotStore>,
-    pub(super) published: Arc<ViewPublisher>,
-    pub(super) in_use: Arc<RwLock<()>>,
+    pub(super) publisher: Arc<ViewPublisher>,
+    pub(super) replace_lock: Arc<RwLock<()>>,
 }
 
 impl StateReplacer {
@@ -40,10 +40,10 @@ impl StateReplacer {
     /// A damaged snapshot, a gap in the log or too little space for a snapshot changes nothing. A later
     /// failure of the disk stops the node.
     pub(crate) async fn replace(&self, source: PeerSnapshot) -> io::Result<u64> {
-        let (blocks, codec) = (self.store.blocks(), self.codec.clone());
+        let (blocks, codec) = (self.store.is_blocking(), self.codec.clone());
         let read = move || snapshot::read(&source.snapshot, &source.meta, &codec);
         let view = run_blocking(blocks, read).await?;
-        let exclusive = Arc::clone(&self.in_use).write_owned().await;
+        let exclusive = Arc::clone(&self.replace_lock).write_owned().await;
         let replacer = self.clone();
         run_blocking(blocks, move || {
             let _exclusive = exclusive;
@@ -58,11 +58,11 @@ impl StateReplacer {
     /// # Errors
     /// The snapshot cannot be written.
     pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
-        let exclusive = self.in_use.write().await;
-        let (view, meta) = (self.published.view(), rows::position(&*self.store)?.meta());
+        let exclusive = self.replace_lock.write().await;
+        let (view, meta) = (self.publisher.view(), rows::position(&*self.store)?.meta());
         drop(exclusive);
-        let (codec, incoming) = (self.codec.clone(), self.snapshots.incoming()?);
-        run_blocking(self.snapshots.blocks(), move || {
+        let (codec, incoming) = (self.codec.clone(), self.snapshots.new_incoming()?);
+        run_blocking(self.snapshots.is_blocking(), move || {
             let header = snapshot::Header::new(codec.cluster_id(), meta, &view);
             let mut output = BufWriter::new(incoming);
             snapshot::write_to(&mut output, &header, &view, &codec)?;
@@ -73,11 +73,11 @@ impl StateReplacer {
     }
 
     fn store_view(self, mut view: View) -> io::Result<u64> {
-        let Self { store, codec, health, snapshots, published, .. } = self;
+        let Self { store, codec, health, snapshots, publisher, .. } = self;
         health.check()?;
         let position = rows::position(&*store)?;
         let applied = position.applied.map_or(0, |log_id| log_id.index);
-        log::for_each(&*store, view.applied() + 1..=applied, |entry| {
+        log::for_each_entry(&*store, view.applied() + 1..=applied, |entry| {
             match &entry.payload {
                 EntryPayload::Normal(proposal) => {
                     apply_command(&mut view, &codec, entry.log_id.index, proposal)?;
@@ -93,7 +93,7 @@ impl StateReplacer {
         snapshot::write(&snapshots, meta.clone(), &view, &codec)?;
         let installation = Installation { store, codec, health: health.clone(), snapshots, meta };
         health.run("replacing the state", || installation.replace(&view))?;
-        published.replace(view, position.applied);
+        publisher.replace(view, position.applied);
         Ok(applied)
     }
 }

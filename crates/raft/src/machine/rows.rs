@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound;
 
-use keystead_state::{ROW_KEYS, RowChange, View};
+use keystead_state::{ROW_TAGS, RowChange, View};
 
 use super::AppliedPosition;
 use crate::codec::Codec;
-use crate::seams::{Batch, Column, Order, Row, Store};
+use crate::traits::{Batch, Column, Order, Row, Store};
 use crate::types::{LogId, StoredMembership};
 use crate::wire::Wire;
 
-const LAST_APPLIED: [u8; 1] = [0x01];
+const LAST_APPLIED_KEY: [u8; 1] = [0x01];
 
-const MEMBERSHIP: [u8; 1] = [0x02];
+const MEMBERSHIP_KEY: [u8; 1] = [0x02];
 
 /// How many rows are read from the store at a time.
 const ROWS_PER_SCAN: usize = 1024;
@@ -62,7 +62,7 @@ pub(super) fn put_row(
     key: Vec<u8>,
     value: &[u8],
 ) -> io::Result<()> {
-    let sealed = codec.seal_row(&key, value)?;
+    let sealed = codec.encrypt_row(&key, value)?;
     batch.put(Column::State, key, sealed);
     Ok(())
 }
@@ -81,10 +81,10 @@ pub(super) fn put_all(store: &dyn Store, codec: &Codec, view: &View) -> io::Resu
 
 pub(super) fn write_position(batch: &mut Batch, position: &AppliedPosition) {
     match &position.applied {
-        Some(log_id) => batch.put(Column::State, LAST_APPLIED, log_id.encode()),
-        None => batch.delete(Column::State, LAST_APPLIED),
+        Some(log_id) => batch.put(Column::State, LAST_APPLIED_KEY, log_id.encode()),
+        None => batch.delete(Column::State, LAST_APPLIED_KEY),
     }
-    batch.put(Column::State, MEMBERSHIP, position.membership.encode());
+    batch.put(Column::State, MEMBERSHIP_KEY, position.membership.encode());
 }
 
 /// Removes all rows, including the last applied log id and the membership.
@@ -111,7 +111,7 @@ pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosit
 /// A row is damaged.
 pub(super) fn position(store: &dyn Store) -> io::Result<AppliedPosition> {
     let membership = store
-        .get(Column::State, &MEMBERSHIP)?
+        .get(Column::State, &MEMBERSHIP_KEY)?
         .map(|bytes| StoredMembership::decode(bytes, "membership"))
         .transpose()?
         .unwrap_or_default();
@@ -123,7 +123,7 @@ pub(super) fn position(store: &dyn Store) -> io::Result<AppliedPosition> {
 /// # Errors
 /// The row is damaged.
 pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
-    let found = store.get(Column::State, &LAST_APPLIED)?;
+    let found = store.get(Column::State, &LAST_APPLIED_KEY)?;
     found.map(|bytes| LogId::decode(bytes, "last applied log id")).transpose()
 }
 
@@ -131,29 +131,29 @@ pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
 struct StateRows<'a> {
     store: &'a dyn Store,
     codec: &'a Codec,
-    after: Bound<Vec<u8>>,
+    cursor: Bound<Vec<u8>>,
     fetched: std::vec::IntoIter<Row>,
     failure: Option<io::Error>,
 }
 
 impl<'a> StateRows<'a> {
     fn new(store: &'a dyn Store, codec: &'a Codec) -> Self {
-        let after = Bound::Included(vec![*ROW_KEYS.start()]);
-        Self { store, codec, after, fetched: Vec::new().into_iter(), failure: None }
+        let cursor = Bound::Included(vec![*ROW_TAGS.start()]);
+        Self { store, codec, cursor, fetched: Vec::new().into_iter(), failure: None }
     }
 
     fn fetch(&mut self) -> io::Result<Option<Row>> {
         if self.fetched.as_slice().is_empty() {
-            let end = Bound::Excluded(vec![ROW_KEYS.end().saturating_add(1)]);
-            let range = (self.after.clone(), end);
+            let end = Bound::Excluded(vec![ROW_TAGS.end().saturating_add(1)]);
+            let range = (self.cursor.clone(), end);
             let rows = self.store.scan(Column::State, range, Order::Ascending, ROWS_PER_SCAN)?;
             if let Some((key, _)) = rows.last() {
-                self.after = Bound::Excluded(key.clone());
+                self.cursor = Bound::Excluded(key.clone());
             }
             self.fetched = rows.into_iter();
         }
         let Some((key, sealed)) = self.fetched.next() else { return Ok(None) };
-        let value = self.codec.open_row(&key, &sealed)?;
+        let value = self.codec.decrypt_row(&key, &sealed)?;
         Ok(Some((key, value)))
     }
 }

@@ -32,15 +32,15 @@ use super::proto::answer::Told;
 use super::proto::peer_client::PeerClient;
 use super::proto::question::Asked;
 use super::seeds::SeedSearch;
-use super::{MAX_MESSAGE, PeerIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream};
+use super::{MAX_MESSAGE_BYTES, PeerIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream};
 use crate::requests::{
-    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
-};
-use crate::seams::{
-    AppendRequests, AppendResponses, Cancel, Confirmation, Link, NoAnswer, Peer, PeerSnapshot,
-    Pipeline, Transport,
+    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader, ProposeError,
 };
 use crate::snapshot_data::IncomingSnapshot;
+use crate::traits::{
+    AppendRequests, AppendResponses, CancelSignal, Confirmation, NoAnswer, Peer, PeerSnapshot,
+    Pipeline, Traffic, Transport,
+};
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -77,7 +77,7 @@ impl fmt::Debug for GrpcTransport {
 }
 
 impl Transport for GrpcTransport {
-    fn peer(&self, node_id: Option<NodeId>, address: &str, _link: Link) -> Box<dyn Peer> {
+    fn peer(&self, node_id: Option<NodeId>, address: &str, _link: Traffic) -> Box<dyn Peer> {
         let (identity, seeds) = (Arc::clone(&self.identity), Arc::clone(&self.seeds));
         let (address, search) = (address.to_owned(), Arc::default());
         let connect = Connector { identity, address, node_id, seeds, search };
@@ -115,7 +115,11 @@ impl Connector {
             async move { connect.connect().await.map(TokioIo::new) }
         }));
         let client = PeerClient::new(channel);
-        Some(client.max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE))
+        Some(
+            client
+                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(MAX_MESSAGE_BYTES),
+        )
     }
 
     async fn connect(self) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
@@ -230,7 +234,7 @@ impl Peer for GrpcPeer {
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
         let message = convert::append_request(&request);
         let answer = call!(self, heartbeat, message, limit)?;
-        let answer = convert::read_single_response(answer);
+        let answer = convert::decode_single_response(answer);
         Ok(answer.map_err(NoAnswer::from)?)
     }
 
@@ -246,21 +250,21 @@ impl Peer for GrpcPeer {
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let message = convert::vote_request(&request, pre);
         let answer = call!(self, vote, message, limit)?;
-        Ok(convert::read_vote_response(answer).map_err(NoAnswer::from)?)
+        Ok(convert::decode_vote_response(answer).map_err(NoAnswer::from)?)
     }
 
     async fn snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
-        cancel: Cancel,
+        cancel: CancelSignal,
         limit: Duration,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError> {
         let parts = snapshot_stream::parts(convert::to_bytes(&vote), snapshot);
         let sending = async { call!(self, snapshot, parts, limit) };
         match future::select(sending.boxed(), cancel).await {
             Either::Left((answer, _)) => {
-                let vote = convert::vote(answer?.vote).map_err(NoAnswer::from)?;
+                let vote = convert::decode_vote(answer?.vote).map_err(NoAnswer::from)?;
                 Ok(SnapshotResponse::new(vote))
             }
             Either::Right((closed, _)) => Err(StreamingError::Closed(closed)),
@@ -288,12 +292,12 @@ impl Peer for GrpcPeer {
         Ok(Confirmation { follows: answer.follows, clock: UnixMillis(answer.clock_ms) })
     }
 
-    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer> {
+    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
         let asked = Asked::ReadIndex(proto::ReadIndexRequest { limit_ms: millis(limit) });
         let Told::ReadIndex(answer) = self.ask(asked, limit).await? else {
             return Err(wrong_response());
         };
-        Ok(convert::read_read_index_response(answer)?)
+        Ok(convert::decode_read_index(answer)?)
     }
 
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer> {
@@ -303,7 +307,12 @@ impl Peer for GrpcPeer {
         };
         let proto::UnderstandsResponse { version, is_short_of_space, authority, has_diverged } =
             answer;
-        Ok(MemberInfo { max_cluster_version: version, is_short_of_space, has_diverged, authority })
+        Ok(MemberInfo {
+            max_cluster_version: version,
+            is_short_of_space,
+            has_diverged,
+            authority_step: authority,
+        })
     }
 
     async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
@@ -330,7 +339,7 @@ impl Peer for GrpcPeer {
                     _ => status,
                 });
             let mut parts = answer?.into_inner();
-            let (_, meta) = snapshot_stream::read_begin(&mut parts).await?;
+            let (_, meta) = snapshot_stream::read_header(&mut parts).await?;
             let snapshot = snapshot_stream::receive(parts, incoming).await?;
             Ok(Response::new(PeerSnapshot { meta, snapshot }))
         };
@@ -342,7 +351,7 @@ impl Peer for GrpcPeer {
         let Told::Testify(answer) = self.ask(asked, limit).await? else {
             return Err(wrong_response());
         };
-        Ok(convert::read_ack_report(answer)?)
+        Ok(convert::decode_ack_report(answer)?)
     }
 
     async fn record_acks(
@@ -370,7 +379,7 @@ impl Peer for GrpcPeer {
         limit: Duration,
     ) -> Result<Vec<SealedRoot>, NoAnswer> {
         let sealed = next.sealed.into_iter().map(Into::into).collect();
-        let asked = proto::ExpectRootRequest { letter: next.letter.into(), sealed };
+        let asked = proto::ExpectRootRequest { letter: next.encrypted_key.into(), sealed };
         let answer = self.ask(Asked::ExpectRoot(asked), limit).await?;
         let Told::ExpectRoot(answer) = answer else { return Err(wrong_response()) };
         Ok(answer.sealed.into_iter().map(Into::into).collect())
@@ -385,16 +394,16 @@ impl Peer for GrpcPeer {
         let Told::Propose(answer) = self.ask(asked, limit).await? else {
             return Err(wrong_response());
         };
-        Ok(convert::read_propose_response(answer)?)
+        Ok(convert::decode_propose_response(answer)?)
     }
 
     async fn change(
         &self,
         change: Change,
         limit: Duration,
-    ) -> Result<Result<Standing, ChangeError>, NoAnswer> {
+    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer> {
         let message = convert::change_request(change);
-        Ok(convert::read_change_response(call!(self, change, message, limit)?)?)
+        Ok(convert::decode_change_response(call!(self, change, message, limit)?)?)
     }
 }
 
@@ -405,7 +414,7 @@ impl Pipeline for GrpcPeer {
         requests: AppendRequests,
         limit: Duration,
     ) -> Result<AppendResponses, RpcError> {
-        let (mut client, request) = (self.client()?, self.request(Outgoing(requests)));
+        let (mut client, request) = (self.client()?, self.request(EncodedAppends(requests)));
         let call = client.append(request);
         Ok(decode_append_responses(await_response(limit.max(APPEND_TIMEOUT), call).await?))
     }
@@ -413,9 +422,9 @@ impl Pipeline for GrpcPeer {
 
 /// Converts append requests to their wire form. This is a named type because the compiler cannot
 /// prove that a mapped stream is `Send`.
-struct Outgoing(AppendRequests);
+struct EncodedAppends(AppendRequests);
 
-impl Stream for Outgoing {
+impl Stream for EncodedAppends {
     type Item = proto::AppendRequest;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -428,7 +437,7 @@ fn decode_append_responses(answers: Streaming<proto::AppendResponse>) -> AppendR
     let answers = stream::unfold(Some(answers), |answers| async {
         let mut answers = answers?;
         let answer = match answers.next().await? {
-            Ok(answer) => convert::read_pipeline_response(answer).map_err(NoAnswer::from),
+            Ok(answer) => convert::decode_pipeline_response(answer).map_err(NoAnswer::from),
             Err(status) => Err(NoAnswer(format!("{}: {}", status.code(), status.message()))),
         };
         // End the stream at the first failure, because the later results are unknown.

@@ -14,7 +14,7 @@ use prost::Message;
 
 use super::proto;
 use crate::member::Member;
-use crate::requests::{AckReport, Change, ChangeError, NotLeading, ProposeError, Standing};
+use crate::requests::{AckReport, Change, ChangeError, MembershipStatus, NotLeader, ProposeError};
 use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
 use crate::wire::Wire;
 
@@ -30,7 +30,7 @@ fn log_id(bytes: Option<Bytes>) -> io::Result<Option<LogId>> {
     bytes.map(|bytes| LogId::decode(bytes, "log id of a peer")).transpose()
 }
 
-pub(super) fn vote(bytes: Bytes) -> io::Result<Vote> {
+pub(super) fn decode_vote(bytes: Bytes) -> io::Result<Vote> {
     Vote::decode(bytes, "vote of a peer")
 }
 
@@ -59,12 +59,12 @@ pub(super) fn append_request(request: &AppendEntriesRequest<TypeConfig>) -> prot
     }
 }
 
-pub(super) fn read_append_request(
+pub(super) fn decode_append_request(
     request: proto::AppendRequest,
 ) -> io::Result<AppendEntriesRequest<TypeConfig>> {
     let entries = request.entries.into_iter().map(|bytes| Entry::decode(bytes, "entry of a peer"));
     Ok(AppendEntriesRequest {
-        vote: vote(request.vote)?,
+        vote: decode_vote(request.vote)?,
         prev_log_id: log_id(request.previous)?,
         entries: entries.collect::<io::Result<_>>()?,
         leader_commit: log_id(request.committed)?,
@@ -91,7 +91,7 @@ pub(super) fn single_response(answer: &AppendEntriesResponse<TypeConfig>) -> pro
     })
 }
 
-pub(super) fn read_single_response(
+pub(super) fn decode_single_response(
     answer: proto::AppendResponse,
 ) -> io::Result<AppendEntriesResponse<TypeConfig>> {
     use proto::append_response::Result;
@@ -99,7 +99,7 @@ pub(super) fn read_single_response(
         Result::Accepted(accepted) if accepted.whole => AppendEntriesResponse::Success,
         Result::Accepted(accepted) => AppendEntriesResponse::PartialSuccess(log_id(accepted.last)?),
         Result::Conflict(_) => AppendEntriesResponse::Conflict,
-        Result::HigherVote(bytes) => AppendEntriesResponse::HigherVote(vote(bytes)?),
+        Result::HigherVote(bytes) => AppendEntriesResponse::HigherVote(decode_vote(bytes)?),
     })
 }
 
@@ -115,7 +115,7 @@ pub(super) fn pipeline_response(answer: &StreamAppendResult<TypeConfig>) -> prot
     })
 }
 
-pub(super) fn read_pipeline_response(
+pub(super) fn decode_pipeline_response(
     answer: proto::AppendResponse,
 ) -> io::Result<StreamAppendResult<TypeConfig>> {
     use proto::append_response::Result;
@@ -125,7 +125,7 @@ pub(super) fn read_pipeline_response(
             let at = log_id(conflict.at)?.ok_or_else(|| malformed("a conflict nowhere"))?;
             Err(StreamAppendError::Conflict(at))
         }
-        Result::HigherVote(bytes) => Err(StreamAppendError::HigherVote(vote(bytes)?)),
+        Result::HigherVote(bytes) => Err(StreamAppendError::HigherVote(decode_vote(bytes)?)),
     })
 }
 
@@ -138,10 +138,10 @@ pub(super) fn vote_request(request: &VoteRequest<TypeConfig>, pre: bool) -> prot
     }
 }
 
-pub(super) fn read_vote_request(
+pub(super) fn decode_vote_request(
     request: proto::VoteRequest,
 ) -> io::Result<VoteRequest<TypeConfig>> {
-    let mut read = VoteRequest::new(vote(request.vote)?, log_id(request.last)?);
+    let mut read = VoteRequest::new(decode_vote(request.vote)?, log_id(request.last)?);
     read.leadership_transfer = request.leadership_transfer;
     Ok(read)
 }
@@ -154,10 +154,10 @@ pub(super) fn vote_response(answer: &VoteResponse<TypeConfig>) -> proto::VoteRes
     }
 }
 
-pub(super) fn read_vote_response(
+pub(super) fn decode_vote_response(
     answer: proto::VoteResponse,
 ) -> io::Result<VoteResponse<TypeConfig>> {
-    Ok(VoteResponse::new(vote(answer.vote)?, log_id(answer.last)?, answer.granted))
+    Ok(VoteResponse::new(decode_vote(answer.vote)?, log_id(answer.last)?, answer.granted))
 }
 
 pub(super) fn ack_report_response(known: &AckReport) -> proto::TestifyResponse {
@@ -170,7 +170,7 @@ pub(super) fn ack_report_response(known: &AckReport) -> proto::TestifyResponse {
     }
 }
 
-pub(super) fn read_ack_report(answer: proto::TestifyResponse) -> io::Result<AckReport> {
+pub(super) fn decode_ack_report(answer: proto::TestifyResponse) -> io::Result<AckReport> {
     let proto::TestifyResponse { acknowledged, term, last, membership } = answer;
     // The first release does not send the membership.
     let membership =
@@ -189,36 +189,36 @@ pub(super) fn transfer_request(
     }
 }
 
-pub(super) fn read_transfer_request(
+pub(super) fn decode_transfer_request(
     request: proto::TransferLeaderRequest,
 ) -> io::Result<TransferLeaderRequest<TypeConfig>> {
-    Ok(TransferLeaderRequest::new(vote(request.from)?, request.to, log_id(request.last)?))
+    Ok(TransferLeaderRequest::new(decode_vote(request.from)?, request.to, log_id(request.last)?))
 }
 
 pub(super) fn no_leader(leader: Option<NodeId>) -> proto::NoLeader {
     proto::NoLeader { leader: leader.map(|leader| leader.0) }
 }
 
-fn read_no_leader(answer: proto::NoLeader) -> Option<NodeId> {
+fn decode_no_leader(answer: proto::NoLeader) -> Option<NodeId> {
     answer.leader.map(NodeId)
 }
 
-pub(super) fn read_index_response(answer: Result<u64, NotLeading>) -> proto::ReadIndexResponse {
+pub(super) fn encode_read_index(answer: Result<u64, NotLeader>) -> proto::ReadIndexResponse {
     use proto::read_index_response::Result;
     let result = match answer {
         Ok(index) => Result::Index(index),
-        Err(NotLeading { leader }) => Result::NoLeader(no_leader(leader)),
+        Err(NotLeader { leader }) => Result::NoLeader(no_leader(leader)),
     };
     proto::ReadIndexResponse { result: Some(result) }
 }
 
-pub(super) fn read_read_index_response(
+pub(super) fn decode_read_index(
     answer: proto::ReadIndexResponse,
-) -> io::Result<Result<u64, NotLeading>> {
+) -> io::Result<Result<u64, NotLeader>> {
     use proto::read_index_response::Result;
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
         Result::Index(index) => Ok(index),
-        Result::NoLeader(answer) => Err(NotLeading { leader: read_no_leader(answer) }),
+        Result::NoLeader(answer) => Err(NotLeader { leader: decode_no_leader(answer) }),
     })
 }
 
@@ -227,7 +227,7 @@ pub(super) fn propose_request(command: Proposal, limit_ms: u32) -> proto::Propos
     proto::ProposeRequest { command: sealed, limit_ms, id: id.to_vec().into() }
 }
 
-pub(super) fn read_propose_request(request: proto::ProposeRequest) -> io::Result<Proposal> {
+pub(super) fn decode_propose_request(request: proto::ProposeRequest) -> io::Result<Proposal> {
     let id = request.id[..].try_into().map_err(|_| malformed("a command's id"))?;
     Ok(Proposal { id, sealed: request.command })
 }
@@ -245,12 +245,12 @@ pub(super) fn propose_response(
         Err(ProposeError::Timeout) => Result::Failure(proto::Failure::Timeout.into()),
         Err(ProposeError::Stopped) => Result::Failure(proto::Failure::Stopped.into()),
         Err(ProposeError::DiskFull) => Result::Failure(proto::Failure::DiskFull.into()),
-        Err(ProposeError::Sealing) => Result::Failure(proto::Failure::Sealing.into()),
+        Err(ProposeError::EncryptionFailed) => Result::Failure(proto::Failure::Sealing.into()),
     };
     proto::ProposeResponse { result: Some(result) }
 }
 
-pub(super) fn read_propose_response(
+pub(super) fn decode_propose_response(
     answer: proto::ProposeResponse,
 ) -> io::Result<Result<(Outcome, u64), ProposeError>> {
     use proto::propose_response::Result;
@@ -259,10 +259,12 @@ pub(super) fn read_propose_response(
             let outcome = Outcome::decode(applied.outcome);
             Ok((outcome.map_err(|error| malformed(&error.to_string()))?, applied.index))
         }
-        Result::NoLeader(answer) => Err(ProposeError::NoLeader { leader: read_no_leader(answer) }),
+        Result::NoLeader(answer) => {
+            Err(ProposeError::NoLeader { leader: decode_no_leader(answer) })
+        }
         Result::Failure(failure) => Err(match proto::Failure::try_from(failure) {
             Ok(proto::Failure::DiskFull) => ProposeError::DiskFull,
-            Ok(proto::Failure::Sealing) => ProposeError::Sealing,
+            Ok(proto::Failure::Sealing) => ProposeError::EncryptionFailed,
             Ok(proto::Failure::Stopped) => ProposeError::Stopped,
             Ok(proto::Failure::Timeout | proto::Failure::Unspecified) | Err(_) => {
                 ProposeError::Timeout
@@ -277,7 +279,7 @@ pub(super) fn change_request(change: Change) -> proto::ChangeRequest {
         Change::Enrol { id, member: Member { name, address }, learner, returning } => {
             Wire::Enrol(proto::Enrol { node_id: id.0, name, address, learner, returning })
         }
-        Change::Stay(id) => Wire::Stay(id.0),
+        Change::CheckMembership(id) => Wire::Stay(id.0),
         Change::Promote(id) => Wire::Promote(id.0),
         Change::Remove(id) => Wire::Remove(id.0),
         Change::TransferLeader(to) => {
@@ -287,43 +289,47 @@ pub(super) fn change_request(change: Change) -> proto::ChangeRequest {
     proto::ChangeRequest { change: Some(change) }
 }
 
-pub(super) fn read_change_request(request: proto::ChangeRequest) -> io::Result<Change> {
+pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result<Change> {
     use proto::change_request::Change as Wire;
     Ok(match request.change.ok_or_else(|| malformed("an empty change"))? {
         Wire::Enrol(proto::Enrol { node_id, name, address, learner, returning }) => {
             let (id, member) = (NodeId(node_id), Member { name, address });
             Change::Enrol { id, member, learner, returning }
         }
-        Wire::Stay(id) => Change::Stay(NodeId(id)),
+        Wire::Stay(id) => Change::CheckMembership(NodeId(id)),
         Wire::Promote(id) => Change::Promote(NodeId(id)),
         Wire::Remove(id) => Change::Remove(NodeId(id)),
         Wire::Transfer(transfer) => Change::TransferLeader(transfer.to.map(NodeId)),
     })
 }
 
-pub(super) fn change_response(answer: Result<Standing, ChangeError>) -> proto::ChangeResponse {
+pub(super) fn change_response(
+    answer: Result<MembershipStatus, ChangeError>,
+) -> proto::ChangeResponse {
     use proto::change_response::Result;
     let result = match answer {
-        Ok(Standing::Absent) => Result::Standing(proto::Standing::Absent.into()),
-        Ok(Standing::Learner) => Result::Standing(proto::Standing::Learner.into()),
-        Ok(Standing::Voter) => Result::Standing(proto::Standing::Voter.into()),
+        Ok(MembershipStatus::Absent) => Result::Standing(proto::Standing::Absent.into()),
+        Ok(MembershipStatus::Learner) => Result::Standing(proto::Standing::Learner.into()),
+        Ok(MembershipStatus::Voter) => Result::Standing(proto::Standing::Voter.into()),
         Err(ChangeError::NoLeader { leader }) => Result::NoLeader(no_leader(leader)),
         Err(ChangeError::Refused(why)) => Result::Refusal(why),
     };
     proto::ChangeResponse { result: Some(result) }
 }
 
-pub(super) fn read_change_response(
+pub(super) fn decode_change_response(
     answer: proto::ChangeResponse,
-) -> io::Result<Result<Standing, ChangeError>> {
+) -> io::Result<Result<MembershipStatus, ChangeError>> {
     use proto::change_response::Result;
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
         Result::Standing(standing) => Ok(match proto::Standing::try_from(standing) {
-            Ok(proto::Standing::Voter) => Standing::Voter,
-            Ok(proto::Standing::Learner) => Standing::Learner,
-            Ok(proto::Standing::Absent | proto::Standing::Unspecified) | Err(_) => Standing::Absent,
+            Ok(proto::Standing::Voter) => MembershipStatus::Voter,
+            Ok(proto::Standing::Learner) => MembershipStatus::Learner,
+            Ok(proto::Standing::Absent | proto::Standing::Unspecified) | Err(_) => {
+                MembershipStatus::Absent
+            }
         }),
-        Result::NoLeader(answer) => Err(ChangeError::NoLeader { leader: read_no_leader(answer) }),
+        Result::NoLeader(answer) => Err(ChangeError::NoLeader { leader: decode_no_leader(answer) }),
         Result::Refusal(why) => Err(ChangeError::Refused(why)),
     })
 }

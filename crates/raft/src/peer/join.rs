@@ -29,9 +29,9 @@ use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::proto::join_client::JoinClient;
-use super::{Realm, is_member, member_name, proto, tls};
+use super::{ClusterIdentity, is_member, member_name, proto, tls};
 
-pub use crate::realm::root_message_binding;
+pub use crate::cluster_identity::root_key_aad;
 
 /// The TLS server name that selects a join connection instead of a member connection.
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";
@@ -100,7 +100,7 @@ impl std::fmt::Debug for Secret {
 pub(super) struct ChannelBinding([u8; 32]);
 
 impl ChannelBinding {
-    pub(super) fn of(connection: &ServerConnection) -> io::Result<Self> {
+    pub(super) fn from_connection(connection: &ServerConnection) -> io::Result<Self> {
         let exported = connection.export_keying_material([0; 32], EXPORT_LABEL, None);
         exported.map(Self).map_err(io::Error::other)
     }
@@ -121,7 +121,7 @@ pub struct Greeting {
 #[derive(Debug, Clone)]
 pub struct Admission {
     /// The cluster.
-    pub realm: Realm,
+    pub cluster_identity: ClusterIdentity,
     /// The Region that the cluster serves.
     pub region: Region,
     /// The certificate of the new node, DER.
@@ -131,12 +131,12 @@ pub struct Admission {
     /// The root key, wrapped by each seal.
     pub roots: Vec<SealedRoot>,
     /// The root key, encrypted for the new node; empty unless a token admitted the node.
-    pub letter: Vec<u8>,
+    pub encrypted_key: Vec<u8>,
 }
 
 /// A node that asks to join.
 #[derive(Debug, Clone)]
-pub struct Applicant {
+pub struct JoiningNode {
     /// The id of the node.
     pub node: NodeId,
     /// The node's public key: an uncompressed point on P-256.
@@ -152,13 +152,17 @@ pub trait JoinHost: Send + Sync + 'static {
     fn greet(&self) -> Greeting;
 
     /// Returns the secret of the token with this public part, if the token is from this cluster.
-    fn secret_of(&self, token: &[u8]) -> Option<Secret>;
+    fn token_secret(&self, token: &[u8]) -> Option<Secret>;
 
     /// Signs the certificate of a new node. `token` is `None` if the node used the join secret.
     ///
     /// # Errors
     /// Returns a sentence that explains the rejection.
-    async fn admit(&self, applicant: Applicant, token: Option<&[u8]>) -> Result<Admission, String>;
+    async fn admit(
+        &self,
+        applicant: JoiningNode,
+        token: Option<&[u8]>,
+    ) -> Result<Admission, String>;
 
     /// Adds a seal to the cluster, on behalf of the node that the token admitted.
     ///
@@ -211,10 +215,10 @@ pub fn greet<'a>(
 ///
 /// # Errors
 /// See [`JoinRequestError`].
-pub fn ask<'a>(
+pub fn request_admission<'a>(
     address: &'a str,
     secret: &'a Secret,
-    applicant: Applicant,
+    applicant: JoiningNode,
 ) -> BoxFuture<'a, Result<Admission, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
@@ -229,7 +233,7 @@ pub fn ask<'a>(
         if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
-        read_admission(answer)
+        decode_admission(answer)
             .ok_or_else(|| JoinRequestError::NoAnswer("its answer is malformed".into()))
     })
 }
@@ -286,16 +290,16 @@ pub fn request_root_key<'a>(
     })
 }
 
-fn read_admission(answer: proto::JoinResponse) -> Option<Admission> {
+fn decode_admission(answer: proto::JoinResponse) -> Option<Admission> {
     let cluster = ClusterId::new(answer.cluster_id.as_ref().try_into().ok()?);
     let incarnation = Incarnation(answer.incarnation);
     Some(Admission {
-        realm: Realm { cluster, incarnation },
+        cluster_identity: ClusterIdentity { cluster, incarnation },
         region: answer.region.parse().ok()?,
         certificate: answer.certificate.to_vec(),
         authority: answer.authority.to_vec(),
         roots: answer.roots.into_iter().map(Into::into).collect(),
-        letter: answer.letter.into(),
+        encrypted_key: answer.letter.into(),
     })
 }
 
@@ -317,7 +321,7 @@ async fn await_response<T>(
 
 async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding), JoinRequestError> {
     let failed = |error: &dyn std::fmt::Display| JoinRequestError::NoAnswer(error.to_string());
-    let config = anonymous_client().map_err(|error| failed(&error))?;
+    let config = join_client_config().map_err(|error| failed(&error))?;
     let name = ServerName::try_from(SERVER_NAME).map_err(|error| failed(&error))?;
     let connecting = async {
         let stream = TcpStream::connect(address).await?;
@@ -361,7 +365,7 @@ impl JoinService {
         let binding = request.extensions().get::<ChannelBinding>().copied();
         let binding = binding.ok_or_else(|| Status::internal("a connection without a binding"))?;
         let secret =
-            if token.is_empty() { self.secret.clone() } else { self.host.secret_of(token) };
+            if token.is_empty() { self.secret.clone() } else { self.host.token_secret(token) };
         if let Some(secret) =
             secret.filter(|secret| secret.verify_proof(CALLER_LABEL, &binding, proof))
         {
@@ -394,19 +398,19 @@ impl proto::join_server::Join for JoinService {
         let proto::JoinRequest { node_id, public_key, letter_keys, token, .. } =
             request.into_inner();
         let (public_key, letter_keys) = (public_key.into(), letter_keys.into());
-        let applicant = Applicant { node: NodeId(node_id), public_key, letter_keys };
+        let applicant = JoiningNode { node: NodeId(node_id), public_key, letter_keys };
         let token = (!token.is_empty()).then_some(&token[..]);
         let admission = self.host.admit(applicant, token).await;
         let admission = admission.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::JoinResponse {
             proof: secret.prove(HOST_LABEL, &binding),
-            cluster_id: admission.realm.cluster.bytes().to_vec().into(),
-            incarnation: admission.realm.incarnation.0,
+            cluster_id: admission.cluster_identity.cluster.bytes().to_vec().into(),
+            incarnation: admission.cluster_identity.incarnation.0,
             region: admission.region.to_string(),
             certificate: admission.certificate.into(),
             authority: admission.authority.into(),
             roots: admission.roots.into_iter().map(Into::into).collect(),
-            letter: admission.letter.into(),
+            letter: admission.encrypted_key.into(),
         }))
     }
 
@@ -440,7 +444,7 @@ impl proto::join_server::Join for JoinService {
 
 /// Returns the TLS configuration for incoming join connections. Its certificate is self-signed, and
 /// proves nothing.
-pub(super) fn anonymous_config() -> Result<Arc<ServerConfig>, AnonymousError> {
+pub(super) fn join_server_config() -> Result<Arc<ServerConfig>, JoinTlsError> {
     let made = rcgen::generate_simple_self_signed(vec![SERVER_NAME.to_owned()])?;
     let key = rustls::pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     let mut config = ServerConfig::builder_with_provider(tls::provider())
@@ -453,7 +457,7 @@ pub(super) fn anonymous_config() -> Result<Arc<ServerConfig>, AnonymousError> {
 
 /// TLS for joining could not be set up.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum AnonymousError {
+pub(super) enum JoinTlsError {
     #[error("no certificate could be made: {0}")]
     Certificate(#[from] rcgen::Error),
     #[error("TLS cannot be set up: {0}")]
@@ -469,7 +473,7 @@ pub fn serves_member<'a>(
 ) -> BoxFuture<'a, bool> {
     Box::pin(async move {
         let shown = async {
-            let config = anonymous_client().ok()?;
+            let config = join_client_config().ok()?;
             let name = ServerName::try_from(member_name(cluster)).ok()?;
             let stream = TcpStream::connect(address).await.ok()?;
             let stream = TlsConnector::from(config).connect(name, stream).await.ok()?;
@@ -480,7 +484,7 @@ pub fn serves_member<'a>(
     })
 }
 
-fn anonymous_client() -> Result<Arc<ClientConfig>, rustls::Error> {
+fn join_client_config() -> Result<Arc<ClientConfig>, rustls::Error> {
     let mut config = ClientConfig::builder_with_provider(tls::provider())
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()

@@ -25,7 +25,7 @@ use super::join::{self, JoinHost, JoinService, Secret};
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
 use super::service::{CallerNodeId, PeerService};
-use super::{MAX_MESSAGE, PeerIdentity};
+use super::{MAX_MESSAGE_BYTES, PeerIdentity};
 use crate::inbox::Inbox;
 
 /// How long the handshake may take.
@@ -36,7 +36,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How often a rejection is logged for one address and kind of error.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// How many rejections are logged within `LOG_INTERVAL`.
-const MAX_LOGGED: usize = 256;
+const MAX_LOGGED_REJECTIONS: usize = 256;
 /// How many accepted connections may wait to be served.
 const BACKLOG: usize = 16;
 /// Join calls are open to anyone, so concurrent calls and message sizes are tightly limited.
@@ -50,7 +50,7 @@ pub struct PeerListener {
 }
 
 /// A connection that has completed its TLS handshake.
-pub(super) struct Accepted<C> {
+pub(super) struct Connection<C> {
     stream: TlsStream<TcpStream>,
     caller: C,
 }
@@ -80,7 +80,7 @@ impl PeerListener {
         stop: impl Future<Output = ()>,
     ) -> Self {
         let serving = async {
-            match join::anonymous_config() {
+            match join::join_server_config() {
                 Ok(config) => self.accept_all(None, config, None, (Some(secret), host)).await,
                 Err(error) => tracing::error!(%error, "cannot serve the members' port"),
             }
@@ -100,7 +100,7 @@ impl PeerListener {
         joining: (Option<Secret>, Arc<dyn JoinHost>),
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let config = match join::anonymous_config() {
+            let config = match join::join_server_config() {
                 Ok(config) => config,
                 Err(error) => return tracing::error!(%error, "the members' port is not served"),
             };
@@ -111,13 +111,13 @@ impl PeerListener {
     async fn accept_all(
         &self,
         identity: Option<Arc<PeerIdentity>>,
-        anonymous: Arc<ServerConfig>,
+        join_config: Arc<ServerConfig>,
         inbox: Option<Inbox>,
         (secret, host): (Option<Secret>, Arc<dyn JoinHost>),
     ) {
         let (peers, peer_streams) = mpsc::channel(BACKLOG);
         let (joiners, join_streams) = mpsc::channel(BACKLOG);
-        let router = Arc::new(ConnectionRouter { identity, anonymous, peers, joiners });
+        let router = Arc::new(ConnectionRouter { identity, join_config, peers, joiners });
         let refused = Arc::new(RejectionLog::default());
         let accepting = async {
             let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
@@ -160,7 +160,7 @@ impl RejectionLog {
     fn log(&self, from: IpAddr, error: &io::Error) {
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
-        if logged.len() < MAX_LOGGED
+        if logged.len() < MAX_LOGGED_REJECTIONS
             && let Entry::Vacant(new) = logged.entry((from, error.kind()))
         {
             new.insert(Instant::now());
@@ -172,9 +172,9 @@ impl RejectionLog {
 /// Routes each connection to the member service or to the join service.
 struct ConnectionRouter {
     identity: Option<Arc<PeerIdentity>>,
-    anonymous: Arc<ServerConfig>,
-    peers: mpsc::Sender<(Accepted<CallerNodeId>, Slot)>,
-    joiners: mpsc::Sender<(Accepted<join::ChannelBinding>, Slot)>,
+    join_config: Arc<ServerConfig>,
+    peers: mpsc::Sender<(Connection<CallerNodeId>, Slot)>,
+    joiners: mpsc::Sender<(Connection<join::ChannelBinding>, Slot)>,
 }
 
 impl ConnectionRouter {
@@ -186,12 +186,12 @@ impl ConnectionRouter {
         let hello = with_timeout(HANDSHAKE_TIMEOUT, hello).await?;
         let joins = hello.client_hello().server_name() == Some(join::SERVER_NAME);
         if joins {
-            let config = Arc::clone(&self.anonymous);
+            let config = Arc::clone(&self.join_config);
             let stream = with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(config)).await?;
-            let caller = join::ChannelBinding::of(stream.get_ref().1)?;
+            let caller = join::ChannelBinding::from_connection(stream.get_ref().1)?;
             return self
                 .joiners
-                .send((Accepted { stream, caller }, slot))
+                .send((Connection { stream, caller }, slot))
                 .await
                 .map_err(|_| listener_closed());
         }
@@ -200,10 +200,10 @@ impl ConnectionRouter {
         let stream =
             with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(identity.server_config())).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let caller = certificate.and_then(|found| identity.realm().node_of(found));
+        let caller = certificate.and_then(|found| identity.cluster_identity().node_of(found));
         let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
         let caller = CallerNodeId(caller);
-        self.peers.send((Accepted { stream, caller }, slot)).await.map_err(|_| listener_closed())
+        self.peers.send((Connection { stream, caller }, slot)).await.map_err(|_| listener_closed())
     }
 }
 
@@ -218,10 +218,10 @@ async fn with_timeout<T>(
     timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Accepted<CallerNodeId>, Slot)>) {
+async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Connection<CallerNodeId>, Slot)>) {
     let service = PeerServer::new(PeerService::new(inbox))
-        .max_decoding_message_size(MAX_MESSAGE)
-        .max_encoding_message_size(MAX_MESSAGE);
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let served = Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .initial_stream_window_size(4 << 20)
@@ -236,7 +236,7 @@ async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Accepted<CallerNodeI
 async fn serve_joiners(
     secret: Option<Secret>,
     host: Arc<dyn JoinHost>,
-    streams: mpsc::Receiver<(Accepted<join::ChannelBinding>, Slot)>,
+    streams: mpsc::Receiver<(Connection<join::ChannelBinding>, Slot)>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
         .max_decoding_message_size(MAX_JOIN_BYTES as usize);
@@ -252,17 +252,17 @@ async fn serve_joiners(
 }
 
 fn incoming<C: Clone + Send + Sync + 'static>(
-    streams: mpsc::Receiver<(Accepted<C>, Slot)>,
+    streams: mpsc::Receiver<(Connection<C>, Slot)>,
 ) -> impl Stream<Item = io::Result<LimitedConnection<C>>> {
     stream::unfold(streams, |mut streams| async move {
-        let (accepted, slot) = streams.recv().await?;
-        Some((Ok(LimitedConnection { accepted, _slot: slot }), streams))
+        let (connection, slot) = streams.recv().await?;
+        Some((Ok(LimitedConnection { connection, _slot: slot }), streams))
     })
 }
 
 /// A connection that holds one of the `MAX_CONNECTIONS` slots.
 struct LimitedConnection<C> {
-    accepted: Accepted<C>,
+    connection: Connection<C>,
     _slot: Slot,
 }
 
@@ -270,7 +270,7 @@ impl<C: Clone + Send + Sync + 'static> Connected for LimitedConnection<C> {
     type ConnectInfo = C;
 
     fn connect_info(&self) -> C {
-        self.accepted.caller.clone()
+        self.connection.caller.clone()
     }
 }
 
@@ -280,7 +280,7 @@ impl<C: Unpin> AsyncRead for LimitedConnection<C> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.accepted.stream).poll_read(cx, buffer)
+        Pin::new(&mut self.connection.stream).poll_read(cx, buffer)
     }
 }
 
@@ -290,14 +290,14 @@ impl<C: Unpin> AsyncWrite for LimitedConnection<C> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.accepted.stream).poll_write(cx, bytes)
+        Pin::new(&mut self.connection.stream).poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.accepted.stream).poll_flush(cx)
+        Pin::new(&mut self.connection.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.accepted.stream).poll_shutdown(cx)
+        Pin::new(&mut self.connection.stream).poll_shutdown(cx)
     }
 }

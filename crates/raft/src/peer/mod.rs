@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! GrpcTransport ─► TLS: the certificate of the node that is meant ─► PeerListener ─► Inbox
-//! join::ask     ─► TLS: nobody's certificate counts, both prove the secret ─► JoinHost
+//! join          ─► TLS without verified certificates; both prove the secret ─► JoinHost
 //! ```
 
 mod client;
@@ -15,7 +15,7 @@ mod service;
 mod snapshot_stream;
 mod tls;
 
-pub use crate::realm::{Realm, member_name};
+pub use crate::cluster_identity::{ClusterIdentity, member_name};
 pub use client::GrpcTransport;
 pub use listener::PeerListener;
 pub use seeds::addresses;
@@ -30,4 +30,4 @@ pub(crate) mod proto {
 /// The gRPC metadata key that names the target node of a call.
 const TARGET_NODE_HEADER: &str = "keystead-to";
 /// The largest message: a batch of log entries.
-const MAX_MESSAGE: usize = 64 << 20;
+const MAX_MESSAGE_BYTES: usize = 64 << 20;

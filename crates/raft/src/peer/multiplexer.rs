@@ -15,7 +15,7 @@ use tonic::{Response, Status, Streaming};
 use super::proto::answer::Told;
 use super::proto::question::Asked;
 use super::proto::{Answer, Question};
-use crate::seams::NoAnswer;
+use crate::traits::NoAnswer;
 
 /// Once this many requests are pending, the cancelled ones are removed.
 const PRUNE_THRESHOLD: usize = 1024;

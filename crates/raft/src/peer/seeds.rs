@@ -15,7 +15,7 @@ use tokio_rustls::client::TlsStream;
 use super::PeerIdentity;
 
 /// How often the seeds are searched for a member that does not respond at its address.
-const INTERVAL: Duration = Duration::from_secs(1);
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resolves the seeds to all their addresses, since one name may cover all members. A seed that
 /// cannot be resolved is returned unchanged.
@@ -60,7 +60,7 @@ impl SeedSearch {
 
     fn is_due(&self) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = last.is_none_or(|last| last.elapsed() >= INTERVAL);
+        let is_due = last.is_none_or(|last| last.elapsed() >= SEARCH_INTERVAL);
         if is_due {
             *last = Some(Instant::now());
         }
@@ -81,7 +81,9 @@ async fn connect_to_node(
     stream.set_nodelay(true)?;
     let stream = TlsConnector::from(identity.client_config()).connect(name, stream).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    if certificate.and_then(|certificate| identity.realm().node_of(certificate)) == Some(node) {
+    if certificate.and_then(|certificate| identity.cluster_identity().node_of(certificate))
+        == Some(node)
+    {
         tracing::info!(%node, %address, "found a member at a new address");
         return Ok(stream);
     }

@@ -12,8 +12,8 @@ use super::proto::answer::Told;
 use super::proto::question::Asked;
 use super::{TARGET_NODE_HEADER, convert, proto, snapshot_stream};
 use crate::inbox::Inbox;
-use crate::requests::{Change, MemberInfo, NextRoot, Standing};
-use crate::seams::{NoAnswer, PeerSnapshot};
+use crate::requests::{Change, MemberInfo, MembershipStatus, NextRoot};
+use crate::traits::{NoAnswer, PeerSnapshot};
 use crate::types::Vote;
 
 /// The id of the calling node, taken from its client certificate.
@@ -58,11 +58,11 @@ impl PeerService {
 
     /// Rejects a caller that is not a member. Guards the requests that only members need.
     fn require_member(&self, caller: NodeId) -> Result<(), Status> {
-        match self.inbox.standing(caller) {
-            Standing::Absent => {
+        match self.inbox.membership_status(caller) {
+            MembershipStatus::Absent => {
                 Err(Status::permission_denied(format!("node {caller} is not a member")))
             }
-            Standing::Learner | Standing::Voter => Ok(()),
+            MembershipStatus::Learner | MembershipStatus::Voter => Ok(()),
         }
     }
 
@@ -80,9 +80,9 @@ impl PeerService {
     async fn dispatch(&self, caller: NodeId, asked: Option<Asked>) -> Result<Told, Status> {
         match asked.ok_or_else(|| invalid(convert::malformed("an empty question")))? {
             Asked::Confirm(asked) => {
-                let vote = convert::vote(asked.vote).map_err(invalid)?;
-                check_own_vote(caller, &vote)?;
-                let answer = self.inbox.confirm(vote).await.map_err(stopped)?;
+                let vote = convert::decode_vote(asked.vote).map_err(invalid)?;
+                check_caller_vote(caller, &vote)?;
+                let answer = self.inbox.confirm(vote).await.map_err(unavailable)?;
                 let (follows, clock_ms) = (answer.follows, answer.clock.0);
                 Ok(Told::Confirm(proto::ConfirmResponse { follows, clock_ms }))
             }
@@ -92,8 +92,8 @@ impl PeerService {
                     .inbox
                     .read_index(duration_from_millis(asked.limit_ms))
                     .await
-                    .map_err(stopped)?;
-                Ok(Told::ReadIndex(convert::read_index_response(answer)))
+                    .map_err(unavailable)?;
+                Ok(Told::ReadIndex(convert::encode_read_index(answer)))
             }
             Asked::Understands(proto::UnderstandsRequest {}) => {
                 self.require_member(caller)?;
@@ -101,7 +101,7 @@ impl PeerService {
                     max_cluster_version: version,
                     is_short_of_space,
                     has_diverged,
-                    authority,
+                    authority_step: authority,
                 } = self.inbox.member_info();
                 let info = proto::UnderstandsResponse {
                     version,
@@ -118,31 +118,31 @@ impl PeerService {
                 Ok(Told::Digest(proto::DigestResponse { digest }))
             }
             Asked::Testify(proto::TestifyRequest {}) => {
-                let known = self.inbox.ack_report(caller).await.map_err(stopped)?;
+                let known = self.inbox.ack_report(caller).await.map_err(unavailable)?;
                 Ok(Told::Testify(convert::ack_report_response(&known)))
             }
             // No membership check: a node that was down may not know the leader yet.
             Asked::Remember(proto::RememberRequest { acknowledged, term }) => {
-                self.inbox.record_acks(&acknowledged, term).await.map_err(stopped)?;
+                self.inbox.record_acks(&acknowledged, term).await.map_err(unavailable)?;
                 Ok(Told::Remember(proto::RememberResponse {}))
             }
             Asked::LetterKeys(proto::LetterKeysRequest {}) => {
                 self.require_member(caller)?;
-                let keys = self.inbox.new_receiver_keys().map_err(stopped)?.into();
+                let keys = self.inbox.new_receiver_keys().map_err(unavailable)?.into();
                 Ok(Told::LetterKeys(proto::LetterKeysResponse { keys }))
             }
             Asked::ExpectRoot(proto::ExpectRootRequest { letter, sealed }) => {
                 self.require_member(caller)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
-                let next = NextRoot { letter: letter.into(), sealed };
-                let sealed = self.inbox.add_pending_root(next).map_err(stopped)?;
+                let next = NextRoot { encrypted_key: letter.into(), sealed };
+                let sealed = self.inbox.add_pending_root(next).map_err(unavailable)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
                 Ok(Told::ExpectRoot(proto::ExpectRootResponse { sealed }))
             }
             Asked::Propose(asked) => {
                 self.require_member(caller)?;
                 let limit = duration_from_millis(asked.limit_ms);
-                let command = convert::read_propose_request(asked).map_err(invalid)?;
+                let command = convert::decode_propose_request(asked).map_err(invalid)?;
                 let answer = self.inbox.propose(command, limit).await;
                 Ok(Told::Propose(convert::propose_response(answer)))
             }
@@ -151,7 +151,7 @@ impl PeerService {
 }
 
 /// Checks that a vote names the caller, because a node may act only for itself.
-fn check_own_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
+fn check_caller_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
     if vote.leader_id.node_id == caller.0 {
         return Ok(());
     }
@@ -163,7 +163,7 @@ fn invalid(error: std::io::Error) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-fn stopped(error: NoAnswer) -> Status {
+fn unavailable(error: NoAnswer) -> Status {
     Status::unavailable(error.0)
 }
 
@@ -180,8 +180,8 @@ impl proto::peer_server::Peer for PeerService {
         let caller = self.caller(&request)?;
         // The first invalid request ends the stream, and the leader opens a new one.
         let requests = request.into_inner().map(move |request| {
-            let request = convert::read_append_request(request?).map_err(invalid)?;
-            check_own_vote(caller, &request.vote)?;
+            let request = convert::decode_append_request(request?).map_err(invalid)?;
+            check_caller_vote(caller, &request.vote)?;
             Ok::<_, Status>(request)
         });
         let requests = requests
@@ -195,7 +195,7 @@ impl proto::peer_server::Peer for PeerService {
         let answers = self.inbox.append_all(requests.boxed());
         let answers = answers.map(|answer| match answer {
             Ok(answer) => Ok(convert::pipeline_response(&answer)),
-            Err(error) => Err(stopped(error)),
+            Err(error) => Err(unavailable(error)),
         });
         Ok(Response::new(answers.boxed()))
     }
@@ -205,9 +205,9 @@ impl proto::peer_server::Peer for PeerService {
         request: Request<proto::AppendRequest>,
     ) -> Result<Response<proto::AppendResponse>, Status> {
         let caller = self.caller(&request)?;
-        let request = convert::read_append_request(request.into_inner()).map_err(invalid)?;
-        check_own_vote(caller, &request.vote)?;
-        let answer = self.inbox.append(request).await.map_err(stopped)?;
+        let request = convert::decode_append_request(request.into_inner()).map_err(invalid)?;
+        check_caller_vote(caller, &request.vote)?;
+        let answer = self.inbox.append(request).await.map_err(unavailable)?;
         Ok(Response::new(convert::single_response(&answer)))
     }
 
@@ -217,9 +217,9 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::VoteResponse>, Status> {
         let caller = self.caller(&request)?;
         let pre = request.get_ref().pre;
-        let request = convert::read_vote_request(request.into_inner()).map_err(invalid)?;
-        check_own_vote(caller, &request.vote)?;
-        let answer = self.inbox.vote(request, pre).await.map_err(stopped)?;
+        let request = convert::decode_vote_request(request.into_inner()).map_err(invalid)?;
+        check_caller_vote(caller, &request.vote)?;
+        let answer = self.inbox.vote(request, pre).await.map_err(unavailable)?;
         Ok(Response::new(convert::vote_response(&answer)))
     }
 
@@ -228,9 +228,9 @@ impl proto::peer_server::Peer for PeerService {
         request: Request<proto::TransferLeaderRequest>,
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
         let caller = self.caller(&request)?;
-        let request = convert::read_transfer_request(request.into_inner()).map_err(invalid)?;
-        check_own_vote(caller, request.from_leader())?;
-        let answer = self.inbox.transfer_leader(request).await.map_err(stopped)?;
+        let request = convert::decode_transfer_request(request.into_inner()).map_err(invalid)?;
+        check_caller_vote(caller, request.from_leader())?;
+        let answer = self.inbox.transfer_leader(request).await.map_err(unavailable)?;
         let refusal = answer.err().map(|error| error.to_string());
         Ok(Response::new(proto::TransferLeaderResponse { refusal }))
     }
@@ -241,14 +241,14 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::SnapshotResponse>, Status> {
         let caller = self.caller(&request)?;
         let mut parts = request.into_inner();
-        let (vote, meta) = snapshot_stream::read_begin(&mut parts).await?;
-        let vote = convert::vote(vote).map_err(invalid)?;
-        check_own_vote(caller, &vote)?;
-        let incoming = self.inbox.snapshots().incoming();
+        let (vote, meta) = snapshot_stream::read_header(&mut parts).await?;
+        let vote = convert::decode_vote(vote).map_err(invalid)?;
+        check_caller_vote(caller, &vote)?;
+        let incoming = self.inbox.snapshots().new_incoming();
         let incoming = incoming.map_err(|error| Status::internal(error.to_string()))?;
         let snapshot = snapshot_stream::receive(parts, incoming).await?;
         let snapshot = PeerSnapshot { meta, snapshot };
-        let answer = self.inbox.snapshot(vote, snapshot).await.map_err(stopped)?;
+        let answer = self.inbox.snapshot(vote, snapshot).await.map_err(unavailable)?;
         Ok(Response::new(proto::SnapshotResponse { vote: convert::to_bytes(&answer.vote) }))
     }
 
@@ -258,7 +258,7 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
         self.require_member(self.caller(&request)?)?;
         let snapshot = self.inbox.fetch_snapshot(request.get_ref().at_least).await;
-        let parts = snapshot_stream::parts(Bytes::new(), snapshot.map_err(stopped)?);
+        let parts = snapshot_stream::parts(Bytes::new(), snapshot.map_err(unavailable)?);
         Ok(Response::new(parts.map(Ok).boxed()))
     }
 
@@ -281,9 +281,9 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::ChangeResponse>, Status> {
         // Accept a removed node here, so that the response can report its removal.
         let caller = self.authenticate(&request)?;
-        let change = convert::read_change_request(request.into_inner()).map_err(invalid)?;
-        let is_member = self.inbox.standing(caller) != Standing::Absent;
-        let own = matches!(change, Change::Enrol { id, .. } | Change::Stay(id) if id == caller);
+        let change = convert::decode_change_request(request.into_inner()).map_err(invalid)?;
+        let is_member = self.inbox.membership_status(caller) != MembershipStatus::Absent;
+        let own = matches!(change, Change::Enrol { id, .. } | Change::CheckMembership(id) if id == caller);
         if !own && !is_member {
             return Err(Status::permission_denied(
                 "a node that is not a member may only enrol itself",

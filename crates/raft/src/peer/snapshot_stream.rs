@@ -8,13 +8,13 @@ use tonic::{Status, Streaming};
 
 use super::{convert, proto};
 use crate::machine::verify_digest;
-use crate::seams::PeerSnapshot;
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
+use crate::traits::PeerSnapshot;
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
 use crate::wire::Wire;
 
 /// How many bytes of a snapshot are sent in one message.
-const SNAPSHOT_CHUNK: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// Streams a snapshot as messages. `vote` is the encoded vote of the sending leader.
 pub(super) fn parts(
@@ -39,8 +39,8 @@ fn part(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
 fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
     stream::unfold(data.reader(), |mut reader| async move {
         let read = tokio::task::spawn_blocking(move || {
-            let mut chunk = Vec::with_capacity(SNAPSHOT_CHUNK);
-            let taken = reader.by_ref().take(SNAPSHOT_CHUNK as u64).read_to_end(&mut chunk);
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+            let taken = reader.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk);
             (taken.map(|_| chunk), reader)
         });
         match read.await.ok()? {
@@ -57,7 +57,7 @@ fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send 
 }
 
 /// Reads the first message: the encoded vote and the snapshot's metadata.
-pub(super) async fn read_begin(
+pub(super) async fn read_header(
     parts: &mut Streaming<proto::SnapshotPart>,
 ) -> Result<(Bytes, SnapshotMeta), Status> {
     let first = parts.message().await?.and_then(|part| part.part);

@@ -22,7 +22,7 @@ use rustls::{
     CertificateError, ClientConfig, RootCertStore, ServerConfig, SignatureScheme, version,
 };
 
-use crate::realm::{Realm, cluster_suffix, node_id, node_labels};
+use crate::cluster_identity::{ClusterIdentity, cluster_suffix, node_labels, parse_node_id};
 
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -51,10 +51,10 @@ pub enum IdentityError {
 
 /// A node's certificate, its key, and the authority that all members trust.
 pub struct PeerIdentity {
-    realm: Realm,
+    cluster_identity: ClusterIdentity,
     node: NodeId,
-    trust: ArcSwap<TlsConfigs>,
-    own: Arc<CertResolver>,
+    configs: ArcSwap<TlsConfigs>,
+    resolver: Arc<CertResolver>,
     key: PrivateKeyDer<'static>,
 }
 
@@ -65,12 +65,12 @@ struct TlsConfigs {
 }
 
 impl TlsConfigs {
-    fn new(roots: RootCertStore, own: &Arc<CertResolver>) -> Result<Self, IdentityError> {
+    fn new(roots: RootCertStore, resolver: &Arc<CertResolver>) -> Result<Self, IdentityError> {
         let roots = Arc::new(roots);
         let verifier = member_verifier(roots.clone())?;
         Ok(Self {
-            server: Arc::new(server_config((verifier, provider()), own.clone())?),
-            client: Arc::new(client_config((roots, provider()), own.clone())?),
+            server: Arc::new(server_config((verifier, provider()), resolver.clone())?),
+            client: Arc::new(client_config((roots, provider()), resolver.clone())?),
         })
     }
 }
@@ -80,7 +80,7 @@ impl TlsConfigs {
 struct CertResolver(ArcSwap<CertifiedKey>);
 
 impl CertResolver {
-    fn certified(
+    fn certified_key(
         certificate: CertificateDer<'static>,
         key: &PrivateKeyDer<'static>,
     ) -> Result<Arc<CertifiedKey>, IdentityError> {
@@ -115,7 +115,7 @@ impl PeerIdentity {
     /// # Errors
     /// See [`IdentityError`].
     pub fn from_pem(
-        (realm, node): (Realm, NodeId),
+        (cluster_identity, node): (ClusterIdentity, NodeId),
         authorities: &[u8],
         certificate: &[u8],
         key: &[u8],
@@ -129,14 +129,15 @@ impl PeerIdentity {
         let certificate =
             CertificateDer::from_pem_slice(certificate).map_err(pem("certificate"))?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(pem("private key"))?;
-        if realm.node_of(&certificate) != Some(node) {
+        if cluster_identity.node_of(&certificate) != Some(node) {
             return Err(IdentityError::OtherNode(node));
         }
-        let roots = roots_of(trusted)?;
+        let roots = root_store(trusted)?;
         check_signature(&*member_verifier(Arc::new(roots.clone()))?, &certificate)?;
-        let own = Arc::new(CertResolver(ArcSwap::new(CertResolver::certified(certificate, &key)?)));
-        let trust = ArcSwap::from_pointee(TlsConfigs::new(roots, &own)?);
-        Ok(Self { realm, node, trust, own, key })
+        let resolver =
+            Arc::new(CertResolver(ArcSwap::new(CertResolver::certified_key(certificate, &key)?)));
+        let configs = ArcSwap::from_pointee(TlsConfigs::new(roots, &resolver)?);
+        Ok(Self { cluster_identity, node, configs, resolver, key })
     }
 
     /// Returns the client configuration for members of another cluster, whose CA certificate is
@@ -148,9 +149,9 @@ impl PeerIdentity {
         &self,
         authority: &[u8],
     ) -> Result<Arc<ClientConfig>, IdentityError> {
-        let roots = roots_of([CertificateDer::from(authority)])?;
+        let roots = root_store([CertificateDer::from(authority)])?;
         let trusted = (Arc::new(roots), hybrid_provider());
-        Ok(Arc::new(client_config(trusted, self.own.clone())?))
+        Ok(Arc::new(client_config(trusted, self.resolver.clone())?))
     }
 
     /// Returns the server configuration for the members of other clusters that `verifier` accepts.
@@ -163,7 +164,7 @@ impl PeerIdentity {
         verifier: Arc<dyn ClientCertVerifier>,
     ) -> Result<Arc<ServerConfig>, IdentityError> {
         let trusted = (verifier, hybrid_provider());
-        Ok(Arc::new(server_config(trusted, self.own.clone())?))
+        Ok(Arc::new(server_config(trusted, self.resolver.clone())?))
     }
 
     /// Presents a new certificate (DER) for the same key on all new connections.
@@ -172,10 +173,10 @@ impl PeerIdentity {
     /// See [`IdentityError`]. The previous certificate stays in use.
     pub fn renew(&self, certificate: &[u8]) -> Result<(), IdentityError> {
         let certificate = CertificateDer::from(certificate.to_vec());
-        if self.realm.node_of(&certificate) != Some(self.node) {
+        if self.cluster_identity.node_of(&certificate) != Some(self.node) {
             return Err(IdentityError::OtherNode(self.node));
         }
-        self.own.0.store(CertResolver::certified(certificate, &self.key)?);
+        self.resolver.0.store(CertResolver::certified_key(certificate, &self.key)?);
         Ok(())
     }
 
@@ -184,8 +185,8 @@ impl PeerIdentity {
     /// # Errors
     /// See [`IdentityError`]. The previous CAs stay trusted.
     pub fn trust(&self, authorities: &[&[u8]]) -> Result<(), IdentityError> {
-        let roots = roots_of(authorities.iter().map(|one| CertificateDer::from(*one)))?;
-        self.trust.store(Arc::new(TlsConfigs::new(roots, &self.own)?));
+        let roots = root_store(authorities.iter().map(|one| CertificateDer::from(*one)))?;
+        self.configs.store(Arc::new(TlsConfigs::new(roots, &self.resolver)?));
         Ok(())
     }
 
@@ -194,8 +195,8 @@ impl PeerIdentity {
         self.key.secret_der()
     }
 
-    pub(super) fn realm(&self) -> Realm {
-        self.realm
+    pub(super) fn cluster_identity(&self) -> ClusterIdentity {
+        self.cluster_identity
     }
 
     /// Returns the id of the node.
@@ -204,24 +205,27 @@ impl PeerIdentity {
     }
 
     pub(super) fn server_config(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.trust.load().server)
+        Arc::clone(&self.configs.load().server)
     }
 
     pub(super) fn client_config(&self) -> Arc<ClientConfig> {
-        Arc::clone(&self.trust.load().client)
+        Arc::clone(&self.configs.load().client)
     }
 
     /// Returns the name that the server's certificate must have.
     pub(super) fn server_name(&self, node: Option<NodeId>) -> Option<ServerName<'static>> {
-        let realm = self.realm;
-        let name = node.map_or_else(|| realm.member_name(), |node| realm.node_name(node));
+        let cluster_identity = self.cluster_identity;
+        let name = node.map_or_else(
+            || cluster_identity.member_name(),
+            |node| cluster_identity.node_name(node),
+        );
         ServerName::try_from(name).ok()
     }
 }
 
 impl std::fmt::Debug for PeerIdentity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "PeerIdentity({})", self.realm.node_name(self.node))
+        write!(f, "PeerIdentity({})", self.cluster_identity.node_name(self.node))
     }
 }
 
@@ -233,13 +237,13 @@ compile_error!("the feature test-tls-keys gives TLS keys away and must not be in
 pub fn is_member(cluster: ClusterId, authority: &[u8], chain: &[CertificateDer<'_>]) -> bool {
     let verified = || {
         let (certificate, more) = chain.split_first()?;
-        let roots = roots_of([CertificateDer::from(authority)]).ok()?;
+        let roots = root_store([CertificateDer::from(authority)]).ok()?;
         let verifier = member_verifier(Arc::new(roots)).ok()?;
         verifier.verify_client_cert(certificate, more, UnixTime::now()).ok()?;
         // The name may include an incarnation, which other clusters ignore.
         let labels = node_labels(certificate, &cluster_suffix(cluster))?;
         let [label] = labels.as_slice() else { return None };
-        node_id(label.split_once('.').map_or(label, |(id, _)| id))
+        parse_node_id(label.split_once('.').map_or(label, |(id, _)| id))
     };
     verified().is_some()
 }
@@ -267,7 +271,7 @@ fn check_signature(
     found.map_err(IdentityError::NotSigned)
 }
 
-fn roots_of<'a>(
+fn root_store<'a>(
     authorities: impl IntoIterator<Item = CertificateDer<'a>>,
 ) -> Result<RootCertStore, IdentityError> {
     let mut roots = RootCertStore::empty();
@@ -293,12 +297,12 @@ fn hybrid_provider() -> Arc<CryptoProvider> {
 
 fn server_config(
     (verifier, provider): (Arc<dyn ClientCertVerifier>, Arc<CryptoProvider>),
-    own: Arc<CertResolver>,
+    resolver: Arc<CertResolver>,
 ) -> Result<ServerConfig, IdentityError> {
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(verifier)
-        .with_cert_resolver(own);
+        .with_cert_resolver(resolver);
     // No session tickets: a resumed session would keep an outdated certificate.
     config.send_tls13_tickets = 0;
     config.alpn_protocols = vec![b"h2".to_vec()];
@@ -309,12 +313,12 @@ fn server_config(
 
 fn client_config(
     (roots, provider): (Arc<RootCertStore>, Arc<CryptoProvider>),
-    own: Arc<CertResolver>,
+    resolver: Arc<CertResolver>,
 ) -> Result<ClientConfig, IdentityError> {
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
         .with_root_certificates(roots)
-        .with_client_cert_resolver(own);
+        .with_client_cert_resolver(resolver);
     config.alpn_protocols = vec![b"h2".to_vec()];
     #[cfg(feature = "test-tls-keys")]
     (config.key_log = Arc::new(rustls::KeyLogFile::new()));

@@ -4,9 +4,9 @@ use std::io;
 
 use rocksdb::{ColumnFamily, DB};
 
-use crate::seams::Column;
+use crate::traits::Column;
 
-pub(super) fn handle(db: &DB, column: Column) -> io::Result<&ColumnFamily> {
+pub(super) fn cf_handle(db: &DB, column: Column) -> io::Result<&ColumnFamily> {
     db.cf_handle(column.name())
         .ok_or_else(|| io::Error::other(format!("column family {} is missing", column.name())))
 }

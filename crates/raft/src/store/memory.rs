@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Bound;
 use std::sync::{PoisonError, RwLock};
 
-use crate::seams::{Batch, Column, KeyRange, Operation, Order, Row, Store};
+use crate::traits::{Batch, Column, KeyRange, Operation, Order, Row, Store};
 
 /// A store that forgets everything when it is dropped. Its `sync` has nothing to do.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ impl Store for MemStore {
         Ok(tables.scan(column, range, order, limit))
     }
 
-    fn blocks(&self) -> bool {
+    fn is_blocking(&self) -> bool {
         false
     }
 

@@ -1,12 +1,12 @@
-//! The stores behind [`crate::seams::Store`].
+//! The stores behind [`crate::traits::Store`].
 
 mod columns;
-mod marker_file;
 mod memory;
 mod rewrite;
 mod rocks;
 #[cfg(any(test, feature = "testkit"))]
 mod sim;
+mod watermark_file;
 
 pub use memory::MemStore;
 pub use rocks::{OpenError, RocksStore};

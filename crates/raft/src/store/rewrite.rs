@@ -8,11 +8,11 @@ use std::{fs, io};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, FlushOptions};
 
-use crate::seams::Column;
-use crate::store::columns::{handle, io_error};
+use crate::store::columns::{cf_handle, io_error};
+use crate::traits::Column;
 
-const WRITE_AHEAD_LOG: &str = "log";
-const TABLE: &str = "sst";
+const WAL_EXTENSION: &str = "log";
+const TABLE_EXTENSION: &str = "sst";
 /// How often to check for obsolete files, which RocksDB removes after a short delay.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_POLLS: usize = 200;
@@ -24,15 +24,15 @@ const MAX_POLLS: usize = 200;
 /// # Errors
 /// Old files remain: the disk failed or is full, or the store is being closed.
 pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
-    let logs = files(folder, WRITE_AHEAD_LOG)?;
+    let logs = list_files(folder, WAL_EXTENSION)?;
     let columns = [Column::RaftLog, Column::RaftMeta, Column::State];
-    let columns = columns.map(|column| handle(db, column));
+    let columns = columns.map(|column| cf_handle(db, column));
     let columns = columns.into_iter().collect::<io::Result<Vec<_>>>()?;
     let mut flush = FlushOptions::default();
     flush.set_wait(true);
     db.flush_cfs_opt(&columns.iter().collect::<Vec<_>>(), &flush).map_err(io_error)?;
 
-    let tables = files(folder, TABLE)?;
+    let tables = list_files(folder, TABLE_EXTENSION)?;
     let mut options = CompactOptions::default();
     options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
     // Let automatic compactions continue during this one.
@@ -55,7 +55,7 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
 }
 
 /// Lists the files with the extension `kind`.
-fn files(folder: &Path, kind: &str) -> io::Result<Vec<PathBuf>> {
+fn list_files(folder: &Path, kind: &str) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();

@@ -13,10 +13,10 @@ use rocksdb::{
     ReadOptions, WriteBatch,
 };
 
-use super::marker_file::MarkerFile;
 use super::rewrite;
-use crate::seams::{Batch, Column, KeyRange, Operation, Order, Row, Store};
-use crate::store::columns::{handle, io_error};
+use super::watermark_file::WatermarkFile;
+use crate::store::columns::{cf_handle, io_error};
+use crate::traits::{Batch, Column, KeyRange, Operation, Order, Row, Store};
 
 /// The name of the watermark file, which is stored beside RocksDB's files.
 const WATERMARK_FILE: &str = "promised";
@@ -24,7 +24,7 @@ const MEMTABLE_BYTES: usize = 32 << 20;
 const MAX_WAL_BYTES: u64 = 256 << 20;
 const INFO_LOG_BYTES: usize = 8 << 20;
 const INFO_LOGS_KEPT: usize = 4;
-const OPEN_FILES: i32 = 512;
+const MAX_OPEN_FILES: i32 = 512;
 const BACKGROUND_JOBS: i32 = 2;
 
 /// A store that could not be opened.
@@ -56,7 +56,7 @@ pub struct RocksStore {
     path: PathBuf,
     // `None` once the store is closed.
     db: RwLock<Option<DB>>,
-    marker: MarkerFile,
+    watermark: WatermarkFile,
 }
 
 impl RocksStore {
@@ -72,12 +72,12 @@ impl RocksStore {
         let options = database_options().map_err(|error| failed(error.to_string()))?;
         let db = DB::open_cf_descriptors(&options, path, columns);
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
-        let marker = MarkerFile::open(&path.join(WATERMARK_FILE))
+        let watermark = WatermarkFile::open(&path.join(WATERMARK_FILE))
             .map_err(|error| failed(error.to_string()))?;
-        Ok(Self { path: path.to_owned(), db, marker })
+        Ok(Self { path: path.to_owned(), db, watermark })
     }
 
-    fn with<T>(&self, run: impl FnOnce(&DB) -> io::Result<T>) -> io::Result<T> {
+    fn with_db<T>(&self, run: impl FnOnce(&DB) -> io::Result<T>) -> io::Result<T> {
         let guard = self.db.read().unwrap_or_else(PoisonError::into_inner);
         match &*guard {
             Some(db) => run(db),
@@ -94,16 +94,16 @@ impl fmt::Debug for RocksStore {
 
 impl Store for RocksStore {
     fn write(&self, batch: Batch) -> io::Result<()> {
-        self.with(|db| {
+        self.with_db(|db| {
             let mut rows = WriteBatch::with_capacity_bytes(batch.bytes() + 64);
             for operation in batch.operations() {
                 match operation {
                     Operation::Put(column, key, value) => {
-                        rows.put_cf(handle(db, *column)?, key, value);
+                        rows.put_cf(cf_handle(db, *column)?, key, value);
                     }
-                    Operation::Delete(column, key) => rows.delete_cf(handle(db, *column)?, key),
+                    Operation::Delete(column, key) => rows.delete_cf(cf_handle(db, *column)?, key),
                     Operation::DeleteRange(column, first, end) => {
-                        rows.delete_range_cf(handle(db, *column)?, first, end);
+                        rows.delete_range_cf(cf_handle(db, *column)?, first, end);
                     }
                 }
             }
@@ -112,19 +112,19 @@ impl Store for RocksStore {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.with(|db| db.flush_wal(true).map_err(io_error))
+        self.with_db(|db| db.flush_wal(true).map_err(io_error))
     }
 
-    fn write_watermark(&self, marker: &[u8], durable: bool) -> io::Result<()> {
-        self.marker.write(marker, durable)
+    fn write_watermark(&self, watermark: &[u8], durable: bool) -> io::Result<()> {
+        self.watermark.write(watermark, durable)
     }
 
     fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
-        self.marker.read()
+        self.watermark.read()
     }
 
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        self.with(|db| db.get_cf(handle(db, column)?, key).map_err(io_error))
+        self.with_db(|db| db.get_cf(cf_handle(db, column)?, key).map_err(io_error))
     }
 
     fn scan(
@@ -134,9 +134,9 @@ impl Store for RocksStore {
         order: Order,
         limit: usize,
     ) -> io::Result<Vec<Row>> {
-        self.with(|db| {
+        self.with_db(|db| {
             let (mode, options) = read_options(range, order);
-            let rows = db.iterator_cf_opt(handle(db, column)?, options, mode).take(limit);
+            let rows = db.iterator_cf_opt(cf_handle(db, column)?, options, mode).take(limit);
             rows.map(|row| row.map(|(key, value)| (key.into_vec(), value.into_vec())))
                 .collect::<Result<_, _>>()
                 .map_err(io_error)
@@ -144,10 +144,10 @@ impl Store for RocksStore {
     }
 
     fn rewrite(&self) -> io::Result<()> {
-        self.with(|db| rewrite::run(db, &self.path))
+        self.with_db(|db| rewrite::run(db, &self.path))
     }
 
-    fn blocks(&self) -> bool {
+    fn is_blocking(&self) -> bool {
         true
     }
 
@@ -180,7 +180,7 @@ fn database_options() -> Result<Options, rocksdb::Error> {
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_max_log_file_size(INFO_LOG_BYTES);
     options.set_keep_log_file_num(INFO_LOGS_KEPT);
-    options.set_max_open_files(OPEN_FILES);
+    options.set_max_open_files(MAX_OPEN_FILES);
     options.set_max_background_jobs(BACKGROUND_JOBS);
     Ok(options)
 }

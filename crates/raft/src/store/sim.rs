@@ -6,7 +6,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::memory::Tables;
-use crate::seams::{Batch, Column, KeyRange, Order, Row, Store};
+use crate::traits::{Batch, Column, KeyRange, Order, Row, Store};
 
 /// How many of the most recently synced batches a damaged disk can lose.
 const MAX_LOSABLE_BATCHES: usize = 64;
@@ -35,8 +35,8 @@ struct State {
     watermarks: Vec<Vec<u8>>,
     writes: u64,
     syncs: u64,
-    fail_write: Option<u64>,
-    fail_sync: Option<u64>,
+    fail_at_write: Option<u64>,
+    fail_at_sync: Option<u64>,
     syncs_held: bool,
     syncs_waiting: u64,
     closed: bool,
@@ -85,20 +85,20 @@ impl SimStore {
     }
 
     /// Batches written and not yet durable.
-    pub fn unsynced(&self) -> usize {
+    pub fn unsynced_count(&self) -> usize {
         self.lock().unsynced.len()
     }
 
     /// Makes the `count`-th write from now fail, once.
     pub fn fail_write(&self, count: u64) {
         let mut state = self.lock();
-        state.fail_write = Some(state.writes + count);
+        state.fail_at_write = Some(state.writes + count);
     }
 
     /// Makes the `count`-th sync from now fail, once.
     pub fn fail_sync(&self, count: u64) {
         let mut state = self.lock();
-        state.fail_sync = Some(state.syncs + count);
+        state.fail_at_sync = Some(state.syncs + count);
     }
 
     /// Blocks syncs until [`SimStore::release_syncs`].
@@ -121,7 +121,7 @@ impl SimStore {
     }
 
     /// How many writes and syncs there have been.
-    pub fn counts(&self) -> (u64, u64) {
+    pub fn write_and_sync_counts(&self) -> (u64, u64) {
         let state = self.lock();
         (state.writes, state.syncs)
     }
@@ -136,7 +136,7 @@ impl Store for SimStore {
         let mut state = self.lock();
         state.check_open()?;
         state.writes += 1;
-        if state.fail_write == Some(state.writes) {
+        if state.fail_at_write == Some(state.writes) {
             return Err(io::Error::other("injected write failure"));
         }
         state.visible.apply(&batch);
@@ -156,7 +156,7 @@ impl Store for SimStore {
         }
         state.syncs_waiting -= 1;
         state.syncs += 1;
-        if state.fail_sync == Some(state.syncs) {
+        if state.fail_at_sync == Some(state.syncs) {
             return Err(io::Error::other("injected sync failure"));
         }
         let synced = state.unsynced.drain(..promised).collect::<Vec<_>>();
@@ -201,7 +201,7 @@ impl Store for SimStore {
         Ok(state.visible.scan(column, range, order, limit))
     }
 
-    fn blocks(&self) -> bool {
+    fn is_blocking(&self) -> bool {
         self.blocks
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::common::{TestCluster, create_account, created_at, test_deadline, tick};
+use crate::common::{TestCluster, create_account, creation_index, test_deadline, tick};
 use keystead_raft::{DiskGuard, MemStore, MinFree, Node, ProposeError, SnapshotStore, Space};
 use tokio::time::{Instant, timeout};
 
@@ -38,7 +38,7 @@ async fn barrier_view_includes_all_acknowledged_writes() {
     for number in 1..=500 {
         let (_, index) = node.propose(create_account(number)).await.unwrap();
         // The proposing node sees the account without a barrier.
-        assert_eq!(created_at(&node.view(), number), Some(index));
+        assert_eq!(creation_index(&node.view(), number), Some(index));
         acknowledged.store(index, Ordering::SeqCst);
     }
     done.store(true, Ordering::SeqCst);

@@ -13,15 +13,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 
-use crate::common::{TestCluster, check_state, create_account, created_at, rows, test_deadline};
+use crate::common::{
+    TestCluster, check_state, create_account, creation_index, rows, test_deadline,
+};
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal;
-use keystead_raft::seams::Store;
+use keystead_raft::traits::Store;
 use keystead_raft::{CRASH_POINTS, Format, Node, RocksStore, SnapshotStore, Timings};
 use tempfile::TempDir;
 
-const FOLDER: &str = "KEYSTEAD_TEST_FOLDER";
-const CRASH_AT: &str = "KEYSTEAD_CRASH_AT";
+const FOLDER_VAR: &str = "KEYSTEAD_TEST_FOLDER";
+const CRASH_AT_VAR: &str = "KEYSTEAD_CRASH_AT";
 const ROUNDS: u64 = 12;
 const CONCURRENT_PROPOSALS: u64 = 4;
 const SIGABRT: i32 = 6;
@@ -65,13 +67,13 @@ impl Folder {
         (cluster, node)
     }
 
-    fn acknowledgements(&self) -> PathBuf {
+    fn report_path(&self) -> PathBuf {
         self.path.join("acknowledged")
     }
 
     /// Returns the account numbers and log indexes that the child reported as acknowledged.
     fn acknowledged(&self) -> Vec<(u64, u64)> {
-        let text = fs::read_to_string(self.acknowledgements()).unwrap_or_default();
+        let text = fs::read_to_string(self.report_path()).unwrap_or_default();
         let pairs = text.lines().map(|line| {
             let (number, index) = line.split_once(' ').unwrap();
             (number.parse().unwrap(), index.parse().unwrap())
@@ -82,9 +84,9 @@ impl Folder {
     fn run_child(&self, crash_at: Option<&str>) -> ExitStatus {
         let mut child = Command::new(std::env::current_exe().unwrap());
         child.args(["--exact", "crash_points::child", "--ignored", "--test-threads=1"]);
-        child.env(FOLDER, &self.path).env_remove(CRASH_AT);
+        child.env(FOLDER_VAR, &self.path).env_remove(CRASH_AT_VAR);
         if let Some(crash_at) = crash_at {
-            child.env(CRASH_AT, crash_at);
+            child.env(CRASH_AT_VAR, crash_at);
         }
         let output = child.output().unwrap();
         let died = output.status.signal() == Some(SIGABRT);
@@ -112,7 +114,7 @@ impl Folder {
 
         let (_, index) = node.propose(create_account(1_000_000)).await.unwrap();
         let view = node.barrier(test_deadline()).await.unwrap();
-        assert_eq!(created_at(&view, 1_000_000), Some(index));
+        assert_eq!(creation_index(&view, 1_000_000), Some(index));
         node.shutdown().await.unwrap();
 
         // A second start finds the same rows, so recovery itself loses nothing.
@@ -126,7 +128,7 @@ impl Folder {
 #[test]
 #[ignore = "the child process of the other tests"]
 fn child() {
-    let Some(path) = std::env::var_os(FOLDER) else { return };
+    let Some(path) = std::env::var_os(FOLDER_VAR) else { return };
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(workload(&Folder { path: path.into() }));
@@ -141,7 +143,7 @@ async fn workload(folder: &Folder) {
         node.propose(cluster.initialise()).await.unwrap();
     }
     let mut report =
-        fs::File::options().create(true).append(true).open(folder.acknowledgements()).unwrap();
+        fs::File::options().create(true).append(true).open(folder.report_path()).unwrap();
     for round in 0..ROUNDS {
         let proposals: Vec<_> = (1..=CONCURRENT_PROPOSALS)
             .map(|n| round * CONCURRENT_PROPOSALS + n)
@@ -153,7 +155,7 @@ async fn workload(folder: &Folder) {
             .collect();
         for (number, proposal) in proposals {
             proposal.await.unwrap().unwrap();
-            let index = created_at(&node.view(), number).unwrap();
+            let index = creation_index(&node.view(), number).unwrap();
             // One write call: the parent never sees half a line.
             report.write_all(format!("{number} {index}\n").as_bytes()).unwrap();
         }
@@ -190,7 +192,7 @@ async fn workload_completes_after_repeated_crashes() {
     assert_eq!(acknowledged.len() as u64, ROUNDS * CONCURRENT_PROPOSALS);
     let view = node.barrier(test_deadline()).await.unwrap();
     for (number, index) in acknowledged {
-        assert_eq!(created_at(&view, number), Some(index), "{number}");
+        assert_eq!(creation_index(&view, number), Some(index), "{number}");
     }
     assert_eq!(view.cluster_id(), Some(cluster.format.cluster_id));
     node.shutdown().await.unwrap();

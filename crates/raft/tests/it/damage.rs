@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use fastrand::Rng;
-use keystead_raft::seams::{Batch, Column, Order, Store};
+use keystead_raft::traits::{Batch, Column, Order, Store};
 use keystead_raft::{Node, OpenError, RocksStore, SimStore, SnapshotStore, StartError};
 use tempfile::TempDir;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::{TestCluster, command, create_account, is_done, rows, test_deadline};
-use keystead_raft::seams::{Column, Order, Store};
+use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{EraseError, MinFree, Node, RocksStore, SnapshotStore};
 use keystead_state::Command;
 use keystead_state::proto::command::Operation;
@@ -66,7 +66,7 @@ fn delete() -> Command {
 }
 
 /// All values of a column.
-fn values(store: &dyn Store, column: Column) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn column_rows(store: &dyn Store, column: Column) -> Vec<(Vec<u8>, Vec<u8>)> {
     let all = (Bound::Unbounded, Bound::Unbounded);
     store.scan(column, all, Order::Ascending, usize::MAX).unwrap()
 }
@@ -117,7 +117,7 @@ async fn propose_ok(node: &Node, command: Command) -> u64 {
     index
 }
 
-async fn snapshot(node: &Node, least: u64) {
+async fn build_snapshot(node: &Node, least: u64) {
     node.trigger_snapshot().await.unwrap();
     while node.status().snapshot.is_none_or(|(index, _)| index < least) {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -137,15 +137,16 @@ async fn erase_removes_deleted_key_material_from_all_files() {
     let imported = propose_ok(&node, import()).await;
 
     let key_row = |store: &dyn Store| {
-        let found = values(store, Column::State).into_iter().find(|(key, _)| key[0] == KEY_ROW);
+        let found =
+            column_rows(store, Column::State).into_iter().find(|(key, _)| key[0] == KEY_ROW);
         found.unwrap().1
     };
     let row = key_row(&*store);
-    let entry = values(&*store, Column::RaftLog).pop().unwrap().1;
-    snapshot(&node, imported).await;
+    let entry = column_rows(&*store, Column::RaftLog).pop().unwrap().1;
+    build_snapshot(&node, imported).await;
     let snapshotted = disk.snapshot_sample();
     let lost = propose_ok(&node, delete()).await;
-    assert_eq!(node.view().erasures().latest(), lost);
+    assert_eq!(node.view().erasures().last_loss_index(), lost);
     for (bytes, what) in [(&row, "row"), (&entry, "log entry"), (&snapshotted, "snapshot")] {
         assert!(disk.files_with(bytes) > 0, "the {what} is there before");
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::{TestCluster, check_state, create_account, is_done, rows, test_deadline};
-use keystead_raft::seams::Store;
+use keystead_raft::traits::Store;
 use keystead_raft::{
     Node, OpenError, ProposeError, RocksStore, SnapshotStore, StartError, Timings,
 };
@@ -29,7 +29,7 @@ async fn bootstrap(cluster: &TestCluster, folder: &Path) -> Node {
     node
 }
 
-async fn create(node: &Node, numbers: std::ops::Range<u64>) -> Vec<(u64, u64)> {
+async fn create_accounts(node: &Node, numbers: std::ops::Range<u64>) -> Vec<(u64, u64)> {
     let mut acknowledged = Vec::new();
     for number in numbers {
         let (_, index) = node.propose(create_account(number)).await.unwrap();
@@ -42,13 +42,13 @@ async fn create(node: &Node, numbers: std::ops::Range<u64>) -> Vec<(u64, u64)> {
 async fn state_survives_a_restart() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let node = bootstrap(&cluster, folder.path()).await;
-    let mut acknowledged = create(&node, 1..20).await;
+    let mut acknowledged = create_accounts(&node, 1..20).await;
     let before = node.barrier(test_deadline()).await.unwrap();
     node.shutdown().await.unwrap();
 
     let node = start(&cluster, folder.path()).await;
     assert_eq!(rows(&node.barrier(test_deadline()).await.unwrap()), rows(&before));
-    acknowledged.extend(create(&node, 20..30).await);
+    acknowledged.extend(create_accounts(&node, 20..30).await);
     check_state(&cluster, &node.view(), &acknowledged);
     node.shutdown().await.unwrap();
 }
@@ -57,7 +57,7 @@ async fn state_survives_a_restart() {
 async fn retried_requests_are_applied_once_across_a_restart() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let node = bootstrap(&cluster, folder.path()).await;
-    let acknowledged = create(&node, 1..100).await;
+    let acknowledged = create_accounts(&node, 1..100).await;
     let before = rows(&node.barrier(test_deadline()).await.unwrap());
     node.shutdown().await.unwrap();
 
@@ -76,7 +76,7 @@ async fn state_survives_a_restart_with_a_purged_log() {
     let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
-    let acknowledged = create(&node, 1..60).await;
+    let acknowledged = create_accounts(&node, 1..60).await;
     wait_until(|| node.status().purged.is_some_and(|purged| purged > 40)).await;
     node.shutdown().await.unwrap();
 
@@ -91,7 +91,7 @@ async fn a_missing_snapshot_is_rebuilt() {
     let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
-    let acknowledged = create(&node, 1..30).await;
+    let acknowledged = create_accounts(&node, 1..30).await;
     wait_until(|| node.status().purged.is_some()).await;
     node.shutdown().await.unwrap();
 
@@ -171,7 +171,7 @@ async fn graceful_shutdown_under_load_loses_no_acknowledged_write() {
 async fn damage_in_the_middle_of_the_write_ahead_log_is_detected() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let node = bootstrap(&cluster, folder.path()).await;
-    create(&node, 1..200).await;
+    create_accounts(&node, 1..200).await;
     // Copy the files before the shutdown, which would clean them up.
     let copy = TempDir::new().unwrap();
     for entry in fs::read_dir(folder.path().join("db")).unwrap() {

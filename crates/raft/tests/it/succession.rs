@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::common::{TestCluster, command, create_account, is_done};
 use keystead_crypto::keyring::{DomainKey, Keyring, Purpose, RootKey};
 use keystead_crypto::seal::{self, Seal};
-use keystead_raft::seams::{Column, Order, Row, Store};
+use keystead_raft::traits::{Column, Order, Row, Store};
 use keystead_raft::{Format, MemStore};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{DomainKeyRecord, RotateRoot};
@@ -73,6 +73,6 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     cluster.keyring = Arc::new(Keyring::new(&root).unwrap());
     let node = cluster.start(store).await.unwrap();
     let view = node.view();
-    assert_eq!(crate::common::created_at(&view, 1), Some(first));
-    assert_eq!(crate::common::created_at(&view, 2), Some(second));
+    assert_eq!(crate::common::creation_index(&view, 1), Some(first));
+    assert_eq!(crate::common::creation_index(&view, 2), Some(second));
 }

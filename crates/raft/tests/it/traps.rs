@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::{
-    MARKER, TestCluster, access_key, check_state, command, create_account, created_at, is_done,
+    MARKER, TestCluster, access_key, check_state, command, create_account, creation_index, is_done,
     rows, test_deadline, tick,
 };
-use keystead_raft::seams::{Column, Order, Store};
+use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{
     FormatError, InitialiseError, Node, ProposeError, SimStore, SnapshotStore, Timings, Unavailable,
 };
@@ -27,18 +27,18 @@ use tokio::time::{Instant, timeout};
 
 type SharedNode = Arc<Node>;
 
-fn disk(store: &Arc<SimStore>) -> Arc<dyn Store> {
+fn as_store(store: &Arc<SimStore>) -> Arc<dyn Store> {
     Arc::<SimStore>::clone(store)
 }
 
 async fn bootstrapped_node(cluster: &TestCluster) -> (Arc<SimStore>, SharedNode) {
     let store = Arc::new(SimStore::blocking());
-    let node = cluster.bootstrap(disk(&store)).await;
+    let node = cluster.bootstrap(as_store(&store)).await;
     (store, Arc::new(node))
 }
 
 /// Restarts the node after a power failure in which `survivors` unsynced batches survived.
-async fn after_crash(cluster: &TestCluster, store: &SimStore, survivors: usize) -> Node {
+async fn restart_after_crash(cluster: &TestCluster, store: &SimStore, survivors: usize) -> Node {
     cluster.start(Arc::new(store.crash(survivors))).await.unwrap()
 }
 
@@ -61,7 +61,7 @@ async fn wait_for_blocked_sync(store: &Arc<SimStore>) {
 async fn trap_01_votes_and_entries_are_on_disk_before_success() {
     let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
-    let node = Arc::new(cluster.start(disk(&store)).await.unwrap());
+    let node = Arc::new(cluster.start(as_store(&store)).await.unwrap());
     store.hold_syncs();
     let founding = tokio::spawn({
         let node = Arc::clone(&node);
@@ -92,7 +92,7 @@ async fn trap_02_acknowledged_writes_survive_a_power_failure() {
         let (_, index) = node.propose(create_account(number)).await.unwrap();
         acknowledged.push((number, index));
         // Nothing that was not synced survives.
-        let back = after_crash(&cluster, &store, 0).await;
+        let back = restart_after_crash(&cluster, &store, 0).await;
         check_state(&cluster, &back.barrier(test_deadline()).await.unwrap(), &acknowledged);
     }
 }
@@ -101,7 +101,7 @@ async fn trap_02_acknowledged_writes_survive_a_power_failure() {
 async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
     let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
-    let node = Arc::new(cluster.start(disk(&store)).await.unwrap());
+    let node = Arc::new(cluster.start(as_store(&store)).await.unwrap());
     store.hold_syncs();
     let founding = tokio::spawn({
         let node = Arc::clone(&node);
@@ -109,8 +109,8 @@ async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
     });
     wait_for_blocked_sync(&store).await;
     // The node must start from each prefix of the vote, the membership and the later writes.
-    for survivors in 0..=store.unsynced() {
-        let back = after_crash(&cluster, &store, survivors).await;
+    for survivors in 0..=store.unsynced_count() {
+        let back = restart_after_crash(&cluster, &store, survivors).await;
         match back.initialize().await {
             Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
             Err(error) => panic!("after {survivors} batches: {error}"),
@@ -132,10 +132,10 @@ async fn trap_04_a_failed_sync_stops_the_node() {
     let reason = timeout(Duration::from_secs(5), stopped).await.unwrap().unwrap();
     assert!(reason.contains("injected sync failure"), "{reason}");
     // The disk works again, but the node must not trust it.
-    let (_, syncs) = store.counts();
+    let (_, syncs) = store.write_and_sync_counts();
     assert_eq!(node.propose(create_account(2)).await.unwrap_err(), ProposeError::Stopped);
     assert_eq!(node.barrier(test_deadline()).await.unwrap_err(), Unavailable::Stopped);
-    assert_eq!(store.counts().1, syncs, "nothing was synced again");
+    assert_eq!(store.write_and_sync_counts().1, syncs, "nothing was synced again");
     assert!(node.status().failure.is_some());
     assert!(node.shutdown().await.is_err());
 }
@@ -167,8 +167,8 @@ async fn trap_05_node_restarts_from_a_purged_log() {
     }
     node.trigger_snapshot().await.unwrap();
     wait_until(|| node.status().purged.is_some_and(|purged| purged >= 9)).await;
-    for survivors in 0..=store.unsynced() {
-        let back = after_crash(&cluster, &store, survivors).await;
+    for survivors in 0..=store.unsynced_count() {
+        let back = restart_after_crash(&cluster, &store, survivors).await;
         check_state(&cluster, &back.barrier(test_deadline()).await.unwrap(), &acknowledged);
     }
 }
@@ -178,7 +178,7 @@ async fn trap_06_incomplete_snapshots_are_ignored() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let store = Arc::new(SimStore::blocking());
     let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
-    let node = Node::start(cluster.options(disk(&store), snapshots())).await.unwrap();
+    let node = Node::start(cluster.options(as_store(&store), snapshots())).await.unwrap();
     node.initialize().await.unwrap();
     node.propose(cluster.initialise()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
@@ -206,9 +206,9 @@ async fn trap_07_state_and_applied_index_are_written_atomically() {
         proposal.await.unwrap().unwrap();
     }
     // Applied batches are not synced separately, so simulate a crash after each of them.
-    assert!(store.unsynced() > 0);
-    for survivors in 0..=store.unsynced() {
-        let back = after_crash(&cluster, &store, survivors).await;
+    assert!(store.unsynced_count() > 0);
+    for survivors in 0..=store.unsynced_count() {
+        let back = restart_after_crash(&cluster, &store, survivors).await;
         let view = back.barrier(test_deadline()).await.unwrap();
         check_state(&cluster, &view, &[]);
         assert_eq!(view.accounts().count(), 20);
@@ -308,10 +308,10 @@ async fn trap_15_restarted_leader_is_reelected_and_serves_no_stale_reads() {
     let (store, node) = bootstrapped_node(&cluster).await;
     let (_, index) = node.propose(create_account(1)).await.unwrap();
     let term = node.status().term;
-    let back = after_crash(&cluster, &store, 0).await;
+    let back = restart_after_crash(&cluster, &store, 0).await;
     assert!(back.status().term > term);
     assert!(back.view().applied() >= index, "started before the log was applied");
-    assert_eq!(created_at(&back.view(), 1), Some(index));
+    assert_eq!(creation_index(&back.view(), 1), Some(index));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -358,7 +358,7 @@ async fn trap_22_a_cluster_is_initialised_once() {
     let (store, node) = bootstrapped_node(&cluster).await;
     let again = node.initialize().await;
     assert!(matches!(again, Err(InitialiseError::AlreadyInitialised)));
-    let back = after_crash(&cluster, &store, 0).await;
+    let back = restart_after_crash(&cluster, &store, 0).await;
     assert!(matches!(back.initialize().await, Err(InitialiseError::AlreadyInitialised)));
 }
 
@@ -366,7 +366,7 @@ async fn trap_22_a_cluster_is_initialised_once() {
 async fn trap_24_timed_out_command_takes_effect_at_most_once() {
     let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
-    let mut options = cluster.options(disk(&store), SnapshotStore::in_memory());
+    let mut options = cluster.options(as_store(&store), SnapshotStore::in_memory());
     options.propose_timeout = Duration::from_millis(200);
     let node = Arc::new(Node::start(options).await.unwrap());
     node.initialize().await.unwrap();
@@ -379,7 +379,7 @@ async fn trap_24_timed_out_command_takes_effect_at_most_once() {
     store.release_syncs();
     let (outcome, second) = node.propose(create_account(1)).await.unwrap();
     assert!(is_done(&outcome), "the first result is repeated: {outcome:?}");
-    let first = created_at(&node.view(), 1).unwrap();
+    let first = creation_index(&node.view(), 1).unwrap();
     assert!(first < second);
 }
 
@@ -421,7 +421,7 @@ async fn trap_28_concurrent_writes_share_a_sync() {
     store.hold_syncs();
     let first = propose(&node, create_account(1));
     wait_for_blocked_sync(&store).await;
-    let (_, before) = store.counts();
+    let (_, before) = store.write_and_sync_counts();
     let rest: Vec<_> = (2..=200).map(|n| propose(&node, create_account(n))).collect();
     tokio::time::sleep(Duration::from_millis(200)).await;
     store.release_syncs();
@@ -429,7 +429,7 @@ async fn trap_28_concurrent_writes_share_a_sync() {
     for proposal in rest {
         proposal.await.unwrap().unwrap();
     }
-    let (_, after) = store.counts();
+    let (_, after) = store.write_and_sync_counts();
     assert!(after - before <= 4, "{} syncs for 200 writes", after - before);
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const SECOND: u64 = 1_000_000_000;
+const SECOND_NS: u64 = 1_000_000_000;
 
 /// A bucket that holds one second's worth of tokens and starts full. It stores the time, in
 /// nanoseconds, at which it is full again. Taking a token delays that time by `1 / rate` seconds.
@@ -13,10 +13,10 @@ impl Bucket {
     /// Takes a token at time `now`, given `rate` tokens per second. Returns `false` if the bucket
     /// is empty.
     pub(super) fn take(&self, now: u64, rate: u32) -> bool {
-        let Some(one) = SECOND.checked_div(u64::from(rate)) else { return false };
+        let Some(one) = SECOND_NS.checked_div(u64::from(rate)) else { return false };
         let take = |full_at: u64| {
             let full_at = full_at.max(now) + one;
-            (full_at <= now + SECOND).then_some(full_at)
+            (full_at <= now + SECOND_NS).then_some(full_at)
         };
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
@@ -26,7 +26,7 @@ impl Bucket {
 mod tests {
     use super::*;
 
-    const START: u64 = 17 * SECOND;
+    const START_NS: u64 = 17 * SECOND_NS;
 
     fn drain_tokens(bucket: &Bucket, now: u64, rate: u32) -> usize {
         (0..10_000).take_while(|_| bucket.take(now, rate)).count()
@@ -36,30 +36,37 @@ mod tests {
     fn bucket_holds_one_second_of_tokens_and_refills_at_its_rate() {
         for rate in [1, 3, 7, 1000] {
             let (bucket, tokens) = (Bucket::default(), rate as usize);
-            assert_eq!(drain_tokens(&bucket, START, rate), tokens, "{rate}: full");
-            assert_eq!(drain_tokens(&bucket, START, rate), 0, "{rate}: empty");
+            assert_eq!(drain_tokens(&bucket, START_NS, rate), tokens, "{rate}: full");
+            assert_eq!(drain_tokens(&bucket, START_NS, rate), 0, "{rate}: empty");
             assert_eq!(
-                drain_tokens(&bucket, START + SECOND / u64::from(rate), rate),
+                drain_tokens(&bucket, START_NS + SECOND_NS / u64::from(rate), rate),
                 1,
                 "{rate}: one"
             );
-            assert_eq!(drain_tokens(&bucket, START + 60 * SECOND, rate), tokens, "{rate}: no more");
+            assert_eq!(
+                drain_tokens(&bucket, START_NS + 60 * SECOND_NS, rate),
+                tokens,
+                "{rate}: no more"
+            );
         }
     }
 
     #[test]
     fn sustained_throughput_equals_the_refill_rate() {
         let bucket = Bucket::default();
-        let asked = (0..20_000u64).filter(|at| bucket.take(START + at * SECOND / 2000, 100));
+        let asked = (0..20_000u64).filter(|at| bucket.take(START_NS + at * SECOND_NS / 2000, 100));
         // Over ten seconds, the bucket gives its initial 100 tokens and 1,000 refilled ones.
         assert!((1099..=1100).contains(&asked.count()));
     }
 
     #[test]
     fn zero_rate_or_backward_clock_yields_no_extra_tokens() {
-        assert!(!Bucket::default().take(START, 0));
+        assert!(!Bucket::default().take(START_NS, 0));
         let bucket = Bucket::default();
-        assert_eq!(drain_tokens(&bucket, START, 5) + drain_tokens(&bucket, START - SECOND, 5), 5);
+        assert_eq!(
+            drain_tokens(&bucket, START_NS, 5) + drain_tokens(&bucket, START_NS - SECOND_NS, 5),
+            5
+        );
     }
 
     #[test]
@@ -67,7 +74,7 @@ mod tests {
         let bucket = Bucket::default();
         let taken: usize = std::thread::scope(|scope| {
             let takers: Vec<_> =
-                (0..8).map(|_| scope.spawn(|| drain_tokens(&bucket, START, 800))).collect();
+                (0..8).map(|_| scope.spawn(|| drain_tokens(&bucket, START_NS, 800))).collect();
             takers.into_iter().map(|taker| taker.join().unwrap()).sum()
         });
         assert_eq!(taken, 800);

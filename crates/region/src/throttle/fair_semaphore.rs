@@ -22,7 +22,7 @@ pub struct Permit<K: Copy + Eq + Hash>(Option<Arc<FairSemaphore<K>>>);
 #[derive(Debug)]
 struct Queue<K: Copy + Eq + Hash> {
     /// The number of free permits. It is zero while any request waits.
-    free: usize,
+    free_permits: usize,
     waiting: usize,
     /// Accounts with waiting requests, in round-robin order.
     order: VecDeque<K>,
@@ -33,7 +33,7 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
     /// Creates a semaphore with `permits` permits and room for `max_waiting` waiters.
     pub fn new(permits: usize, max_waiting: usize) -> Arc<Self> {
         let (order, waiters) = (VecDeque::new(), HashMap::new());
-        let queue = Queue { free: permits, waiting: 0, order, waiters };
+        let queue = Queue { free_permits: permits, waiting: 0, order, waiters };
         Arc::new(Self { permits, max_waiting, queue: Mutex::new(queue) })
     }
 
@@ -42,8 +42,8 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
     pub async fn take(self: &Arc<Self>, account: K) -> Option<Permit<K>> {
         let coming = {
             let mut queue = self.queue();
-            if queue.free > 0 {
-                queue.free -= 1;
+            if queue.free_permits > 0 {
+                queue.free_permits -= 1;
                 return Some(Permit(Some(self.clone())));
             }
             queue.enqueue(account, self.max_waiting)?
@@ -53,7 +53,7 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
 
     /// Returns the number of permits in use.
     pub fn permits_in_use(&self) -> usize {
-        self.permits - self.queue().free
+        self.permits - self.queue().free_permits
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue<K>> {
@@ -110,7 +110,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
         if next.is_some() {
             self.waiting -= 1;
         } else {
-            self.free += 1;
+            self.free_permits += 1;
         }
         next
     }
@@ -162,7 +162,7 @@ mod tests {
             served.push(number);
         }
         assert_eq!(served, [1, 2, 3, 1, 2, 1, 1]);
-        assert_eq!(semaphore.queue().free, 1);
+        assert_eq!(semaphore.queue().free_permits, 1);
     }
 
     #[tokio::test]

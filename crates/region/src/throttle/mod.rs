@@ -189,7 +189,7 @@ impl Drop for Admitted<'_> {
 }
 
 fn throttling_error(reason: &'static str, class: &'static str) -> Error {
-    crate::metrics::throttled(reason, class);
+    crate::metrics::count_throttled(reason, class);
     messages::throttled()
 }
 

@@ -10,7 +10,7 @@ use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_audit::Parameters;
 use keystead_crypto::seal::{Kind, SealedRoot};
-use keystead_lifecycle::seals::{FailedAttempts, Secrets};
+use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
 use keystead_region::access_key;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::command;
@@ -47,7 +47,7 @@ pub(super) async fn authorise(
     let roots = roots.iter().filter(|root| people(&root.seal_id)).cloned().collect::<Vec<_>>();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no state yet"))?;
     let trying = move || {
-        let mut given = Secrets::default();
+        let mut given = SecretCollector::default();
         let mut tried = secrets.iter().map(|secret| given.submit(secret, &roots, cluster));
         tried.try_fold(false, |open, tried| tried.map(|(_, seal)| open || seal.is_some()))
     };

@@ -82,7 +82,7 @@ impl Admin for AdminService {
         self.audit_call(&request, "TransferLeadership")?;
         let proto::TransferLeadershipRequest { region, node } = request.get_ref();
         let region = self.region(region)?;
-        if node.is_empty() && !region.node().leads() {
+        if node.is_empty() && !region.node().is_leader() {
             return Ok(Response::new(proto::ChangeResponse {}));
         }
         members::change(region, Change::TransferLeader(members::find_optional(region, node)?)).await
@@ -191,7 +191,7 @@ impl Admin for AdminService {
         self.audit_call(&request, if carry_out { "FailOver" } else { "PlanFailOver" })?;
         let name = &request.get_ref().region;
         let (_, view) = self.region_after_barrier(name).await?;
-        fail_over::run(self.served(name)?, &view, request.get_ref()).await.map(Response::new)
+        fail_over::run(self.served_region(name)?, &view, request.get_ref()).await.map(Response::new)
     }
 
     async fn report_regions(
@@ -278,7 +278,7 @@ impl Admin for AdminService {
             ));
         }
         let run = Run::new(plan, region, self.audit.clone(), operator);
-        Ok(Response::new(declared::steps(run).boxed()))
+        Ok(Response::new(declared::apply_steps(run).boxed()))
     }
 
     async fn explain(
@@ -307,7 +307,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ErasureStatusResponse>, Status> {
         self.audit_call(&request, "ErasureStatus")?;
         let proto::ErasureStatusRequest { region, key } = request.into_inner();
-        let served = self.served(&region)?.clone();
+        let served = self.served_region(&region)?.clone();
         self.with_explainer(&region, move |explainer| {
             explainer.erasure_status(&key, &served.maintenance)
         })
@@ -330,7 +330,8 @@ impl Admin for AdminService {
         let operator = self.audit_call(&request, "WithdrawKey")?;
         let proto::WithdrawKeyRequest { region, key } = request.into_inner();
         let (region, view) = self.region_after_barrier(&region).await?;
-        let record = |account, aliases| self.record(&operator, "WithdrawKey", account, aliases);
+        let record =
+            |account, aliases| self.audit_change(&operator, "WithdrawKey", account, aliases);
         withdraw::run(&region, &view, &key, record).await.map(Response::new)
     }
 }

@@ -37,7 +37,7 @@ impl OperatorTls {
     ) -> Result<Self, TlsError> {
         let roots = read_roots(authority)?;
         for ClientAuthority { file, .. } in callers {
-            if shares_a_key(&roots, &read_roots(file)?) {
+            if have_common_key(&roots, &read_roots(file)?) {
                 let (operators, callers) = (authority.to_owned(), file.clone());
                 return Err(TlsError::SharedAuthority { operators, callers });
             }
@@ -58,7 +58,7 @@ impl OperatorTls {
     }
 }
 
-fn shares_a_key(one: &RootCertStore, other: &RootCertStore) -> bool {
+fn have_common_key(one: &RootCertStore, other: &RootCertStore) -> bool {
     let keys = |store: &RootCertStore| {
         let keys = store.roots.iter().map(|root| root.subject_public_key_info.to_vec());
         keys.collect::<Vec<_>>()

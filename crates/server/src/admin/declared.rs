@@ -23,7 +23,7 @@ pub(super) async fn plan(
 }
 
 /// Applies a plan step by step as the stream is polled. An error ends the stream.
-pub(super) fn steps(run: Run) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
+pub(super) fn apply_steps(run: Run) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
     stream::unfold(Some(run), async |run| {
         let mut run = run?;
         match run.next().await {

@@ -5,7 +5,7 @@ use keystead_admin_api::proto::{self, FailOverKey};
 use keystead_region::clock;
 use keystead_region::peer_queries::PeerQueries;
 use keystead_state::proto::{self as state, command};
-use keystead_state::{GivenUp, Key, Revision, View};
+use keystead_state::{DiscardedChanges, Key, Revision, View};
 use keystead_types::{KeyId, Region};
 use tonic::Status;
 
@@ -33,10 +33,14 @@ pub(super) async fn run(
     let named: Vec<KeyId> =
         request.key_ids.iter().map(|id| parse(id, "a key id")).collect::<Result<_, _>>()?;
     let keys = match named.as_slice() {
-        [] => view.multi_region_keys().filter_map(|id| affected(view.key(&id)?, &lost)).collect(),
-        named => {
-            named.iter().map(|id| affected_by_name(view, *id, &lost)).collect::<Result<_, _>>()?
-        }
+        [] => view
+            .multi_region_keys()
+            .filter_map(|id| failover_effect(view.key(&id)?, &lost))
+            .collect(),
+        named => named
+            .iter()
+            .map(|id| required_failover_effect(view, *id, &lost))
+            .collect::<Result<_, _>>()?,
     };
     if request.carry_out {
         let keys = named.into_iter().map(Into::into).collect();
@@ -52,19 +56,19 @@ fn parse<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, Status> {
     text.parse().map_err(|_| Status::invalid_argument(format!("{text:?} is not {what}")))
 }
 
-fn affected_by_name(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey, Status> {
+fn required_failover_effect(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey, Status> {
     let key = view.key(&id).ok_or_else(|| Status::not_found(format!("there is no key {id}")))?;
-    affected(key, lost).ok_or_else(|| {
+    failover_effect(key, lost).ok_or_else(|| {
         Status::failed_precondition(format!("{id} has no related key in {lost} that it depends on"))
     })
 }
 
 /// Returns the effect of the failover on `key`, or `None` if the key is not affected.
-fn affected(key: &Key, lost: &Region) -> Option<FailOverKey> {
+fn failover_effect(key: &Key, lost: &Region) -> Option<FailOverKey> {
     let relatives = key.multi_region.as_deref()?;
     let of_key = FailOverKey { key_id: key.id.to_string(), ..FailOverKey::default() };
     if key.as_primary().is_some() {
-        let there = relatives.replica(lost).is_some_and(|replica| replica.holds.is_some());
+        let there = relatives.replica(lost).is_some_and(|replica| replica.known_revision.is_some());
         return there.then_some(of_key);
     }
     let incomplete = relatives.revision == Revision::default();
@@ -98,14 +102,14 @@ fn incidents(key: &Key) -> Vec<proto::RegionIncident> {
         .refused
         .iter()
         .map(|offer| incident(&offer.region, offer.at.0, What::Refused(offer.reason.to_string())));
-    let given_up = relatives.given_up.as_deref();
+    let given_up = relatives.discarded.as_deref();
     let given_up = given_up.map(|given_up| {
         incident(&given_up.region, given_up.at.0, What::GivenUp(given_up_to_proto(given_up)))
     });
     refused.chain(given_up).collect()
 }
 
-fn given_up_to_proto(given_up: &GivenUp) -> proto::GivenUp {
+fn given_up_to_proto(given_up: &DiscardedChanges) -> proto::GivenUp {
     proto::GivenUp {
         key_material_ids: given_up.materials.iter().map(ToString::to_string).collect(),
         rotation_period_in_days: given_up.period_days,

@@ -49,15 +49,15 @@ impl AdminListener {
         grace: Duration,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let calls = super::routes(AdminService::new(served, audit));
-            self.0.serve(Arc::new(RemoteAdminService { calls }), stop, grace).await;
+            let routes = super::routes(AdminService::new(served, audit));
+            self.0.serve(Arc::new(RemoteAdminService { routes }), stop, grace).await;
         })
     }
 }
 
 /// Serves the admin API to operators that a client certificate identifies.
 struct RemoteAdminService {
-    calls: Routes,
+    routes: Routes,
 }
 
 impl Service for RemoteAdminService {
@@ -83,7 +83,7 @@ impl Service for RemoteAdminService {
             if let Some(operator) = caller {
                 request.extensions_mut().insert(operator);
             }
-            let answering = self.calls.clone().oneshot(request);
+            let answering = self.routes.clone().oneshot(request);
             match tokio::time::timeout(CALL_TIMEOUT, answering).await {
                 Ok(answer) => answer.unwrap_or_else(|never| match never {}),
                 Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),

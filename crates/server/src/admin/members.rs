@@ -2,7 +2,7 @@
 
 use keystead_admin_api::proto;
 use keystead_crypto::random;
-use keystead_lifecycle::cluster::{self, Credentials};
+use keystead_lifecycle::cluster::{self, NodeKey};
 use keystead_raft::{Change, ChangeError};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -30,7 +30,7 @@ pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
         address: known.member.address,
         voter: known.voter,
         matched: known.matched,
-        answers: known.answers,
+        answers: known.is_reachable,
     });
     let members: Vec<_> = members.collect();
     let leader = members.iter().find(|member| member.leader).map(|leader| leader.name.clone());
@@ -77,9 +77,10 @@ pub(super) async fn rotate_authority(
     if begin {
         cluster::rotate_authority(region).await.map_err(internal)?;
     }
-    let progress = cluster::authority_progress(region).await.map_err(internal)?;
+    let progress = cluster::ca_rotation_progress(region).await.map_err(internal)?;
     let peers = view.region_peers().map(|peer| peer.region.to_string()).collect();
-    let (done, waiting_for) = (progress.is_last && progress.behind.is_empty(), progress.behind);
+    let (done, waiting_for) =
+        (progress.is_last_step && progress.lagging.is_empty(), progress.lagging);
     Ok(proto::RotateAuthorityResponse { done, waiting_for, peers })
 }
 
@@ -88,7 +89,7 @@ pub(super) fn issue_certificate(
 ) -> Result<proto::IssueNodeCertificateResponse, Status> {
     let node = random::bytes().map_err(internal)?;
     let node = NodeId(u64::from_be_bytes(node));
-    let credentials = Credentials::generate(node).map_err(internal)?;
+    let credentials = NodeKey::generate(node).map_err(internal)?;
     let admitted = cluster::admission(region, node, credentials.public_key());
     let admission = admitted.map_err(Status::failed_precondition)?;
     let roots = admission.roots.into_iter().map(|root| proto::SealedRoot {
@@ -99,8 +100,8 @@ pub(super) fn issue_certificate(
     });
     Ok(proto::IssueNodeCertificateResponse {
         node_id: node.to_string(),
-        cluster_id: admission.realm.cluster.to_string(),
-        incarnation: admission.realm.incarnation.0,
+        cluster_id: admission.cluster_identity.cluster.to_string(),
+        incarnation: admission.cluster_identity.incarnation.0,
         region: admission.region.to_string(),
         certificate: admission.certificate,
         authority: admission.authority,

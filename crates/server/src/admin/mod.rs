@@ -84,7 +84,7 @@ pub enum AdminSocketError {
 pub struct AdminSocket {
     listener: UnixListener,
     file: SocketFile,
-    own_user: u32,
+    own_uid: u32,
 }
 
 impl AdminSocket {
@@ -100,15 +100,15 @@ impl AdminSocket {
         let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
         // Hold the lock while the socket exists, so that two processes cannot both replace it.
         let lock = lock(path)?;
-        remove_abandoned(path).await?;
+        remove_abandoned_socket(path).await?;
         let socket = UnixSocket::new_stream().map_err(failed)?;
         socket.bind(path).map_err(failed)?;
         let file = SocketFile { path: path.to_owned(), _lock: lock };
         // No client can connect before `listen`, so the mode is set in time whatever the umask is.
         std::fs::set_permissions(path, Permissions::from_mode(0o600)).map_err(failed)?;
         let listener = socket.listen(BACKLOG).map_err(failed)?;
-        let own_user = own_user().map_err(failed)?;
-        Ok(Self { listener, file, own_user })
+        let own_uid = own_uid().map_err(failed)?;
+        Ok(Self { listener, file, own_uid })
     }
 
     /// Serves the admin API until `stop` resolves. A call that cannot be written to the audit trail
@@ -120,10 +120,10 @@ impl AdminSocket {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let Self { listener, file, own_user } = self;
+            let Self { listener, file, own_uid } = self;
             let calls = routes(service::AdminService::new(served, audit));
             let incoming = futures::stream::unfold(listener, move |listener| async move {
-                let stream = accept(&listener, own_user).await;
+                let stream = accept(&listener, own_uid).await;
                 Some((Ok::<_, io::Error>(stream), listener))
             });
             let (stopping, mut stopped) = tokio::sync::watch::channel(false);
@@ -171,7 +171,7 @@ impl DataDirectoryLock {
     pub fn take(folder: &Path) -> Result<Self, AdminSocketError> {
         let failed = |cause| AdminSocketError::Io { path: folder.to_owned(), cause };
         let owner = std::fs::metadata(folder).map_err(failed)?.uid();
-        let own = own_user().map_err(failed)?;
+        let own = own_uid().map_err(failed)?;
         let other_owner = || AdminSocketError::OtherOwner(folder.to_owned(), owner);
         // Reject root, because the node could not read the files that root would write.
         if own == 0 && owner != 0 {
@@ -219,7 +219,7 @@ fn lock(path: &Path) -> Result<File, AdminSocketError> {
 }
 
 /// Removes the socket at `path` if no process serves it.
-async fn remove_abandoned(path: &Path) -> Result<(), AdminSocketError> {
+async fn remove_abandoned_socket(path: &Path) -> Result<(), AdminSocketError> {
     let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
     match std::fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -240,13 +240,13 @@ async fn remove_abandoned(path: &Path) -> Result<(), AdminSocketError> {
 }
 
 /// Returns this process's user id, as the kernel reports it in the peer credentials of a socket.
-fn own_user() -> io::Result<u32> {
+fn own_uid() -> io::Result<u32> {
     let (_, other) = UnixStream::pair()?;
     Ok(other.peer_cred()?.uid())
 }
 
 /// Accepts the next connection from a permitted user.
-async fn accept(listener: &UnixListener, own_user: u32) -> UnixStream {
+async fn accept(listener: &UnixListener, own_uid: u32) -> UnixStream {
     loop {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
@@ -258,7 +258,7 @@ async fn accept(listener: &UnixListener, own_user: u32) -> UnixStream {
             }
         };
         match stream.peer_cred() {
-            Ok(peer) if is_operator(peer.uid(), own_user) => return stream,
+            Ok(peer) if is_operator(peer.uid(), own_uid) => return stream,
             Ok(peer) => tracing::warn!(user = peer.uid(), "the admin socket refused a user"),
             Err(error) => {
                 tracing::warn!(%error, "the admin socket refused a connection without a user id")
@@ -268,8 +268,8 @@ async fn accept(listener: &UnixListener, own_user: u32) -> UnixStream {
 }
 
 /// Returns whether `user` is root or the user that the node runs as.
-fn is_operator(user: u32, own_user: u32) -> bool {
-    user == own_user || user == 0
+fn is_operator(user: u32, own_uid: u32) -> bool {
+    user == own_uid || user == 0
 }
 
 #[cfg(test)]

@@ -70,7 +70,7 @@ pub(super) async fn remove(region: &RegionServer, peer: &str) -> Result<(), Stat
 pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
     let (view, status) = (region.view(), region.node().status());
     let peers = view.region_peers().map(|peer| {
-        let (waiting, oldest_ms) = keystead_peers::lag(region, &view, &peer.region);
+        let (waiting, oldest_ms) = keystead_peers::replication_lag(region, &view, &peer.region);
         let tracked = region.peer_tracker.status_of(&peer.region);
         proto::RegionPeer {
             region: peer.region.to_string(),

@@ -10,10 +10,10 @@ use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_lifecycle::backup::CopyStatus;
-use keystead_lifecycle::cluster::Ticket;
+use keystead_lifecycle::cluster::JoinCredential;
 use keystead_lifecycle::seals::{
-    self, AutomaticSeals, ManualSeals, NewSeal, Progress, SealState, UnsealError, has_manual_seal,
-    states, warnings,
+    self, AutomaticSeals, ManualSeals, NewSeal, SealState, UnsealError, UnsealProgress,
+    has_manual_seal, seal_states, warnings,
 };
 use keystead_lifecycle::{backup, backup_folder, rewrap};
 use keystead_region::region::RegionServer;
@@ -68,7 +68,7 @@ impl RootOfTrust for AdminService {
             unsealer.unseal_automatically().await.map_err(|error| unseal_error_status(&error))?;
             return Ok(Response::new(proto::UnsealResponse { progress: None }));
         };
-        if let Ok(ticket) = Ticket::read(secret.as_bytes())
+        if let Ok(ticket) = JoinCredential::read(secret.as_bytes())
             && ticket.secret.is_token()
         {
             let progress = unsealer
@@ -115,7 +115,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::AddSealResponse>, Status> {
         self.audit_call(&request, "AddSeal")?;
         let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
-        let ServedRegion { server: region, prepared, .. } = &**self.served(&region)?;
+        let ServedRegion { server: region, prepared, .. } = &**self.served_region(&region)?;
         let prepared = prepare.then_some(prepared);
         let made = seals::add_seal(region, new_seal(kind)?, self.automatic_seals(), prepared).await;
         let made = made.map_err(refused)?;
@@ -133,7 +133,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
         self.audit_call(&request, "ConfirmSeal")?;
         let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
-        let ServedRegion { server: region, prepared, .. } = &**self.served(&region)?;
+        let ServedRegion { server: region, prepared, .. } = &**self.served_region(&region)?;
         seals::confirm_seal(region, prepared, &seal, &shares).await.map_err(refused)?;
         let warnings = self.seal_warnings(region).await?;
         Ok(Response::new(proto::ConfirmSealResponse { warnings }))
@@ -174,7 +174,7 @@ impl RootOfTrust for AdminService {
         let found = found.ok_or_else(|| Status::unavailable("the Region has no domain key yet"))?;
         Ok(Response::new(proto::DomainKeyStatusResponse {
             epoch: found.epoch,
-            since_ms: found.since.0,
+            since_ms: found.rotated_at.0,
             materials: found.materials as u64,
             outdated: found.outdated as u64,
             root_epoch,
@@ -199,7 +199,7 @@ impl RootOfTrust for AdminService {
         let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
         let shares = shares.map(share_counts).transpose()?;
         let manual = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
-        let ServedRegion { server, prepared, .. } = &**self.served(&region)?;
+        let ServedRegion { server, prepared, .. } = &**self.served_region(&region)?;
         let next = seals::prepare_root(server, prepared, manual, self.automatic_seals()).await;
         let (next, shares) = next.map_err(refused)?;
         Ok(Response::new(proto::PrepareRootResponse {
@@ -216,7 +216,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
         self.audit_call(&request, "RotateRoot")?;
         let proto::RotateRootRequest { region, id } = request.into_inner();
-        let ServedRegion { server, prepared, .. } = &**self.served(&region)?;
+        let ServedRegion { server, prepared, .. } = &**self.served_region(&region)?;
         let untold = seals::rotate_root(server, prepared, &id).await.map_err(refused)?;
         let untold = untold.iter().map(ToString::to_string).collect();
         Ok(Response::new(proto::RotateRootResponse { untold }))
@@ -234,7 +234,7 @@ impl RootOfTrust for AdminService {
         let what =
             what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
         break_glass::run(&region, &view, &what, |account, parameters| {
-            self.record(&operator, "BreakGlass", account, parameters)
+            self.audit_change(&operator, "BreakGlass", account, parameters)
         })
         .await
         .map(Response::new)
@@ -245,11 +245,11 @@ impl RootOfTrust for AdminService {
         request: Request<proto::BackupScheduleRequest>,
     ) -> Result<Response<proto::BackupScheduleResponse>, Status> {
         self.audit_call(&request, "BackupSchedule")?;
-        let region = self.served(&request.get_ref().region)?;
+        let region = self.served_region(&request.get_ref().region)?;
         let Some(schedule) = &region.maintenance.backups else {
             return Ok(Response::new(proto::BackupScheduleResponse::default()));
         };
-        let ages = backup_folder::ages(&region.server, schedule).await;
+        let ages = backup_folder::backup_ages(&region.server, schedule).await;
         let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
         Ok(Response::new(proto::BackupScheduleResponse {
             folder: schedule.folder.display().to_string(),
@@ -290,7 +290,7 @@ impl AdminService {
     /// Tests which of these seals this node can open.
     async fn seal_states(&self, roots: &[SealedRoot]) -> Result<Vec<SealState>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
-        let looking = tokio::task::spawn_blocking(move || states(&roots, &automatic));
+        let looking = tokio::task::spawn_blocking(move || seal_states(&roots, &automatic));
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 
@@ -347,7 +347,7 @@ fn unseal_error_status(error: &UnsealError) -> Status {
     }
 }
 
-fn progress_to_proto(progress: Progress) -> proto::UnsealProgress {
+fn progress_to_proto(progress: UnsealProgress) -> proto::UnsealProgress {
     let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
     let (given, needed) = (number(progress.given), number(progress.needed));
     proto::UnsealProgress { seal_id: progress.seal_id, given, needed }

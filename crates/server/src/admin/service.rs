@@ -52,7 +52,7 @@ impl AdminService {
     }
 
     /// Writes an additional audit record with the account and parameters of an intended change.
-    pub(super) fn record(
+    pub(super) fn audit_change(
         &self,
         operator: &Operator,
         operation: &'static str,
@@ -70,11 +70,11 @@ impl AdminService {
     }
 
     pub(super) fn region(&self, name: &str) -> Result<&Arc<RegionServer>, Status> {
-        Ok(&self.served(name)?.server)
+        Ok(&self.served_region(name)?.server)
     }
 
     /// Finds a served Region by name. An empty name selects the only Region.
-    pub(super) fn served(&self, name: &str) -> Result<&Arc<ServedRegion>, Status> {
+    pub(super) fn served_region(&self, name: &str) -> Result<&Arc<ServedRegion>, Status> {
         let not_started = || {
             Status::unavailable(format!(
                 "the node is not ready: {}",

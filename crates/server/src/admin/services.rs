@@ -3,7 +3,7 @@
 //! Each service has its own account, with no other principals. The service's access keys are the
 //! root access keys of that account.
 
-use keystead_access::certificate_session::SERVICE as CERTIFICATES;
+use keystead_access::certificate_session::SERVICE_PRINCIPAL as CERTIFICATES;
 use keystead_admin_api::proto;
 use keystead_region::access_key;
 use keystead_region::accounts::{self, NewAccount};
@@ -29,9 +29,9 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     }
     let view = region.view();
     let mut others = view.accounts().filter_map(|account| account.service.as_ref());
-    if let Some(other) = others.find(|other| other.scope() == name.scope()) {
+    if let Some(other) = others.find(|other| other.signing_name() == name.signing_name()) {
         // With a shared signing scope, one service could replay requests signed for the other.
-        let scope = name.scope();
+        let scope = name.signing_name();
         let why =
             format!("requests to {name} and to {other} are both signed for the service {scope}");
         return Err(Status::already_exists(why));

@@ -21,12 +21,12 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
     let (status, view) = (region.node().status(), region.view());
     proto::RegionStatus {
         name: region.name().to_string(),
-        cluster_id: status.realm.cluster.to_string(),
+        cluster_id: status.cluster_identity.cluster.to_string(),
         node_id: status.node_id.to_string(),
         role: role(status.role).into(),
         term: status.term,
         leader: status.leader.map(|leader| leader.to_string()),
-        last_log: status.last_log,
+        last_log: status.last_log_index,
         applied: status.applied,
         snapshot: status.snapshot.map(|(index, digest)| proto::Snapshot {
             index,

@@ -27,7 +27,7 @@ pub(super) async fn run(
     };
     let account = view.key(&id).map(|found| found.account).filter(|account| is_named(*account));
     let account = account.ok_or_else(|| Status::not_found(format!("no key {key}")))?;
-    let names = view.aliases_to(id).filter(|name| published::publishes(name));
+    let names = view.aliases_to(id).filter(|name| published::is_jwks_alias(name));
     let aliases: Vec<String> = names.map(ToString::to_string).collect();
     let parameters = Parameters::new().text("keyId", &Some(id.to_string()));
     record(account, parameters.texts("aliasNames", &aliases))?;

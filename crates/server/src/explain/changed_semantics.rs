@@ -25,9 +25,9 @@ pub struct CorrectedStatement {
     pub principals: Vec<String>,
 }
 
-const NO_VALUE: &str = "a variable has no value: the statement may apply now";
+const MISSING_VALUE_NOTE: &str = "a variable has no value: the statement may apply now";
 
-const OTHER_ACCOUNT: &str = "other accounts can only use keys, and not manage them";
+const CROSS_ACCOUNT_NOTE: &str = "other accounts can only use keys, and not manage them";
 
 /// Returns all statements in a Region's policies whose meaning has changed.
 pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
@@ -57,10 +57,10 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
             found.add(&arn, &key.policy.document, known, name);
         }
     }
-    let change = NO_VALUE;
+    let change = MISSING_VALUE_NOTE;
     all.extend(found.statements.into_iter().map(|((policy, statement, sid), affected)| {
-        let Affected { named: mut principals, others } = affected;
-        principals.extend((others > 0).then(|| format!("and {others} more")));
+        let AffectedPrincipals { named: mut principals, unlisted } = affected;
+        principals.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
         CorrectedStatement { policy, statement, sid, change, principals }
     }));
     all
@@ -73,14 +73,14 @@ const MAX_NAMES: usize = 100_000;
 /// The affected principals of each statement, by policy, statement number and `Sid`.
 #[derive(Default)]
 struct AffectedStatements {
-    statements: BTreeMap<(String, u32, Option<String>), Affected>,
-    names: usize,
+    statements: BTreeMap<(String, u32, Option<String>), AffectedPrincipals>,
+    listed_count: usize,
 }
 
 #[derive(Default)]
-struct Affected {
+struct AffectedPrincipals {
     named: Vec<String>,
-    others: usize,
+    unlisted: usize,
 }
 
 impl AffectedStatements {
@@ -89,11 +89,11 @@ impl AffectedStatements {
             let statement =
                 (policy.to_owned(), to_proto::statement_number(place), sid.map(str::to_owned));
             let affected = self.statements.entry(statement).or_default();
-            if self.names < MAX_NAMES || affected.named.is_empty() {
+            if self.listed_count < MAX_NAMES || affected.named.is_empty() {
                 affected.named.push(principal.to_owned());
-                self.names += 1;
+                self.listed_count += 1;
             } else {
-                affected.others += 1;
+                affected.unlisted += 1;
             }
         }
     }
@@ -106,7 +106,7 @@ fn cross_account_statements(view: &View, key: &Key, arn: &str) -> Vec<CorrectedS
         policy: arn.to_owned(),
         statement: to_proto::statement_number(place),
         sid: sid.map(str::to_owned),
-        change: OTHER_ACCOUNT,
+        change: CROSS_ACCOUNT_NOTE,
         principals: principals.into_iter().map(|named| principal_name(view, named)).collect(),
     });
     told.collect()

@@ -18,7 +18,7 @@ impl Explainer<'_> {
         maintenance: &Maintenance,
     ) -> Result<proto::ErasureStatusResponse, ExplainError> {
         let id = self.key_id(key)?;
-        let (present, lost) = (self.view.key(&id), self.view.erasures().of(&id));
+        let (present, lost) = (self.view.key(&id), self.view.erasures().last_loss(&id));
         let account = present.map(|key| key.account).or(lost.map(|lost| lost.account));
         let account = account.ok_or_else(|| {
             let text =

@@ -17,7 +17,7 @@ impl Explainer<'_> {
         let mut report = proto::ReportResponse { index: self.view.applied(), ..Default::default() };
         for account in self.view.accounts() {
             let keys = self.view.keys_of(account.id, None);
-            report.open_keys.extend(keys.flat_map(|key| self.open_statements(key)));
+            report.open_keys.extend(keys.flat_map(|key| self.public_statements(key)));
             report.publishing_aliases.extend(self.publishing_aliases(account.id));
             let found = self.access_keys(account, now);
             let (old, root) = (&mut report.old_access_keys, &mut report.root_access_keys);
@@ -41,7 +41,7 @@ impl Explainer<'_> {
 
     fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
         // A development node has no such settings.
-        if self.region.settings.development.is_some() {
+        if self.region.settings.dev_faults.is_some() {
             return Vec::new();
         }
         let settings = self.region.settings.security.unsafe_settings();
@@ -52,7 +52,7 @@ impl Explainer<'_> {
 
     /// Returns the statements of a key policy that let an unknown account use the key. Only the
     /// caller's identity and IP address are simulated.
-    fn open_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
+    fn public_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
         let region = self.region.name().clone();
         let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
         let stranger = self.unknown_account();

@@ -15,7 +15,7 @@ use keystead_types::{AccountId, KeyArn};
 use super::{ExplainError, Explainer};
 
 /// The prefix of condition keys that refer to the encryption context.
-const ENCRYPTION_CONTEXT: &str = "kms:EncryptionContext:";
+const ENCRYPTION_CONTEXT_PREFIX: &str = "kms:EncryptionContext:";
 
 /// Limits on the size of the request context, because `who_can` copies it for every principal.
 const MAX_VALUES: usize = 1000;
@@ -57,7 +57,7 @@ impl<'a> SimulatedRequest<'a> {
         let mut encryption_context = BTreeMap::new();
         let mut given = Vec::<(String, Vec<String>)>::new();
         for proto::ConditionValue { key, value } in &asked.context {
-            if let Some(pair) = strip_prefix_ignore_case(key, ENCRYPTION_CONTEXT) {
+            if let Some(pair) = strip_prefix_ignore_case(key, ENCRYPTION_CONTEXT_PREFIX) {
                 if encryption_context.insert(pair.to_owned(), value.clone()).is_some() {
                     return Err(invalid(format!("{key} has one value only.")));
                 }
@@ -85,7 +85,7 @@ impl<'a> SimulatedRequest<'a> {
         let Explainer { view, region } = *explainer;
         let target = Target::key_or_alias(self.key, self.action.name)
             .with_condition_values(self.action.condition_values.clone())
-            .context(&self.encryption_context);
+            .encryption_context(&self.encryption_context);
         let now = self.simulation.time.max(view.clock());
         let via_service = false;
         let resolver = Resolver { view, region, account, via_service, now };

@@ -10,7 +10,7 @@ pub(super) const GRANT: &str = "grant";
 /// Returns the sources that decided a verdict, such as statements and grants.
 pub(super) fn deciding_sources<'a>(verdict: &Verdict<'a>) -> Vec<By<'a>> {
     match *verdict {
-        Verdict::Allow { by, and } => [Some(by), and].into_iter().flatten().collect(),
+        Verdict::Allow { by, also_by } => [Some(by), also_by].into_iter().flatten().collect(),
         Verdict::ExplicitDeny(statement) => vec![By::Statement(statement)],
         Verdict::ImplicitDeny(_) => Vec::new(),
     }
@@ -52,12 +52,12 @@ fn source(by: &By<'_>) -> proto::Source {
             statement: Some(statement_number(statement.index)),
             sid: statement.sid.map(str::to_owned),
         },
-        By::Grant(id) => named(GRANT, id),
-        By::Root => named("root", ""),
+        By::Grant(id) => named_source(GRANT, id),
+        By::Root => named_source("root", ""),
     }
 }
 
-fn named(kind: &str, name: &str) -> proto::Source {
+fn named_source(kind: &str, name: &str) -> proto::Source {
     proto::Source { kind: kind.to_owned(), name: name.to_owned(), ..proto::Source::default() }
 }
 

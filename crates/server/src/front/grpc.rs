@@ -29,19 +29,19 @@ use super::{Front, add_state_headers, grpc_sts, serialization_error};
 const ERROR_DOMAIN: &str = "keystead";
 
 /// The metadata key that selects the Region if the node serves several.
-const REGION: &str = "keystead-region";
+const REGION_HEADER: &str = "keystead-region";
 
-const ENCODING: &str = "grpc-encoding";
+const ENCODING_HEADER: &str = "grpc-encoding";
 /// The header that lists the accepted encodings.
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
-const TIMEOUT: &str = "grpc-timeout";
+const TIMEOUT_HEADER: &str = "grpc-timeout";
 
 /// The maximum size of an error message. It is sent in headers twice, percent-encoded and in
 /// base64, and clients accept 16 KiB of headers by default.
 const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 
 /// The size of the prefix of each message: a compression flag and the length.
-const FRAME_HEADER: usize = 5;
+const FRAME_HEADER_LEN: usize = 5;
 
 pub(super) async fn serve(
     front: &Front,
@@ -51,15 +51,17 @@ pub(super) async fn serve(
     let HttpRequest { head, context, .. } = &mut request;
     context.credentials = match &info.certified {
         Some(certified) => Credentials::Certificate(certified.clone()),
-        None => {
-            bearer_credentials(&head.headers, context.client.is_secure, front.options.bearer_tokens)
-                .unwrap_or_else(Credentials::Invalid)
-        }
+        None => bearer_credentials(
+            &head.headers,
+            context.client.is_secure,
+            front.options.accept_access_keys,
+        )
+        .unwrap_or_else(Credentials::Invalid),
     };
     let request_id = context.request_id;
     let Reply { result, index, leader } = invoke(front, request).await;
     let mut response = match result.and_then(|message| frame(&message)) {
-        Ok(framed) => message(framed, request_id),
+        Ok(framed) => ok_response(framed, request_id),
         Err(error) => status(&error, Some(request_id)).into_http(),
     };
     add_state_headers(response.headers_mut(), index, leader.as_deref());
@@ -112,9 +114,9 @@ async fn invoke(front: &Front, request: HttpRequest) -> Reply<Bytes> {
     let found = || {
         let invoke =
             front.registry.find(method_of(SERVICE, head.uri.path()).unwrap_or_default())?;
-        let region = match header_text(&head.headers, REGION) {
+        let region = match header_text(&head.headers, REGION_HEADER) {
             None => default,
-            Some(name) => front.region(name).ok_or_else(|| messages::other_region(name))?,
+            Some(name) => front.region(name).ok_or_else(|| messages::wrong_region(name))?,
         };
         Ok((invoke, region, body?))
     };
@@ -131,7 +133,7 @@ fn method_of<'a>(service: &str, path: &'a str) -> Option<&'a str> {
 
 /// Parses `grpc-timeout`: up to eight digits and a unit.
 pub(super) fn deadline(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get(TIMEOUT)?.to_str().ok()?;
+    let text = headers.get(TIMEOUT_HEADER)?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let amount: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
     Some(match unit {
@@ -151,7 +153,7 @@ pub(super) fn request_message(
     headers: &HeaderMap,
     body: Result<Bytes, Error>,
 ) -> Result<Bytes, Error> {
-    if headers.get(ENCODING).is_some_and(|encoding| encoding != "identity") {
+    if headers.get(ENCODING_HEADER).is_some_and(|encoding| encoding != "identity") {
         let text = "Compressed messages are not supported; send them uncompressed.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
     }
@@ -160,7 +162,7 @@ pub(super) fn request_message(
 
 /// Extracts the only message of a body, which is a gRPC Length-Prefixed-Message.
 fn unframe(mut body: Bytes) -> Result<Bytes, Error> {
-    if body.len() < FRAME_HEADER {
+    if body.len() < FRAME_HEADER_LEN {
         return Err(serialization_error("The request holds no message."));
     }
     if body.get_u8() != 0 {
@@ -174,14 +176,14 @@ fn unframe(mut body: Bytes) -> Result<Bytes, Error> {
 
 fn frame(message: &Bytes) -> Result<Bytes, Error> {
     let length = u32::try_from(message.len()).map_err(|_| messages::internal())?;
-    let mut framed = BytesMut::with_capacity(FRAME_HEADER + message.len());
+    let mut framed = BytesMut::with_capacity(FRAME_HEADER_LEN + message.len());
     framed.put_u8(0);
     framed.put_u32(length);
     framed.put_slice(message);
     Ok(framed.freeze())
 }
 
-fn message(framed: Bytes, request_id: RequestId) -> Response<Body> {
+fn ok_response(framed: Bytes, request_id: RequestId) -> Response<Body> {
     let ok = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let body = Full::new(framed).with_trailers(std::future::ready(Some(Ok(ok))));
     let mut response = Response::new(Body::new(body));
@@ -245,7 +247,10 @@ mod tests {
     #[test]
     fn parses_the_grpc_timeout_header() {
         let read = |text: &str| {
-            deadline(&HeaderMap::from_iter([(TIMEOUT.parse().unwrap(), text.parse().unwrap())]))
+            deadline(&HeaderMap::from_iter([(
+                TIMEOUT_HEADER.parse().unwrap(),
+                text.parse().unwrap(),
+            )]))
         };
         for (text, seconds) in [("1S", 1.0), ("2M", 120.0), ("1H", 3600.0), ("250m", 0.25)] {
             assert_eq!(read(text), Some(Duration::from_secs_f64(seconds)), "{text}");

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use http::Response;
 use hyper::body::Incoming;
 use keystead_net::body;
-use keystead_net::listener::CLIENT_WINDOW;
+use keystead_net::listener::CLIENT_WINDOW_BYTES;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tower::ServiceExt;
@@ -16,14 +16,14 @@ use super::{body_error, health};
 use crate::readiness::Readiness;
 
 /// The path prefixes of the standard gRPC services.
-const HEALTH: &str = "/grpc.health.";
-const REFLECTION: &str = "/grpc.reflection.";
+const HEALTH_PREFIX: &str = "/grpc.health.";
+const REFLECTION_PREFIX: &str = "/grpc.reflection.";
 
 /// The maximum size of a health or reflection request, which names a service, symbol or file.
 const MAX_STANDARD_REQUEST_BYTES: usize = 4096;
 
 /// The memory that a stalled reflection call can hold: its requests and a few descriptors.
-const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
+const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW_BYTES as usize;
 
 /// The descriptors of all served services.
 const DESCRIPTORS: [&[u8]; 6] = [
@@ -49,7 +49,7 @@ impl StandardServices {
 
     /// Handles a call for which [`is_standard_service`] returns `true`.
     pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
-        let is_reflection = request.uri().path().starts_with(REFLECTION);
+        let is_reflection = request.uri().path().starts_with(REFLECTION_PREFIX);
         let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
             return status(&body_error(error), None).into_http();
@@ -83,5 +83,6 @@ impl StandardServices {
 /// Returns whether a request is for health or reflection, which read their own bodies.
 pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
     let path = request.uri().path();
-    is_grpc(request.headers()) && (path.starts_with(HEALTH) || path.starts_with(REFLECTION))
+    is_grpc(request.headers())
+        && (path.starts_with(HEALTH_PREFIX) || path.starts_with(REFLECTION_PREFIX))
 }

@@ -19,7 +19,7 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
     let HttpRequest { head, body, mut context } = request;
     let request_id = Some(context.request_id);
     let Some(region) = front.region_or_default(scoped_region(&head.headers)) else {
-        return error(&messages::internal(), request_id);
+        return error_response(&messages::internal(), request_id);
     };
     let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
     let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
@@ -38,14 +38,14 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
             add_common_headers(&mut response, request_id);
             response
         }
-        Err(failure) => error(&failure, request_id),
+        Err(failure) => error_response(&failure, request_id),
     };
     add_state_headers(response.headers_mut(), index, leader.as_deref());
     response
 }
 
 /// Builds an AWS JSON error response.
-pub(super) fn error(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
+pub(super) fn error_response(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = full_response(status, CONTENT_TYPE, error.to_aws_json());

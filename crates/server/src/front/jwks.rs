@@ -34,7 +34,7 @@ pub(super) async fn serve(front: &Front, head: &Parts) -> Response<Body> {
     };
     let set = match published::key_set(&region.server, account).await {
         Ok(set) => set,
-        Err(error) => return json::error(&error, None),
+        Err(error) => return json::error_response(&error, None),
     };
     let mut response = full_response(StatusCode::OK, "application/json", set.to_string().into());
     let headers = response.headers_mut();

@@ -44,7 +44,7 @@ pub use sealed::serve_sealed_until;
 
 /// The largest request body in bytes: the largest legal request is a policy of 128 KiB with tags,
 /// or an attestation document of 256 KiB in base64.
-const MAX_BODY: usize = 1024 * 1024;
+const MAX_BODY_BYTES: usize = 1024 * 1024;
 
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,9 +53,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FrontOptions {
     /// Accept gRPC calls with `authorization: Bearer ACCESS_KEY:SECRET`.
-    pub bearer_tokens: bool,
+    pub accept_access_keys: bool,
     /// Reject requests that a browser sent on behalf of a page.
-    pub refuse_origin: bool,
+    pub reject_browsers: bool,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
 }
@@ -150,8 +150,9 @@ impl Service for Front {
                 {
                     return Box::pin(self.grpc.serve(request)).await;
                 }
-                let body =
-                    body::read(&mut request, MAX_BODY, BODY_TIMEOUT).await.map_err(body_error);
+                let body = body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT)
+                    .await
+                    .map_err(body_error);
                 let permit = info.permits.clone().acquire_owned().await;
                 let answering = async move {
                     let _permit = permit;
@@ -179,7 +180,7 @@ impl Service for Front {
 
 impl Front {
     fn is_blocked_browser_request(&self, headers: &HeaderMap) -> bool {
-        self.options.refuse_origin && browser::may_be_from_page(headers)
+        self.options.reject_browsers && browser::may_be_from_page(headers)
     }
 
     async fn route(
@@ -213,7 +214,7 @@ impl Front {
             (Route::Grpc, Err(error)) => grpc::status(&error, None).into_http(),
             (Route::Query, Ok(request)) => query::serve(self, request).await,
             (_, Ok(request)) => json::serve(self, request).await,
-            (_, Err(error)) => json::error(&error, None),
+            (_, Err(error)) => json::error_response(&error, None),
         }
     }
 }
@@ -223,7 +224,7 @@ fn body_error(error: BodyError) -> Error {
         BodyError::TooLarge => {
             Error::new(ErrorCode::RequestEntityTooLarge, "The request is larger than 1 MiB.")
         }
-        BodyError::Broken => serialization_error("The request body could not be read."),
+        BodyError::ReadFailed => serialization_error("The request body could not be read."),
         BodyError::TimedOut => serialization_error("The request body did not arrive in time."),
         BodyError::NoMemory => {
             let text = "The node's memory for large requests is used up. Try again.";

@@ -18,7 +18,7 @@ use super::{Front, add_common_headers, full_response};
 
 pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body> {
     let HttpRequest { head, body, mut context } = request;
-    let (request_id, format) = (context.request_id, format(&head.headers));
+    let (request_id, format) = (context.request_id, response_format(&head.headers));
     let (form, presigned) = match parse_form(&head, body.as_ref()) {
         Ok((form, presigned)) => (Ok(form), presigned),
         Err(fault) => (Err(fault), None),
@@ -40,8 +40,7 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
         Ok(body) => respond(StatusCode::OK, format, body, Some(request_id)),
         Err(fault) => fault_response(service, format, &fault, Some(request_id)),
     };
-    if front.default_region().is_some_and(|region| token_proof::clients_should_send(&region.server))
-    {
+    if front.default_region().is_some_and(|region| token_proof::is_expected(&region.server)) {
         response.headers_mut().insert(token_proof::HEADER, HeaderValue::from_static("true"));
     }
     response
@@ -65,7 +64,7 @@ fn parse_form(
     Ok((form, presigned))
 }
 
-fn format(headers: &HeaderMap) -> Format {
+fn response_format(headers: &HeaderMap) -> Format {
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     let accepted = accepted.unwrap_or_default();
     let is_json = accepted.contains("application/json") && !accepted.contains("xml");
@@ -79,7 +78,7 @@ pub(super) fn unavailable(
     request_id: Option<RequestId>,
 ) -> Response<Body> {
     let service = Service::of(scoped_service(headers), "");
-    fault_response(service, format(headers), &error.into(), request_id)
+    fault_response(service, response_format(headers), &error.into(), request_id)
 }
 
 fn fault_response(

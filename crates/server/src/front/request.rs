@@ -9,7 +9,7 @@ use http::request::Parts;
 use keystead_access::context::{ClientInfo, Invocation, RequestContext};
 use keystead_api::Error;
 use keystead_audit::{AsText, TlsDetails};
-use keystead_net::client_certificate::{self, Certified};
+use keystead_net::client_certificate::{self, CertIdentity};
 use keystead_net::proxies::Proxies;
 use keystead_region::throttle::Connection;
 use keystead_telemetry::{RequestTrace, TRACEPARENT_HEADER};
@@ -31,7 +31,7 @@ pub struct ConnectionInfo {
     peer: IpAddr,
     tls: Option<TlsDetails>,
     /// The identity in the client certificate, if there is one.
-    pub(super) certified: Option<Certified>,
+    pub(super) certified: Option<CertIdentity>,
     pub(super) connection: Arc<Connection>,
     pub(super) permits: Arc<Semaphore>,
 }
@@ -43,7 +43,7 @@ impl ConnectionInfo {
             cipher_suite: iana_name(session.negotiated_cipher_suite().map(|suite| suite.suite())),
         });
         let certificate = session.and_then(|session| session.peer_certificates()?.first());
-        let certified = certificate.and_then(client_certificate::certified);
+        let certified = certificate.and_then(client_certificate::identity);
         let permits = Arc::new(Semaphore::new(MAX_REQUESTS_PER_CONNECTION));
         Self { peer, tls, certified, connection: Connection::new(peer), permits }
     }

@@ -25,14 +25,14 @@ impl Service for SealedService {
 
     fn answer(self: Arc<Self>, request: Request<Incoming>, (): ()) -> ResponseFuture {
         Box::pin(async move {
-            let (headers, error) = (request.headers(), messages::sealed());
+            let (headers, error) = (request.headers(), messages::node_sealed());
             let id = random::bytes().ok().map(RequestId::from_random);
             if is_grpc(headers) {
                 grpc::status(&error, id).into_http()
             } else if is_form(headers) {
                 query::unavailable(headers, error, id)
             } else {
-                json::error(&error, id)
+                json::error_response(&error, id)
             }
         })
     }

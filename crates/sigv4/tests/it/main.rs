@@ -20,7 +20,7 @@ const EMPTY_HASH: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca49599
 
 /// A request that owns its parts, so that a test can change them.
 #[derive(Clone)]
-struct Message {
+struct TestRequest {
     method: String,
     path: String,
     query: String,
@@ -29,7 +29,7 @@ struct Message {
     body: Vec<u8>,
 }
 
-impl Message {
+impl TestRequest {
     /// Returns a KMS request that Keystead's own signer has signed.
     fn kms() -> Self {
         let mut message = Self::unsigned();
@@ -91,7 +91,7 @@ impl Message {
     }
 
     /// Replaces a part of the `Authorization` header.
-    fn edit(&mut self, from: &str, to: &str) -> &mut Self {
+    fn edit_auth(&mut self, from: &str, to: &str) -> &mut Self {
         let old = self.headers["authorization"].to_str().unwrap();
         assert!(old.contains(from), "{from} in {old}");
         let new = old.replace(from, to);
@@ -99,13 +99,13 @@ impl Message {
     }
 
     /// Verifies the request for KMS in us-east-1 at the suite's time.
-    fn verdict(&self) -> Result<(), Rejection> {
-        self.verdict_at(SUITE_TIME)
+    fn verify(&self) -> Result<(), Rejection> {
+        self.verify_at(SUITE_TIME)
     }
 
-    fn verdict_at(&self, now: UnixMillis) -> Result<(), Rejection> {
+    fn verify_at(&self, now: UnixMillis) -> Result<(), Rejection> {
         let authorization = parse(&self.request())?;
-        let key = derive(&authorization, SECRET);
+        let key = signing_key(&authorization, SECRET);
         verify(
             &self.request(),
             &authorization,
@@ -117,47 +117,47 @@ impl Message {
 
     /// Returns the JSON error code and the message of the rejection.
     fn refusal(&self) -> (&'static str, String) {
-        let rejection = self.verdict().unwrap_err();
+        let rejection = self.verify().unwrap_err();
         (rejection.codes().json, rejection.to_string())
     }
 }
 
-fn derive(authorization: &Authorization<'_>, secret: &str) -> SigningKey {
+fn signing_key(authorization: &Authorization<'_>, secret: &str) -> SigningKey {
     let Authorization { scope_date, region, service, .. } = authorization;
     SigningKey::derive(secret, scope_date, region, service)
 }
 
 #[test]
 fn validly_signed_requests_are_accepted() {
-    assert_eq!(Message::kms().verdict(), Ok(()));
+    assert_eq!(TestRequest::kms().verify(), Ok(()));
 
-    let mut commas_without_spaces = Message::kms();
-    commas_without_spaces.edit(", ", ",");
-    assert_eq!(commas_without_spaces.verdict(), Ok(()));
+    let mut commas_without_spaces = TestRequest::kms();
+    commas_without_spaces.edit_auth(", ", ",");
+    assert_eq!(commas_without_spaces.verify(), Ok(()));
 
-    let mut unsigned_headers_of_no_weight = Message::kms();
+    let mut unsigned_headers_of_no_weight = TestRequest::kms();
     unsigned_headers_of_no_weight
         .set("user-agent", "another")
         .set("x-amzn-trace-id", "Root=1")
         .set("amz-sdk-request", "attempt=2");
-    assert_eq!(unsigned_headers_of_no_weight.verdict(), Ok(()));
+    assert_eq!(unsigned_headers_of_no_weight.verify(), Ok(()));
 }
 
 #[test]
 fn http2_authority_overrides_the_host_header() {
-    let mut message = Message::kms();
+    let mut message = TestRequest::kms();
     message.headers.remove("host");
     message.authority = Some("localhost:9470".into());
-    assert_eq!(message.verdict(), Ok(()));
+    assert_eq!(message.verify(), Ok(()));
     message.set("host", "other.example");
-    assert_eq!(message.verdict(), Ok(()));
+    assert_eq!(message.verify(), Ok(()));
     message.authority = Some("other.example".into());
-    assert_eq!(message.verdict(), Err(Rejection::SignatureMismatch));
+    assert_eq!(message.verify(), Err(Rejection::SignatureMismatch));
 }
 
 #[test]
 fn date_header_is_accepted_only_if_signed() {
-    let mut message = Message::unsigned();
+    let mut message = TestRequest::unsigned();
     message.set("date", "Sun, 30 Aug 2015 12:36:00 GMT");
     let names = ["content-type", "date", "host", "x-amz-target"];
     let scope = "20150830/us-east-1/kms/aws4_request";
@@ -171,25 +171,25 @@ fn date_header_is_accepted_only_if_signed() {
     message.body.clear();
     let canonical =
         canonical_request(&message.request(), &names, EMPTY_HASH, PathRule::Normalized).unwrap();
-    let text = string_to_sign(&AmzDate::now(SUITE_TIME), scope, &canonical);
+    let text = string_to_sign(&AmzDate::at(SUITE_TIME), scope, &canonical);
     let key = SigningKey::derive(SECRET, "20150830", "us-east-1", "kms");
     message.set("authorization", &authorization(&names, &key.sign(text.as_bytes())));
-    assert_eq!(message.verdict(), Ok(()));
+    assert_eq!(message.verify(), Ok(()));
 
     message.set("authorization", &authorization(&["content-type", "host", "x-amz-target"], "0"));
-    assert_eq!(message.verdict(), Err(Rejection::HeaderNotSigned("date".into())));
+    assert_eq!(message.verify(), Err(Rejection::HeaderNotSigned("date".into())));
 }
 
 #[test]
 fn clock_skew_is_limited_to_five_minutes() {
-    let message = Message::kms();
+    let message = TestRequest::kms();
     let minutes = |count: u64| count * 60_000;
     let (earliest, latest) = (SUITE_TIME.0 - minutes(5), SUITE_TIME.0 + minutes(5));
     for now in [earliest, latest, latest + 999] {
-        assert_eq!(message.verdict_at(UnixMillis(now)), Ok(()), "{now}");
+        assert_eq!(message.verify_at(UnixMillis(now)), Ok(()), "{now}");
     }
     let refusal = |now: u64| {
-        let rejection = message.verdict_at(UnixMillis(now)).unwrap_err();
+        let rejection = message.verify_at(UnixMillis(now)).unwrap_err();
         assert_eq!(rejection.codes().json, "InvalidSignatureException");
         assert_eq!(rejection.codes().query, "SignatureDoesNotMatch");
         rejection.to_string()
@@ -211,7 +211,7 @@ fn clock_skew_is_limited_to_five_minutes() {
 #[test]
 fn wrong_credential_scope_is_rejected() {
     let scoped = |region: &str, service: &str| {
-        let mut message = Message::unsigned();
+        let mut message = TestRequest::unsigned();
         message.sign("AKIDEXAMPLE", None, region, service, SUITE_TIME);
         message.refusal()
     };
@@ -225,11 +225,11 @@ fn wrong_credential_scope_is_rejected() {
         invalid("Credential should be scoped to correct service: 'kms'.")
     );
     assert_eq!(
-        Message::kms().edit("aws4_request", "aws5_request").refusal(),
+        TestRequest::kms().edit_auth("aws4_request", "aws5_request").refusal(),
         invalid("Credential should be scoped with a valid terminator: 'aws4_request'.")
     );
     assert_eq!(
-        Message::kms().edit("/20150830/", "/20150829/").refusal(),
+        TestRequest::kms().edit_auth("/20150830/", "/20150829/").refusal(),
         invalid(
             "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from \
              HTTP: '20150829' != '20150830', from '20150830T123600Z'."
@@ -239,7 +239,7 @@ fn wrong_credential_scope_is_rejected() {
 
 #[test]
 fn request_modified_after_signing_is_rejected() {
-    let changes: [fn(&mut Message); 9] = [
+    let changes: [fn(&mut TestRequest); 9] = [
         |message| message.body[0] ^= 1,
         |message| message.body.clear(),
         |message| message.method = "GET".into(),
@@ -254,18 +254,18 @@ fn request_modified_after_signing_is_rejected() {
         },
     ];
     for (index, change) in changes.into_iter().enumerate() {
-        let mut message = Message::kms();
+        let mut message = TestRequest::kms();
         change(&mut message);
-        assert_eq!(message.verdict(), Err(Rejection::SignatureMismatch), "change {index}");
+        assert_eq!(message.verify(), Err(Rejection::SignatureMismatch), "change {index}");
     }
 }
 
 #[test]
 fn wrong_secret_causes_a_signature_mismatch() {
-    let message = Message::kms();
+    let message = TestRequest::kms();
     let request = message.request();
     let authorization = parse(&request).unwrap();
-    let other = derive(&authorization, "another secret");
+    let other = signing_key(&authorization, "another secret");
     let expect = ExpectedScope::new(&["us-east-1"], &["kms"]);
     let rejection = verify(&request, &authorization, &other, SUITE_TIME, &expect).unwrap_err();
     assert_eq!(rejection.codes().json, "InvalidSignatureException");
@@ -280,23 +280,23 @@ fn wrong_secret_causes_a_signature_mismatch() {
 
 #[test]
 fn truncated_extended_and_malformed_signatures_are_rejected() {
-    let message = Message::kms();
+    let message = TestRequest::kms();
     let right = parse(&message.request()).unwrap().signature.to_owned();
     let longer = format!("{right}0");
     for wrong in ["0", &right[..63], &longer, &right.to_uppercase(), &"0".repeat(64)] {
         let mut changed = message.clone();
-        changed.edit(&right, wrong);
-        assert_eq!(changed.verdict(), Err(Rejection::SignatureMismatch), "{wrong}");
+        changed.edit_auth(&right, wrong);
+        assert_eq!(changed.verify(), Err(Rejection::SignatureMismatch), "{wrong}");
     }
     let mut unreadable = message;
     unreadable.headers.insert("authorization", HeaderValue::from_bytes(b"\xdc").unwrap());
-    assert_eq!(unreadable.verdict(), Err(Rejection::UnreadableHeader("authorization")));
+    assert_eq!(unreadable.verify(), Err(Rejection::UnreadableHeader("authorization")));
 }
 
 #[test]
 fn host_date_and_target_headers_must_be_signed() {
     let without = |list: &str| {
-        Message::kms().edit("content-type;host;x-amz-date;x-amz-target", list).refusal()
+        TestRequest::kms().edit_auth("content-type;host;x-amz-date;x-amz-target", list).refusal()
     };
     let invalid = |text: &str| ("InvalidSignatureException", text.to_owned());
     assert_eq!(
@@ -320,11 +320,11 @@ fn host_date_and_target_headers_must_be_signed() {
 #[test]
 fn content_sha256_header_must_match_the_body() {
     let declared = |hash: &str| {
-        let mut message = Message::unsigned();
+        let mut message = TestRequest::unsigned();
         message.body.clear();
         message.set("x-amz-content-sha256", hash);
         message.sign("AKIDEXAMPLE", None, "us-east-1", "kms", SUITE_TIME);
-        message.verdict()
+        message.verify()
     };
     assert_eq!(declared(EMPTY_HASH), Ok(()));
     assert_eq!(declared(&EMPTY_HASH.replace('e', "f")), Err(Rejection::ContentHashMismatch));
@@ -337,16 +337,16 @@ fn content_sha256_header_must_match_the_body() {
 fn session_token_is_required_for_temporary_keys_and_else_rejected() {
     let refusal = Err(Rejection::InvalidToken);
     let signed = |key: &str, token: Option<&str>| {
-        let mut message = Message::unsigned();
+        let mut message = TestRequest::unsigned();
         message.sign(key, token, "us-east-1", "kms", SUITE_TIME);
         message
     };
-    assert_eq!(signed("AKIAIOSFODNN7EXAMPLE", Some("token")).verdict(), refusal);
-    assert_eq!(signed("ASIAIOSFODNN7EXAMPLE", None).verdict(), refusal);
-    assert_eq!(signed("AKIAIOSFODNN7EXAMPLE", None).verdict(), Ok(()));
+    assert_eq!(signed("AKIAIOSFODNN7EXAMPLE", Some("token")).verify(), refusal);
+    assert_eq!(signed("ASIAIOSFODNN7EXAMPLE", None).verify(), refusal);
+    assert_eq!(signed("AKIAIOSFODNN7EXAMPLE", None).verify(), Ok(()));
 
     let with_token = signed("ASIAIOSFODNN7EXAMPLE", Some("token"));
-    assert_eq!(with_token.verdict(), Ok(()));
+    assert_eq!(with_token.verify(), Ok(()));
     let request = with_token.request();
     let authorization = parse(&request).unwrap();
     assert_eq!(authorization.session_token, Some("token"));
@@ -362,20 +362,20 @@ fn session_token_is_required_for_temporary_keys_and_else_rejected() {
 #[test]
 fn unsigned_and_presigned_requests_are_rejected() {
     assert_eq!(
-        Message::unsigned().refusal(),
+        TestRequest::unsigned().refusal(),
         ("MissingAuthenticationTokenException", "Missing Authentication Token".into())
     );
-    let mut presigned = Message::unsigned();
+    let mut presigned = TestRequest::unsigned();
     presigned.query = "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Signature=0".into();
-    assert_eq!(presigned.verdict(), Err(Rejection::Presigned));
-    let mut both = Message::kms();
+    assert_eq!(presigned.verify(), Err(Rejection::Presigned));
+    let mut both = TestRequest::kms();
     both.query = presigned.query;
-    assert_eq!(both.verdict(), Err(Rejection::Presigned));
+    assert_eq!(both.verify(), Err(Rejection::Presigned));
 }
 
 #[test]
 fn malformed_authorization_header_returns_a_specific_error() {
-    let refusal = |header: &str| Message::kms().set("authorization", header).refusal();
+    let refusal = |header: &str| TestRequest::kms().set("authorization", header).refusal();
     let incomplete = |text: &str| ("IncompleteSignatureException", text.to_owned());
     assert_eq!(
         refusal("AWS4-HMAC-SHA256 Credential"),
@@ -397,7 +397,7 @@ fn malformed_authorization_header_returns_a_specific_error() {
         )
     );
     let unexpected = "Authorization header has a repeated or unknown parameter: ";
-    let edited = |from: &str, to: &str| Message::kms().edit(from, to).refusal();
+    let edited = |from: &str, to: &str| TestRequest::kms().edit_auth(from, to).refusal();
     assert_eq!(
         edited("Signature=", "Signature=0, Signature="),
         incomplete(&format!("{unexpected}'Signature'."))
@@ -415,18 +415,18 @@ fn malformed_authorization_header_returns_a_specific_error() {
 #[test]
 fn duplicate_authentication_headers_are_rejected() {
     for name in ["authorization", "host", "x-amz-date", "x-amz-security-token"] {
-        let mut message = Message::unsigned();
+        let mut message = TestRequest::unsigned();
         message.sign("ASIAEXAMPLE", Some("token"), "us-east-1", "kms", SUITE_TIME);
         let copy = message.headers[name].clone();
         message.headers.append(name, copy);
-        assert_eq!(message.verdict(), Err(Rejection::RepeatedHeader(name)));
+        assert_eq!(message.verify(), Err(Rejection::RepeatedHeader(name)));
         assert_eq!(message.refusal().0, "IncompleteSignatureException");
     }
 }
 
 #[test]
 fn missing_or_malformed_date_is_rejected() {
-    let mut message = Message::kms();
+    let mut message = TestRequest::kms();
     message.set("x-amz-date", "2015-08-30T12:36:00Z");
     assert_eq!(
         message.refusal(),
@@ -439,7 +439,7 @@ fn missing_or_malformed_date_is_rejected() {
     );
     message.headers.remove("x-amz-date");
     message.headers.insert(header::DATE, HeaderValue::from_static("yesterday"));
-    assert_eq!(message.verdict(), Err(Rejection::MalformedDate("yesterday".into())));
+    assert_eq!(message.verify(), Err(Rejection::MalformedDate("yesterday".into())));
     message.headers.remove("date");
     assert_eq!(
         message.refusal().1,
@@ -450,7 +450,7 @@ fn missing_or_malformed_date_is_rejected() {
 #[test]
 fn signed_headers_list_must_be_canonical_and_bounded() {
     let signed = |list: &str| {
-        Message::kms().edit("content-type;host;x-amz-date;x-amz-target", list).verdict()
+        TestRequest::kms().edit_auth("content-type;host;x-amz-date;x-amz-target", list).verify()
     };
     let malformed = Err(Rejection::MalformedSignedHeaders);
     assert_eq!(signed("host;content-type;x-amz-date;x-amz-target"), malformed);
@@ -470,16 +470,16 @@ fn signed_headers_list_must_be_canonical_and_bounded() {
 
 #[test]
 fn errors_are_reported_in_the_documented_order() {
-    let mut message = Message::unsigned();
+    let mut message = TestRequest::unsigned();
     message.sign("AKIAEXAMPLE", Some("token"), "eu-west-1", "s3", UnixMillis(0));
     message.body.clear();
-    assert_eq!(message.verdict(), Err(Rejection::WrongRegion));
-    message.edit("eu-west-1", "us-east-1");
-    assert_eq!(message.verdict(), Err(Rejection::WrongService(vec!["kms".into()])));
-    message.edit("/s3/", "/kms/");
-    assert!(matches!(message.verdict(), Err(Rejection::Expired { .. })));
-    message.set("x-amz-date", "20150830T123600Z").edit("/19700101/", "/20150830/");
-    assert_eq!(message.verdict(), Err(Rejection::InvalidToken));
-    message.edit("AKIA", "ASIA");
-    assert_eq!(message.verdict(), Err(Rejection::SignatureMismatch));
+    assert_eq!(message.verify(), Err(Rejection::WrongRegion));
+    message.edit_auth("eu-west-1", "us-east-1");
+    assert_eq!(message.verify(), Err(Rejection::WrongService(vec!["kms".into()])));
+    message.edit_auth("/s3/", "/kms/");
+    assert!(matches!(message.verify(), Err(Rejection::Expired { .. })));
+    message.set("x-amz-date", "20150830T123600Z").edit_auth("/19700101/", "/20150830/");
+    assert_eq!(message.verify(), Err(Rejection::InvalidToken));
+    message.edit_auth("AKIA", "ASIA");
+    assert_eq!(message.verify(), Err(Rejection::SignatureMismatch));
 }

@@ -12,13 +12,13 @@ use keystead_sigv4::{
 };
 use keystead_types::UnixMillis;
 
-use super::{EMPTY_HASH, Message, SECRET, derive};
+use super::{EMPTY_HASH, SECRET, TestRequest, signing_key};
 
 /// One test vector of the suite.
 struct Case {
     name: String,
     folder: PathBuf,
-    message: Message,
+    message: TestRequest,
     path_rule: PathRule,
     secret: &'static str,
 }
@@ -50,7 +50,7 @@ impl Case {
 
 /// Reads a request as the suite writes it: the path may hold raw spaces, and a line that
 /// begins with a space continues the header before it.
-fn message(text: &str) -> Message {
+fn message(text: &str) -> TestRequest {
     let (head, body) = text.split_once("\n\n").unwrap_or((text, ""));
     let mut lines = head.lines();
     let (method, target) = lines.next().unwrap().split_once(' ').unwrap();
@@ -77,7 +77,7 @@ fn message(text: &str) -> Message {
             HeaderValue::from_str(value.trim()).unwrap(),
         );
     }
-    Message {
+    TestRequest {
         method: method.into(),
         path: path.into(),
         query: query.into(),
@@ -106,7 +106,7 @@ fn body_hash(case: &Case) -> String {
     }
 }
 
-fn canonical(case: &Case, message: &Message) -> String {
+fn canonical(case: &Case, message: &TestRequest) -> String {
     let request = message.request();
     let authorization = parse(&request).unwrap();
     let names = &authorization.signed_headers;
@@ -140,7 +140,7 @@ fn strings_to_sign_and_signatures_match_the_suite() {
             assert_eq!(text, expected, "{}", case.name);
             *compared.get_mut("strings").unwrap() += 1;
         }
-        let signature = derive(&authorization, case.secret).sign(text.as_bytes());
+        let signature = signing_key(&authorization, case.secret).sign(text.as_bytes());
         assert_eq!(signature, authorization.signature, "{}", case.name);
         *compared.get_mut("signatures").unwrap() += 1;
         if let Some(expected) = case.file("header-signature.txt") {
@@ -160,7 +160,7 @@ fn verifier_accepts_all_cases_except_the_unsigned_token() {
         let services = [authorization.service];
         let mut expect = ExpectedScope::new(&regions, &services);
         expect.path = case.path_rule;
-        let key = derive(&authorization, case.secret);
+        let key = signing_key(&authorization, case.secret);
         let now = UnixMillis(u64::try_from(authorization.date.seconds).unwrap() * 1000);
         let verdict = verify(&request, &authorization, &key, now, &expect);
         let expected = match case.name.as_str() {

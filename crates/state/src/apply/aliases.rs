@@ -15,7 +15,7 @@ pub(super) fn create(
     op: &proto::CreateAlias,
 ) -> OpResult {
     let (account, name) = owner_and_name(op.account, &op.name)?;
-    let target = target(next, at, quotas, account, op.target.as_ref())?;
+    let target = new_target(next, at, quotas, account, op.target.as_ref())?;
     if next.view.alias(account, &name).is_some() {
         return Err(Reason::AliasExists.into());
     }
@@ -39,7 +39,7 @@ pub(super) fn update(
         refuse_pending_deletion(&old)?;
         old.id
     } else {
-        let new = target(next, at, quotas, account, op.target.as_ref())?;
+        let new = new_target(next, at, quotas, account, op.target.as_ref())?;
         if old.usage != new.usage || key_type(&old) != key_type(&new) {
             return Err(Reason::AliasTargetMismatch.into());
         }
@@ -72,7 +72,7 @@ fn target_of(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refus
 
 /// Returns the new target of an alias: a key in the same account that is not pending deletion and
 /// is below its alias quota.
-fn target(
+fn new_target(
     next: &Transition<'_>,
     at: u64,
     quotas: Quotas,

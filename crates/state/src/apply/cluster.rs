@@ -58,14 +58,14 @@ pub(super) fn create_authority(next: &mut Transition<'_>, op: &proto::CreateAuth
     }
     let (certificate, sealed_key) = (op.certificate.clone(), op.sealed_key.clone());
     let created = next.view.clock;
-    let (step, next_one, former) = (0, None, None);
+    let (step, next_one, previous) = (0, None, None);
     next.put_authority(Authority {
         certificate,
         sealed_key,
         created,
         step,
         next: next_one,
-        former,
+        previous,
     });
     Ok(done())
 }
@@ -76,7 +76,7 @@ pub(super) fn rotate_authority(next: &mut Transition<'_>, op: &proto::RotateAuth
     if op.certificate.is_empty() || op.sealed_key.is_empty() {
         return Err(Reason::Malformed.into());
     }
-    if !authority.is_changing() {
+    if !authority.is_rotating() {
         let new = Some((op.certificate.clone(), op.sealed_key.clone()));
         let step = authority.step + 1;
         next.put_authority(Authority { step, next: new, ..authority.clone() });
@@ -90,16 +90,16 @@ pub(super) fn advance_authority(
     op: &proto::AdvanceAuthority,
 ) -> OpResult {
     let authority = next.view.authority().ok_or(Reason::NotInitialised)?;
-    if authority.step != op.step || !authority.is_changing() {
+    if authority.step != op.step || !authority.is_rotating() {
         return Ok(done());
     }
     let step = authority.step + 1;
     let advanced = match authority.next.clone() {
         Some((certificate, sealed_key)) => {
-            let (created, former) = (next.view.clock, Some(authority.certificate.clone()));
-            Authority { certificate, sealed_key, created, step, next: None, former }
+            let (created, previous) = (next.view.clock, Some(authority.certificate.clone()));
+            Authority { certificate, sealed_key, created, step, next: None, previous }
         }
-        None => Authority { step, former: None, ..authority.clone() },
+        None => Authority { step, previous: None, ..authority.clone() },
     };
     next.put_authority(advanced);
     Ok(done())

@@ -28,12 +28,14 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpR
 /// Removes expired records of lost key material, and reports that cover no remaining record.
 fn prune_expired(next: &mut Transition<'_>) {
     let clock = next.view.clock;
-    let lost = next.view.erasures().after(0);
+    let lost = next.view.erasures().lost_after(0);
     let old = lost.take_while(|lost| lost.at.plus(LOST_MATERIAL_RETENTION_MS) <= clock);
     let old: Vec<KeyId> = old.take(MAX_PRUNED_PER_COMMAND).map(|lost| lost.key).collect();
     old.iter().for_each(|key| next.remove_lost_material(key));
 
-    let Some(first) = next.view.erasures().after(0).next().map(|lost| lost.index) else { return };
+    let Some(first) = next.view.erasures().lost_after(0).next().map(|lost| lost.index) else {
+        return;
+    };
     let reported = next.view.erasures().reports();
     let useless: Vec<ErasureReport> =
         reported.filter(|reported| reported.through < first).collect();

@@ -15,7 +15,7 @@ const MAX_PRUNED_PER_COMMAND: usize = 4;
 /// pruned, so that a wrong clock on a node cannot allow a replay.
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordForwarded) -> OpResult {
     let digest = op.digest.as_slice().try_into().map_err(|_| Reason::Malformed)?;
-    let forwarding = ForwardedCall { signed: UnixMillis(op.signed_ms), digest };
+    let forwarding = ForwardedCall { signed_at: UnixMillis(op.signed_ms), digest };
     if is_expired(next, forwarding) || next.view.forwarded.contains(&forwarding) {
         return Err(Reason::AlreadyForwarded.into());
     }
@@ -38,5 +38,5 @@ fn prune_expired(next: &mut Transition<'_>) {
 }
 
 fn is_expired(next: &Transition<'_>, forwarding: ForwardedCall) -> bool {
-    forwarding.signed.plus(FORWARDED_RETENTION_MS) <= next.view.clock
+    forwarding.signed_at.plus(FORWARDED_RETENTION_MS) <= next.view.clock
 }

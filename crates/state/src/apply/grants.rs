@@ -58,7 +58,7 @@ fn find_equivalent(next: &Transition<'_>, grant: &Grant) -> Option<keystead_type
     if grant.name.is_empty() {
         return None;
     }
-    let grantee = grant.grantee.key();
+    let grantee = grant.grantee.lookup_key();
     let mut others = next.view.grants_to(grant.key, &grantee);
     others.find(|other| other.is_equivalent(grant)).map(|other| other.id)
 }

@@ -27,7 +27,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         ImportIntent::New => true,
         ImportIntent::Existing => false,
     };
-    if new && key.has_successor() {
+    if new && key.awaits_take_over() {
         // The Region that is taking over as the primary would not receive the new key material.
         return Err(Reason::KeyUpdating.into());
     }
@@ -37,14 +37,14 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
     }
     match known {
         Some(place) if !new => reimport(&mut key.materials[place], material, op.description_given),
-        None if new => add(&mut key, material)?,
+        None if new => add_material(&mut key, material)?,
         _ => return Err(Reason::MaterialMismatch.into()),
     }
     if key.state == KeyState::PendingImport && key.has_all_material() {
         key.state = KeyState::Enabled;
     }
     // If there are replicas, the key cannot rotate to the key material until they have imported it.
-    next.update_spreading(&mut key);
+    next.update_propagation(&mut key);
     next.put_key(key);
     Ok(OutcomeResult::MaterialImported(proto::MaterialImported { material_id }))
 }
@@ -52,7 +52,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMaterial) -> OpResult {
     let mut key = imported_key(next, at, op.key.as_ref())?;
     let material = match op.material_id.as_slice() {
-        [] => key.current(),
+        [] => key.current_material(),
         id => {
             let id = MaterialId::new(id.try_into().map_err(|_| Reason::Malformed)?);
             let named = key.materials.iter().find(|material| material.id == id);
@@ -130,7 +130,7 @@ fn reimport(known: &mut Material, again: Material, described: bool) {
 }
 
 /// Adds key material. A key's first material is current at once; later ones await a rotation.
-fn add(key: &mut Key, material: Material) -> Result<(), Reason> {
+fn add_material(key: &mut Key, material: Material) -> Result<(), Reason> {
     let mut materials = key.materials.to_vec();
     if materials.is_empty() {
         key.current_material = Some(0);

@@ -38,7 +38,7 @@ pub(super) fn set_connection(next: &mut Transition<'_>, op: &proto::SetConnectio
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteKeyStore) -> OpResult {
     key_store_unless_stale(next, at, &op.id)?;
-    if next.view.key_stores().any_key(&op.id).is_some() {
+    if next.view.key_stores().any_key_name(&op.id).is_some() {
         return Err(Reason::KeyStoreHasKeys.into());
     }
     next.remove_key_store(&op.id);
@@ -56,7 +56,7 @@ pub(super) fn check_new_key(
     if store.account != account || store.connection != Connection::Connected {
         return Err(Reason::Malformed.into());
     }
-    match next.view.key_stores().keys.contains(&key.entry()) {
+    match next.view.key_stores().keys.contains(&key.index_entry()) {
         true => Err(Reason::ExternalKeyInUse.into()),
         false => Ok(()),
     }
@@ -76,7 +76,7 @@ fn put(next: &mut Transition<'_>, record: KeyStoreRecord) -> OpResult {
     let record = KeyStoreRecord { revision: next.index(), ..record };
     let store = KeyStore::from_record(record).ok_or(Reason::Malformed)?;
     let others = next.view.key_stores().all().filter(|other| other.id != store.id);
-    if let Some(reason) = others.filter_map(|other| conflict(&store, other)).min() {
+    if let Some(reason) = others.filter_map(|other| conflict_reason(&store, other)).min() {
         return Err(reason.into());
     }
     next.put_key_store(store);
@@ -84,7 +84,7 @@ fn put(next: &mut Transition<'_>, record: KeyStoreRecord) -> OpResult {
 }
 
 /// Returns why two key stores cannot coexist. As in AWS, only stores of one account conflict.
-fn conflict(one: &KeyStore, other: &KeyStore) -> Option<Reason> {
+fn conflict_reason(one: &KeyStore, other: &KeyStore) -> Option<Reason> {
     if one.account != other.account {
         return None;
     }

@@ -6,7 +6,7 @@ use keystead_types::{
 
 use super::{OpResult, customer_key_unless_stale, done, key_id, key_stores, policies, regions};
 use crate::apply::refuse_pending_deletion;
-use crate::model::{FamilySecret, Key, MultiRegion};
+use crate::model::{Key, MultiRegion, RelatedSecret};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
@@ -58,11 +58,11 @@ pub(super) fn create(
     let origin = code(op.origin, Origin::from_code).ok_or(Reason::Malformed)?;
     let spec = code(op.spec, KeySpec::from_code).ok_or(Reason::Malformed)?;
     let usage = code(op.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?;
-    let family = FamilySecret::read(&op.family).ok_or(Reason::Malformed)?;
-    let relatives = || Box::new(MultiRegion::new_primary(region, family));
+    let family = RelatedSecret::read(&op.family).ok_or(Reason::Malformed)?;
+    let related = || Box::new(MultiRegion::new_primary(region, family));
     let policy = match given {
-        Some(policy) => next.share_policy(policy),
-        None => next.policy(&op.policy),
+        Some(policy) => next.intern_policy(policy),
+        None => next.intern_text(&op.policy),
     };
     let key = Key {
         id,
@@ -78,10 +78,10 @@ pub(super) fn create(
         materials: material.into_iter().collect(),
         policy,
         tags: op.tags.clone(),
-        deletion: None,
+        deletion_at: None,
         pending_window_days: 0,
-        stored: op.stored.clone().map(Box::new),
-        multi_region: id.multi_region().then(relatives),
+        backing_key: op.stored.clone().map(Box::new),
+        multi_region: id.multi_region().then(related),
         rotation: None,
         rights_removed_at: 0,
     };
@@ -146,7 +146,7 @@ pub(super) fn schedule_deletion(
     if key.state == KeyState::Updating {
         return Err(Reason::KeyUpdating.into());
     }
-    if key.as_primary().is_some_and(|relatives| !relatives.replicas.is_empty()) {
+    if key.as_primary().is_some_and(|related| !related.replicas.is_empty()) {
         // The deletion window starts when the last replica is deleted.
         key.state = KeyState::PendingReplicaDeletion;
         key.pending_window_days = op.window_days;
@@ -154,12 +154,12 @@ pub(super) fn schedule_deletion(
         next.put_key(key);
         return Ok(done());
     }
-    let deletion = next.view.clock.plus(u64::from(op.window_days) * UnixMillis::DAY);
+    let deletion_at = next.view.clock.plus(u64::from(op.window_days) * UnixMillis::DAY);
     key.state = KeyState::PendingDeletion;
-    key.deletion = Some(deletion);
+    key.deletion_at = Some(deletion_at);
     key.rights_removed_at = next.index();
     next.put_key(key);
-    Ok(OutcomeResult::DeletionScheduled(proto::DeletionScheduled { deletion_ms: deletion.0 }))
+    Ok(OutcomeResult::DeletionScheduled(proto::DeletionScheduled { deletion_ms: deletion_at.0 }))
 }
 
 pub(super) fn cancel_deletion(
@@ -176,7 +176,7 @@ pub(super) fn cancel_deletion(
         return Err(Reason::KeyNotFound.into());
     }
     key.state = KeyState::Disabled;
-    (key.deletion, key.pending_window_days) = (None, 0);
+    (key.deletion_at, key.pending_window_days) = (None, 0);
     next.put_key(key);
     Ok(done())
 }

@@ -16,10 +16,10 @@ use crate::records::read_material;
 use crate::transition::Transition;
 
 /// The period of automatic rotation.
-const PERIOD_DAYS: u32 = 365;
+const ROTATION_DAYS: u32 = 365;
 
 pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> OpResult {
-    let key = Key::managed(op).ok_or(Reason::Malformed)?;
+    let key = Key::aws_managed(op).ok_or(Reason::Malformed)?;
     let name = alias_of(&op.service).ok_or(Reason::Malformed)?;
     let material = op.material.clone().and_then(read_material);
     let material = material.filter(Material::is_present).ok_or(Reason::Malformed)?;
@@ -39,8 +39,8 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
         created: now,
         materials: Box::new([material]),
         current_material: Some(0),
-        policy: next.policy(&op.policy),
-        rotation: Some(Box::new(rotation::schedule_from_now(next, PERIOD_DAYS))),
+        policy: next.intern_text(&op.policy),
+        rotation: Some(Box::new(rotation::schedule_from_now(next, ROTATION_DAYS))),
         ..key
     };
     next.put_key(key);
@@ -51,7 +51,7 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
 impl Key {
     /// Returns the AWS managed key that `op` would create, without key material or creation time,
     /// so that policies can be evaluated before the key exists. `None` if `op` is malformed.
-    pub fn managed(op: &proto::CreateManagedKey) -> Option<Self> {
+    pub fn aws_managed(op: &proto::CreateManagedKey) -> Option<Self> {
         Some(Self {
             id: key_id(op.key.as_ref()).ok().filter(|id| !id.multi_region())?,
             account: AccountId::from_number(op.account)?,
@@ -66,9 +66,9 @@ impl Key {
             current_material: None,
             policy: Arc::new(Policy::new(&op.policy, BTreeMap::new())),
             tags: BTreeMap::new(),
-            deletion: None,
+            deletion_at: None,
             pending_window_days: 0,
-            stored: None,
+            backing_key: None,
             multi_region: None,
             rotation: None,
             rights_removed_at: 0,

@@ -27,7 +27,7 @@ pub(super) fn put(
         let arn = KeyArn { region, account: key.account, id: key.id };
         refuse_lockout(next.view, command, check, &arn, &policy)?;
     }
-    key.policy = next.share_policy(policy);
+    key.policy = next.intern_policy(policy);
     key.rights_removed_at = next.index();
     next.put_key(key);
     Ok(done())

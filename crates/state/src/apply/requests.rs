@@ -15,16 +15,16 @@ pub(super) fn store_result(next: &mut Transition<'_>, command: &Command, outcome
         return;
     }
     let (at, index) = (next.view.clock, next.index());
-    next.put_request(&RequestResult { id, at, index, outcome: outcome.encode_to_vec() });
+    next.put_request_result(&RequestResult { id, at, index, outcome: outcome.encode_to_vec() });
 }
 
 /// Removes the oldest chunk of results if all have expired, or if too many are stored. Removing one
 /// chunk per command is fast, and enough because a command adds at most one result.
 pub(super) fn prune_expired(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
-    let newest = chunk.newest();
+    let newest = chunk.newest_time();
     if next.view.is_result_expired(newest) || next.view.requests.size() >= MAX_REQUEST_RESULTS {
-        next.remove_requests(number);
+        next.remove_request_chunk(number);
     }
 }
 

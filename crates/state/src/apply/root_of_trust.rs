@@ -98,7 +98,7 @@ pub(super) fn begin_incarnation(
     let due: Vec<_> = next.view.deletions_due(reprieved).collect();
     for id in due {
         if let Some(key) = next.key(&id) {
-            next.put_key(Key { deletion: Some(reprieved), ..Key::clone(&key) });
+            next.put_key(Key { deletion_at: Some(reprieved), ..Key::clone(&key) });
         }
     }
     Ok(done())
@@ -123,13 +123,13 @@ pub(super) fn rotate_domain_key(
 /// Stores key material rewrapped under a newer domain key. Skips any that has changed meanwhile.
 pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMaterials) -> OpResult {
     for new in &op.materials {
-        let known = next.view.domain_key(epoch(&new.wrapped)).is_some();
+        let known = next.view.domain_key(wrapping_epoch(&new.wrapped)).is_some();
         let Some(key) = next.key(&key_id(new.key.as_ref())?).filter(|_| known) else { continue };
         let mut key = Key::clone(&key);
         let material = key.materials.iter_mut().find(|material| {
             material.id.bytes()[..] == new.material_id[..]
                 && material.is_present()
-                && epoch(&material.wrapped) < epoch(&new.wrapped)
+                && wrapping_epoch(&material.wrapped) < wrapping_epoch(&new.wrapped)
         });
         if let Some(material) = material {
             material.wrapped = new.wrapped.clone().into();
@@ -145,7 +145,7 @@ fn root_epoch(sealed: &SealedRoot) -> u32 {
 }
 
 /// Returns the epoch of the domain key that wrapped these bytes, or 0 if they are not an envelope.
-fn epoch(wrapped: &[u8]) -> u32 {
+fn wrapping_epoch(wrapped: &[u8]) -> u32 {
     envelope::epoch(wrapped).unwrap_or_default()
 }
 

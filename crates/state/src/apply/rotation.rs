@@ -4,7 +4,7 @@ use keystead_types::{KeyState, Origin, UnixMillis};
 
 use super::{OpResult, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
 use crate::apply::execution::refuse_until_resynced;
-use crate::limits::ON_DEMAND_ROTATIONS;
+use crate::limits::MAX_ON_DEMAND_ROTATIONS;
 use crate::model::{Key, Material, MaterialRotation, MaterialState, Rotation};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -12,9 +12,9 @@ use crate::records::read_material;
 use crate::transition::Transition;
 
 /// The allowed periods of automatic rotation.
-const PERIOD_DAYS: std::ops::RangeInclusive<u32> = 90..=2560;
+const PERIOD_DAYS_RANGE: std::ops::RangeInclusive<u32> = 90..=2560;
 /// An on-demand rotation is rejected if an automatic one is due within this time.
-const ROTATION_NEAR_MS: u64 = 20 * 60 * 1000;
+const MIN_ROTATION_GAP_MS: u64 = 20 * 60 * 1000;
 
 pub(super) fn enable(
     next: &mut Transition<'_>,
@@ -22,7 +22,7 @@ pub(super) fn enable(
     op: &proto::EnableKeyRotation,
 ) -> OpResult {
     let mut key = auto_rotatable_key(next, at, op.key.as_ref())?;
-    if !PERIOD_DAYS.contains(&op.period_days) {
+    if !PERIOD_DAYS_RANGE.contains(&op.period_days) {
         return Err(Reason::Malformed.into());
     }
     key.rotation = Some(Box::new(schedule_from_now(next, op.period_days)));
@@ -54,19 +54,19 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
     if !key.can_rotate() {
         return Err(Reason::Malformed.into());
     }
-    if key.is_spreading() {
+    if key.is_propagating() {
         return Err(Reason::MaterialSpreading.into());
     }
-    if key.on_demand_rotations() >= ON_DEMAND_ROTATIONS {
+    if key.on_demand_rotation_count() >= MAX_ON_DEMAND_ROTATIONS {
         return Err(Reason::RotationLimit.into());
     }
-    if key.rotation_due().is_some_and(|due| due <= clock.plus(ROTATION_NEAR_MS)) {
+    if key.rotation_due().is_some_and(|due| due <= clock.plus(MIN_ROTATION_GAP_MS)) {
         return Err(Reason::RotationNear.into());
     }
     let rotation = MaterialRotation { at: clock, on_demand: true };
     match key.origin {
-        Origin::External => make_pending_current(&mut key, rotation)?,
-        _ => add_current(&mut key, op.material.as_ref(), rotation)?,
+        Origin::External => rotate_to_pending(&mut key, rotation)?,
+        _ => add_current_material(&mut key, op.material.as_ref(), rotation)?,
     }
     next.put_key(key);
     Ok(done())
@@ -89,7 +89,7 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
         }
         let mut key = Key::clone(&key);
         let rotation = MaterialRotation { at: clock, on_demand: false };
-        add_current(&mut key, due.material.as_ref(), rotation)?;
+        add_current_material(&mut key, due.material.as_ref(), rotation)?;
         let period_days = key.rotation.as_ref().map(|rotation| rotation.period_days);
         key.rotation = period_days.map(|days| Box::new(schedule_from_now(next, days)));
         rotated.push((due.key.clone(), key));
@@ -126,7 +126,7 @@ fn refuse_unusable(key: &Key) -> Result<(), Reason> {
         KeyState::Disabled => Err(Reason::KeyDisabled),
         KeyState::PendingImport => Err(Reason::KeyPendingImport),
         // The shared properties are frozen while another Region takes over as the primary.
-        KeyState::Updating if key.has_successor() => Err(Reason::KeyUpdating),
+        KeyState::Updating if key.awaits_take_over() => Err(Reason::KeyUpdating),
         _ => Ok(()),
     }
 }
@@ -137,8 +137,8 @@ pub(super) fn schedule_from_now(next: &Transition<'_>, period_days: u32) -> Rota
 }
 
 /// Makes new key material current; the old stays for decryption. If the key has replicas, the new
-/// key material stays in the state `Spreading` until every replica has it.
-fn add_current(
+/// key material stays in the state `Propagating` until every replica has it.
+fn add_current_material(
     key: &mut Key,
     material: Option<&proto::MaterialRecord>,
     rotation: MaterialRotation,
@@ -149,12 +149,12 @@ fn add_current(
     if !material.is_present() || key.material_by_prefix(prefix).is_some() {
         return Err(Reason::Malformed);
     }
-    let spreads = key.as_primary().is_some_and(|relatives| !relatives.replicas.is_empty());
-    let state = if spreads { MaterialState::Spreading } else { MaterialState::Current };
+    let spreads = key.as_primary().is_some_and(|related| !related.replicas.is_empty());
+    let state = if spreads { MaterialState::Propagating } else { MaterialState::Current };
     let (created, origin) = (rotation.at, key.origin);
     let material = Material { created, origin, state, rotation: Some(rotation), ..material };
     if !spreads {
-        retire_current(key);
+        demote_current_material(key);
         key.current_material = u32::try_from(key.materials.len()).ok();
     }
     let mut materials = std::mem::take(&mut key.materials).into_vec();
@@ -164,12 +164,12 @@ fn add_current(
 }
 
 /// Rotates the key to its pending imported key material.
-fn make_pending_current(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
+fn rotate_to_pending(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
     let pending = key.materials.iter().position(|material| {
         material.state == MaterialState::PendingRotation && material.is_present()
     });
     let pending = pending.ok_or(Reason::NoPendingMaterial)?;
-    retire_current(key);
+    demote_current_material(key);
     key.current_material = u32::try_from(pending).ok();
     let material = &mut key.materials[pending];
     material.state = MaterialState::Current;
@@ -177,7 +177,7 @@ fn make_pending_current(key: &mut Key, rotation: MaterialRotation) -> Result<(),
     Ok(())
 }
 
-fn retire_current(key: &mut Key) {
+fn demote_current_material(key: &mut Key) {
     for material in &mut key.materials {
         if material.state == MaterialState::Current {
             material.state = MaterialState::NonCurrent;

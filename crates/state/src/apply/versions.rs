@@ -14,7 +14,7 @@ pub const CLUSTER_VERSION: u32 = 10;
 pub const AWS_POLICY_VERSION: u32 = 9;
 /// The cluster version from which sessions stay invalid after their access key is reactivated or
 /// their suspended account is resumed.
-pub(super) const SESSION_END_VERSION: u32 = 9;
+pub(super) const SESSION_CUTOFF_VERSION: u32 = 9;
 /// From this cluster version, an operator can fail over from a lost Region. Connecting a Region
 /// then also requests a full sync from it, which does not block any key.
 pub(super) const FAILOVER_VERSION: u32 = 9;
@@ -43,7 +43,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_VERSION,
         _ if attaches_aws_policy(operation) => AWS_POLICY_VERSION,
-        _ => match policy(operation) {
+        _ => match policy_in(operation) {
             Some((kind, text)) if Document::is_unknown_to_version8(kind, text) => {
                 AWS_POLICY_VERSION
             }
@@ -73,7 +73,7 @@ fn attaches_aws_policy(operation: &Operation) -> bool {
 }
 
 /// Returns the policy that an operation stores, if any.
-fn policy(operation: &Operation) -> Option<(Kind, &str)> {
+fn policy_in(operation: &Operation) -> Option<(Kind, &str)> {
     let (kind, text) = match operation {
         Operation::CreateKey(op) if op.policy_given => (Kind::Key, &op.policy),
         Operation::PutKeyPolicy(op) => (Kind::Key, &op.policy),

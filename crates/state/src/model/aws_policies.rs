@@ -21,7 +21,7 @@ struct PublishedPolicy {
 }
 
 /// The supported policies, ordered by name.
-const PUBLISHED: &[PublishedPolicy] = &[
+const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     PublishedPolicy {
         name: "AdministratorAccess",
         id: "ANPAIWMBCKSKIEE64ZLYK",
@@ -123,7 +123,7 @@ const PUBLISHED: &[PublishedPolicy] = &[
 ];
 
 static POLICIES: LazyLock<Vec<Arc<ManagedPolicy>>> =
-    LazyLock::new(|| PUBLISHED.iter().filter_map(PublishedPolicy::policy).collect());
+    LazyLock::new(|| PUBLISHED_POLICIES.iter().filter_map(PublishedPolicy::policy).collect());
 
 /// Returns all AWS managed policies, ordered by name, ignoring case.
 pub(crate) fn all() -> &'static [Arc<ManagedPolicy>] {

@@ -45,19 +45,19 @@ pub struct Authority {
     /// The certificate and sealed private key of the next CA, which members already trust.
     pub next: Option<(Vec<u8>, Vec<u8>)>,
     /// The certificate of the previous CA, while members still trust it.
-    pub former: Option<Vec<u8>>,
+    pub previous: Option<Vec<u8>>,
 }
 
 impl Authority {
     /// Returns whether the CA is being replaced.
-    pub fn is_changing(&self) -> bool {
-        self.next.is_some() || self.former.is_some()
+    pub fn is_rotating(&self) -> bool {
+        self.next.is_some() || self.previous.is_some()
     }
 
     /// Returns the CA certificates that members trust, starting with the one that signs.
-    pub fn trusted(&self) -> Vec<&[u8]> {
+    pub fn trusted_cas(&self) -> Vec<&[u8]> {
         let next = self.next.as_ref().map(|(certificate, _)| certificate);
-        let others = next.into_iter().chain(&self.former);
+        let others = next.into_iter().chain(&self.previous);
         std::iter::once(&self.certificate).chain(others).map(Vec::as_slice).collect()
     }
 }

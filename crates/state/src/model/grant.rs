@@ -40,7 +40,7 @@ pub struct GrantPrincipal {
 
 impl GrantPrincipal {
     /// Returns the index key for grants: the unique id of a user or role, otherwise the name.
-    pub(crate) fn key(&self) -> Arc<str> {
+    pub(crate) fn lookup_key(&self) -> Arc<str> {
         match &self.named {
             NamedPrincipal::UniqueId(id) => id.as_str().into(),
             _ => self.name.clone(),

@@ -22,7 +22,7 @@ pub enum MaterialState {
     PendingRotation,
     /// Added to a multi-Region key, but not yet on every replica. Once replicated, it becomes
     /// `Current` if a rotation created it, or `PendingRotation` if it was imported.
-    Spreading,
+    Propagating,
 }
 
 /// One version of a key's material.
@@ -74,7 +74,7 @@ impl Material {
     pub fn is_permanent(&self) -> bool {
         match self.state {
             MaterialState::PendingRotation => false,
-            MaterialState::Spreading => self.origin != Origin::External,
+            MaterialState::Propagating => self.origin != Origin::External,
             MaterialState::Current | MaterialState::NonCurrent => true,
         }
     }
@@ -110,13 +110,13 @@ pub struct Key {
     /// The tags.
     pub tags: BTreeMap<String, String>,
     /// The end of the deletion window, while the key is pending deletion.
-    pub deletion: Option<UnixMillis>,
+    pub deletion_at: Option<UnixMillis>,
     /// In `PendingReplicaDeletion`, the window that starts once no replica is left; otherwise 0.
     pub pending_window_days: u32,
     /// The related keys, if this is a multi-Region key.
     pub multi_region: Option<Box<MultiRegion>>,
     /// The backing key in the custom key store, if the key is in one.
-    pub stored: Option<Box<StoredKey>>,
+    pub backing_key: Option<Box<StoredKey>>,
     /// The rotation schedule, while automatic rotation is enabled.
     pub rotation: Option<Box<Rotation>>,
     /// The log index of the last change that removed a permission.
@@ -125,7 +125,7 @@ pub struct Key {
 
 impl Key {
     /// Returns the current key material, which is used for encryption.
-    pub fn current(&self) -> Option<&Material> {
+    pub fn current_material(&self) -> Option<&Material> {
         self.materials.get(usize::try_from(self.current_material?).ok()?)
     }
 
@@ -136,17 +136,17 @@ impl Key {
 
     /// Returns the id of the external key, if the key is in an external key store.
     pub fn xks_key_id(&self) -> Option<&str> {
-        Some(&self.stored.as_ref().filter(|_| self.origin == Origin::ExternalKeyStore)?.name)
+        Some(&self.backing_key.as_ref().filter(|_| self.origin == Origin::ExternalKeyStore)?.name)
     }
 
     /// Returns whether the key has current key material, and all its permanent material is present.
     pub fn has_all_material(&self) -> bool {
         let mut permanent = self.materials.iter().filter(|material| material.is_permanent());
-        self.current().is_some() && permanent.all(Material::is_present)
+        self.current_material().is_some() && permanent.all(Material::is_present)
     }
 
     /// Returns the imported key material that is waiting for a rotation.
-    pub fn pending(&self) -> Option<&Material> {
+    pub fn pending_material(&self) -> Option<&Material> {
         self.materials.iter().find(|material| !material.is_permanent())
     }
 
@@ -190,7 +190,7 @@ impl Key {
             }
             return;
         }
-        let current = self.current().map(|material| material.id);
+        let current = self.current_material().map(|material| material.id);
         self.materials = self.materials.iter().filter(|one| one.id != id).cloned().collect();
         let place = self.materials.iter().position(|one| Some(one.id) == current);
         self.current_material = place.and_then(|place| u32::try_from(place).ok());
@@ -198,19 +198,20 @@ impl Key {
 
     /// Returns whether the key's deletion window has ended.
     pub fn is_deletion_due(&self, clock: UnixMillis) -> bool {
-        self.deletion.is_some_and(|deletion| deletion <= clock)
+        self.deletion_at.is_some_and(|deletion_at| deletion_at <= clock)
     }
 
     /// Returns the time of the next automatic rotation. Returns `None` for a key that is not
     /// enabled, a replica, or a primary whose newest key material has not reached all replicas.
     pub fn rotation_due(&self) -> Option<UnixMillis> {
-        let rotates =
-            self.state == KeyState::Enabled && self.as_replica().is_none() && !self.is_spreading();
+        let rotates = self.state == KeyState::Enabled
+            && self.as_replica().is_none()
+            && !self.is_propagating();
         self.rotation.as_ref().filter(|_| rotates).map(|rotation| rotation.next)
     }
 
     /// Returns how many times the key was rotated on demand.
-    pub fn on_demand_rotations(&self) -> usize {
+    pub fn on_demand_rotation_count(&self) -> usize {
         let rotations = self.materials.iter().filter_map(|material| material.rotation);
         rotations.filter(|rotation| rotation.on_demand).count()
     }

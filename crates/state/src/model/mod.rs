@@ -5,23 +5,25 @@ pub(crate) mod aws_policies;
 mod cluster;
 mod grant;
 mod iam;
-mod identity;
+mod identity_use;
 mod key;
 mod multi_region;
 mod policy;
 mod regions;
-mod relatives;
+mod related_keys;
 
 pub use account::{Account, Credential};
 pub(crate) use cluster::Cluster;
 pub use cluster::{Authority, DomainKey};
 pub use grant::{Grant, GrantConstraints, GrantPrincipal};
 pub use iam::{Group, ManagedPolicy, OidcProvider, Permissions, PolicyVersion, Role, User};
-pub use identity::IdentityUse;
+pub use identity_use::IdentityUse;
 pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, Rotation};
 pub use keystead_crypto::seal::SealedRoot;
 pub use policy::{Policy, policy_size};
 pub use regions::{RegionIdentity, RegionPeer, RegionStream};
 pub(crate) use regions::{generation, stream_name};
-pub(crate) use relatives::read_optional_id;
-pub use relatives::{FamilySecret, GivenUp, MultiRegion, RefusedOffer, Replica, Revision};
+pub(crate) use related_keys::read_optional_id;
+pub use related_keys::{
+    DiscardedChanges, MultiRegion, RefusedOffer, RelatedSecret, Replica, Revision,
+};

@@ -7,16 +7,16 @@ use crate::model::{Key, MaterialState, MultiRegion};
 impl Key {
     /// Returns the multi-Region configuration, if this key is a primary.
     pub fn as_primary(&self) -> Option<&MultiRegion> {
-        self.multi_region.as_deref().filter(|relatives| relatives.since.is_none())
+        self.multi_region.as_deref().filter(|related| related.offer_revision.is_none())
     }
 
     /// Returns the multi-Region configuration, if this key is a replica.
     pub fn as_replica(&self) -> Option<&MultiRegion> {
-        self.multi_region.as_deref().filter(|relatives| relatives.since.is_some())
+        self.multi_region.as_deref().filter(|related| related.offer_revision.is_some())
     }
 
     /// Leaves the state `Updating`. Imported key material may have expired in the meantime.
-    pub(crate) fn end_update(&mut self) {
+    pub(crate) fn leave_updating(&mut self) {
         if self.state == KeyState::Updating {
             self.state =
                 if self.has_all_material() { KeyState::Enabled } else { KeyState::PendingImport };
@@ -27,50 +27,50 @@ impl Key {
     /// replica is deleted; the window of any other key runs at once.
     pub(crate) fn update_deletion_state(&mut self, clock: UnixMillis) {
         let waits = self.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
-        match (self.state, self.deletion) {
+        match (self.state, self.deletion_at) {
             (KeyState::PendingReplicaDeletion, _) if !waits => {
                 let window = u64::from(self.pending_window_days) * UnixMillis::DAY;
                 self.state = KeyState::PendingDeletion;
-                (self.deletion, self.pending_window_days) = (Some(clock.plus(window)), 0);
+                (self.deletion_at, self.pending_window_days) = (Some(clock.plus(window)), 0);
             }
-            (KeyState::PendingDeletion, Some(deletion)) if waits => {
-                let days = deletion.0.saturating_sub(clock.0).div_ceil(UnixMillis::DAY).max(1);
+            (KeyState::PendingDeletion, Some(deletion_at)) if waits => {
+                let days = deletion_at.0.saturating_sub(clock.0).div_ceil(UnixMillis::DAY).max(1);
                 self.state = KeyState::PendingReplicaDeletion;
                 self.pending_window_days = u32::try_from(days).unwrap_or(u32::MAX);
-                self.deletion = None;
+                self.deletion_at = None;
             }
             _ => {}
         }
     }
 
     /// Returns whether this key is a primary that has asked another Region to take over.
-    pub(crate) fn has_successor(&self) -> bool {
+    pub(crate) fn awaits_take_over(&self) -> bool {
         self.as_primary().is_some_and(|primary| primary.successor.is_some())
     }
 
     /// Returns the id of the key material that is pending rotation, if it was imported here.
-    pub(crate) fn pending_import(&self) -> Option<MaterialId> {
-        self.pending().filter(|pending| pending.is_present()).map(|pending| pending.id)
+    pub(crate) fn pending_import_id(&self) -> Option<MaterialId> {
+        self.pending_material().filter(|pending| pending.is_present()).map(|pending| pending.id)
     }
 
     /// Returns whether the newest key material has yet to reach all replicas.
-    pub fn is_spreading(&self) -> bool {
-        self.materials.iter().any(|material| material.state == MaterialState::Spreading)
+    pub fn is_propagating(&self) -> bool {
+        self.materials.iter().any(|material| material.state == MaterialState::Propagating)
     }
 
     /// Ends the state `Updating` of a new primary, once the old primary has become a replica.
     pub(crate) fn finish_take_over(&mut self) {
-        let Some(relatives) = self.as_primary().filter(|primary| primary.successor.is_none())
-        else {
+        let Some(related) = self.as_primary().filter(|primary| primary.successor.is_none()) else {
             return;
         };
-        let epoch = relatives.revision.epoch;
-        let waits = relatives.replicas.iter().any(|replica| {
-            let is_predecessor = (replica.since.epoch, replica.since.number) == (epoch, 1);
-            is_predecessor && replica.holds.is_none_or(|holds| holds.epoch < epoch)
+        let epoch = related.revision.epoch;
+        let waits = related.replicas.iter().any(|replica| {
+            let is_predecessor =
+                (replica.offer_revision.epoch, replica.offer_revision.number) == (epoch, 1);
+            is_predecessor && replica.known_revision.is_none_or(|holds| holds.epoch < epoch)
         });
         if !waits {
-            self.end_update();
+            self.leave_updating();
         }
     }
 }

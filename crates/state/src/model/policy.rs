@@ -25,16 +25,16 @@ impl Policy {
         let parsed = Document::parse(Kind::Key, text);
         let parsed =
             parsed.or_else(|error| Document::parse(Kind::Identity, text).map_err(|_| error));
-        Self::compiled(Kind::Key, parsed, text, principals)
+        Self::from_parsed(Kind::Key, parsed, text, principals)
     }
 
     /// Parses a role's trust policy, which gets a different id from a key policy with equal text.
     pub(crate) fn trust(text: &str, principals: BTreeMap<String, String>) -> Self {
         let parsed = Document::parse(Kind::Trust, text);
-        Self::compiled(Kind::Trust, parsed, text, principals)
+        Self::from_parsed(Kind::Trust, parsed, text, principals)
     }
 
-    fn compiled(
+    fn from_parsed(
         kind: Kind,
         parsed: Result<Document, PolicyError>,
         text: &str,

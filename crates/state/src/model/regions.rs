@@ -46,7 +46,7 @@ pub struct RegionStream {
     /// The tag of the last incoming message that was applied.
     pub received_tag: u64,
     /// The id of this Region's request for a full sync, until the peer has answered it.
-    pub wanted: Option<[u8; 16]>,
+    pub sync_request: Option<[u8; 16]>,
     /// Whether the full sync was requested because the peer is new, not because of a rollback.
     pub joining: bool,
     /// The id of the peer's last request for a full sync that this Region answered.
@@ -55,7 +55,7 @@ pub struct RegionStream {
 
 impl RegionStream {
     /// Returns the initial positions for a newly connected peer.
-    pub(crate) fn first(random: [u8; 16]) -> Self {
+    pub(crate) fn for_new_peer(random: [u8; 16]) -> Self {
         Self {
             outgoing: stream_name(random, 1),
             sent: 0,
@@ -63,7 +63,7 @@ impl RegionStream {
             incoming: None,
             received: 0,
             received_tag: 0,
-            wanted: None,
+            sync_request: None,
             joining: false,
             answered: None,
         }
@@ -71,7 +71,7 @@ impl RegionStream {
 
     /// Returns whether this Region was rolled back and is still waiting for the peer's full sync.
     pub fn is_behind(&self) -> bool {
-        self.wanted.is_some() && !self.joining
+        self.sync_request.is_some() && !self.joining
     }
 }
 

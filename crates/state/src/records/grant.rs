@@ -20,7 +20,7 @@ pub(crate) fn grant(grant: &Grant) -> Vec<u8> {
         grantee: Some(principal(&grant.grantee)),
         retiring: grant.retiring.as_ref().map(principal),
         operations: grant.operations.iter().map(|operation| operation.code().into()).collect(),
-        constraints: Some(constraints(&grant.constraints)),
+        constraints: Some(constraints_record(&grant.constraints)),
         created_ms: grant.created.0,
     }
     .encode_to_vec()
@@ -78,7 +78,7 @@ fn read_principal(record: proto::GrantPrincipalRecord) -> Option<GrantPrincipal>
     Some(GrantPrincipal { name: record.name.into(), named })
 }
 
-fn constraints(constraints: &GrantConstraints) -> proto::GrantConstraintsRecord {
+fn constraints_record(constraints: &GrantConstraints) -> proto::GrantConstraintsRecord {
     let context =
         |pairs: &BTreeMap<String, String>| proto::EncryptionContextRecord { pairs: pairs.clone() };
     proto::GrantConstraintsRecord {

@@ -23,7 +23,7 @@ pub(crate) fn user(user: &User) -> Vec<u8> {
         name: user.name.to_string(),
         created_ms: user.created.0,
         tags: user.tags.clone(),
-        inline_policies: inline(&user.permissions),
+        inline_policies: inline_records(&user.permissions),
         attached_policies: to_strings(&user.permissions.attached),
         boundary: user.boundary.map(|id| id.to_string()).unwrap_or_default(),
         groups: to_strings(&user.groups),
@@ -59,7 +59,7 @@ pub(crate) fn role(role: &Role) -> Vec<u8> {
         description: role.description.to_string(),
         max_session_seconds: role.max_session_seconds,
         trust_policy_id: role.trust_policy.id.to_vec(),
-        inline_policies: inline(&role.permissions),
+        inline_policies: inline_records(&role.permissions),
         attached_policies: to_strings(&role.permissions.attached),
         boundary: role.boundary.map(|id| id.to_string()).unwrap_or_default(),
         tags: role.tags.clone(),
@@ -125,7 +125,7 @@ pub(crate) fn group(group: &Group) -> Vec<u8> {
         path: group.path.to_string(),
         name: group.name.to_string(),
         created_ms: group.created.0,
-        inline_policies: inline(&group.permissions),
+        inline_policies: inline_records(&group.permissions),
         attached_policies: to_strings(&group.permissions.attached),
         rights_removed_at: group.rights_removed_at,
     }
@@ -197,7 +197,7 @@ pub(crate) fn read_managed_policy(
     Some(policy)
 }
 
-fn inline(permissions: &Permissions) -> Vec<proto::InlinePolicyRecord> {
+fn inline_records(permissions: &Permissions) -> Vec<proto::InlinePolicyRecord> {
     let record = |(name, policy): (&PolicyName, &Arc<Policy>)| proto::InlinePolicyRecord {
         name: name.to_string(),
         policy_id: policy.id.to_vec(),

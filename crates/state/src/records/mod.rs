@@ -4,7 +4,7 @@ mod grant;
 mod iam;
 mod key_use;
 mod regions;
-mod relatives;
+mod related_keys;
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) use iam::{
     read_role, read_user, role, user,
 };
 pub(crate) use regions::{identity, outgoing, peer, read_identity, read_peer, read_stream, stream};
-pub(crate) use relatives::{
+pub(crate) use related_keys::{
     read_material_id, read_replica, read_revision, revision, shared_replica_record,
 };
 
@@ -112,7 +112,7 @@ pub(crate) fn authority(authority: &Authority) -> Vec<u8> {
         step: authority.step,
         next_certificate: next.0,
         next_sealed_key: next.1,
-        former: authority.former.clone().unwrap_or_default(),
+        former: authority.previous.clone().unwrap_or_default(),
     }
     .encode_to_vec()
 }
@@ -125,7 +125,7 @@ pub(crate) fn read_authority(record: proto::AuthorityRecord) -> Authority {
         step: record.step,
         next: Some((record.next_certificate, record.next_sealed_key))
             .filter(|new| !new.0.is_empty()),
-        former: Some(record.former).filter(|former| !former.is_empty()),
+        previous: Some(record.former).filter(|former| !former.is_empty()),
     }
 }
 
@@ -208,10 +208,10 @@ pub(crate) fn key(key: &Key) -> Vec<u8> {
         current_material: key.current_material,
         policy_id: key.policy.id.to_vec(),
         tags: key.tags.clone(),
-        deletion_ms: key.deletion.map(|deletion| deletion.0),
+        deletion_ms: key.deletion_at.map(|deletion_at| deletion_at.0),
         pending_window_days: key.pending_window_days,
-        stored: key.stored.as_deref().cloned(),
-        multi_region_configuration: key.multi_region.as_deref().map(relatives::multi_region),
+        stored: key.backing_key.as_deref().cloned(),
+        multi_region_configuration: key.multi_region.as_deref().map(related_keys::multi_region),
         rights_removed_at: key.rights_removed_at,
         rotation: key.rotation.as_deref().map(rotation),
     }
@@ -220,7 +220,7 @@ pub(crate) fn key(key: &Key) -> Vec<u8> {
 
 pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<Key> {
     let multi_region = match record.multi_region_configuration {
-        Some(relatives) => Some(Box::new(relatives::read_multi_region(relatives)?)),
+        Some(related) => Some(Box::new(related_keys::read_multi_region(related)?)),
         None => None,
     };
     Some(Key {
@@ -237,9 +237,9 @@ pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<
         current_material: record.current_material,
         policy,
         tags: record.tags,
-        deletion: record.deletion_ms.map(UnixMillis),
+        deletion_at: record.deletion_ms.map(UnixMillis),
         pending_window_days: record.pending_window_days,
-        stored: record.stored.map(Box::new),
+        backing_key: record.stored.map(Box::new),
         multi_region,
         rights_removed_at: record.rights_removed_at,
         rotation: record.rotation.map(|rotation| Box::new(read_rotation(rotation))),
@@ -259,7 +259,7 @@ pub(crate) fn material(material: &Material) -> proto::MaterialRecord {
         MaterialState::Current => proto::MaterialState::Current,
         MaterialState::NonCurrent => proto::MaterialState::NonCurrent,
         MaterialState::PendingRotation => proto::MaterialState::PendingRotation,
-        MaterialState::Spreading => proto::MaterialState::Spreading,
+        MaterialState::Propagating => proto::MaterialState::Spreading,
     };
     proto::MaterialRecord {
         id: material.id.bytes().to_vec(),
@@ -281,7 +281,7 @@ pub(crate) fn read_material(record: proto::MaterialRecord) -> Option<Material> {
         proto::MaterialState::Current => MaterialState::Current,
         proto::MaterialState::NonCurrent => MaterialState::NonCurrent,
         proto::MaterialState::PendingRotation => MaterialState::PendingRotation,
-        proto::MaterialState::Spreading => MaterialState::Spreading,
+        proto::MaterialState::Spreading => MaterialState::Propagating,
         proto::MaterialState::Unspecified => return None,
     };
     Some(Material {

@@ -129,8 +129,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Returns the shared policy with this id.
-    pub(crate) fn shared_policy(&self, id: &[u8]) -> Option<Arc<Policy>> {
+    /// Returns the interned policy with this id.
+    pub(crate) fn interned_policy(&self, id: &[u8]) -> Option<Arc<Policy>> {
         let id = <[u8; 32]>::try_from(id).ok()?;
         self.view.policies.get(&id).map(|shared| shared.policy.clone())
     }

@@ -22,7 +22,7 @@ use crate::model::{
 use crate::records;
 use crate::requests::{RequestChunk, RequestResult, chunk_number};
 use crate::rows::{self, RowChange};
-use crate::view::{SharedPolicy, View};
+use crate::view::{InternedPolicy, View};
 
 pub(crate) use regions::change_message;
 
@@ -121,17 +121,17 @@ impl<'v> Transition<'v> {
         self.view.credentials.insert_mut(credential.id.clone(), Arc::new(credential));
     }
 
-    /// Returns the shared policy with this text, storing it first if it is new.
-    pub(crate) fn policy(&mut self, text: &str) -> Arc<Policy> {
+    /// Returns the interned policy with this text, storing it first if it is new.
+    pub(crate) fn intern_text(&mut self, text: &str) -> Arc<Policy> {
         let id = keystead_crypto::digest::sha256(text.as_bytes());
         match self.view.policies.get(&id) {
             Some(shared) => shared.policy.clone(),
-            None => self.share_policy(Policy::new(text, BTreeMap::new())),
+            None => self.intern_policy(Policy::new(text, BTreeMap::new())),
         }
     }
 
     /// Returns the shared instance of `policy`, storing it first if it is new.
-    pub(crate) fn share_policy(&mut self, policy: Policy) -> Arc<Policy> {
+    pub(crate) fn intern_policy(&mut self, policy: Policy) -> Arc<Policy> {
         if let Some(shared) = self.view.policies.get(&policy.id) {
             return shared.policy.clone();
         }
@@ -143,7 +143,7 @@ impl<'v> Transition<'v> {
     /// Stores a policy that is not stored yet.
     pub(crate) fn put_policy(&mut self, policy: Arc<Policy>) {
         self.put(rows::policy(&policy.id), None, records::policy(&policy));
-        self.view.policies.insert_mut(policy.id, SharedPolicy { policy, uses: 0 });
+        self.view.policies.insert_mut(policy.id, InternedPolicy { policy, refcount: 0 });
     }
 
     pub(crate) fn put_key(&mut self, mut key: Key) {
@@ -164,8 +164,8 @@ impl<'v> Transition<'v> {
                 if key.id.multi_region() {
                     self.view.regions.keys.insert_mut(key.id);
                 }
-                if let Some(stored) = &key.stored {
-                    self.view.key_stores.keys.insert_mut(stored.entry());
+                if let Some(stored) = &key.backing_key {
+                    self.view.key_stores.keys.insert_mut(stored.index_entry());
                 }
                 self.adjust_key_count(&key, true);
                 self.index_key(&key);
@@ -177,7 +177,7 @@ impl<'v> Transition<'v> {
     /// Updates the indices only if an indexed field has changed, which is rare.
     fn reindex_key(&mut self, old: &Key, new: &Key) {
         let indexed =
-            |key: &Key| (key.policy.id, key.deletion, key.rotation_due(), key.next_expiry());
+            |key: &Key| (key.policy.id, key.deletion_at, key.rotation_due(), key.next_expiry());
         if indexed(old) != indexed(new) {
             // Count the new policy first, so that a policy that both versions use is not deleted.
             self.adjust_policy_refcount(&new.policy.id, true);
@@ -192,8 +192,8 @@ impl<'v> Transition<'v> {
     }
 
     fn index_dates(&mut self, key: &Key) {
-        if let Some(deletion) = key.deletion {
-            self.view.deletions.insert_mut((deletion, key.id));
+        if let Some(deletion_at) = key.deletion_at {
+            self.view.deletions.insert_mut((deletion_at, key.id));
         }
         if let Some(rotation) = key.rotation_due() {
             self.view.rotations.insert_mut((rotation, key.id));
@@ -213,16 +213,16 @@ impl<'v> Transition<'v> {
         for name in names {
             self.remove_alias(key.account, &name);
         }
-        if let Some(old) = self.view.uses.get(&key.id) {
+        if let Some(old) = self.view.key_uses.get(&key.id) {
             self.delete(rows::key_use(&key.id), Some(old.record().encode_to_vec()));
-            self.view.uses.remove_mut(&key.id);
+            self.view.key_uses.remove_mut(&key.id);
         }
         self.unindex_key(key);
         if self.view.keys_by_account.remove_mut(&(key.account, key.id)) {
             self.adjust_key_count(key, false);
         }
-        if let Some(stored) = &key.stored {
-            self.view.key_stores.keys.remove_mut(&stored.entry());
+        if let Some(stored) = &key.backing_key {
+            self.view.key_stores.keys.remove_mut(&stored.index_entry());
         }
         self.delete(rows::key(&key.id), self.view.keys.get(&key.id).map(|old| records::key(old)));
         self.view.keys.remove_mut(&key.id);
@@ -246,26 +246,26 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_lost_material(&mut self, lost: LostMaterial) {
-        let old = self.view.erasures.of(&lost.key).map(|old| old.record().encode_to_vec());
+        let old = self.view.erasures.last_loss(&lost.key).map(|old| old.record().encode_to_vec());
         self.put(rows::lost_material(&lost.key), old, lost.record().encode_to_vec());
         self.view.erasures.put(lost);
     }
 
     /// Removes the record that a key lost key material.
     pub(crate) fn remove_lost_material(&mut self, key: &KeyId) {
-        let old = self.view.erasures.of(key).map(|old| old.record().encode_to_vec());
+        let old = self.view.erasures.last_loss(key).map(|old| old.record().encode_to_vec());
         self.delete(rows::lost_material(key), old);
         self.view.erasures.remove(key);
     }
 
     pub(crate) fn put_erasure_report(&mut self, erased: ErasureReport) {
-        let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
+        let old = self.view.erasures.stored_report(erased).map(|old| old.record().encode_to_vec());
         self.put(rows::erased(erased.node, erased.through), old, erased.record().encode_to_vec());
         self.view.erasures.put_erasure_report(erased);
     }
 
     pub(crate) fn remove_erasure_report(&mut self, erased: ErasureReport) {
-        let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
+        let old = self.view.erasures.stored_report(erased).map(|old| old.record().encode_to_vec());
         self.delete(rows::erased(erased.node, erased.through), old);
         self.view.erasures.remove_erasure_report(erased);
     }
@@ -273,14 +273,14 @@ impl<'v> Transition<'v> {
     pub(crate) fn put_forwarded_call(&mut self, forwarding: ForwardedCall) {
         let record = forwarding.record().encode_to_vec();
         let old = self.view.forwarded.contains(&forwarding).then(|| record.clone());
-        self.put(rows::forwarded(forwarding.signed, &forwarding.digest), old, record);
+        self.put(rows::forwarded(forwarding.signed_at, &forwarding.digest), old, record);
         self.view.forwarded.put(forwarding);
     }
 
     pub(crate) fn remove_forwarded_call(&mut self, forwarding: ForwardedCall) {
         let record = || forwarding.record().encode_to_vec();
         let old = self.view.forwarded.contains(&forwarding).then(record);
-        self.delete(rows::forwarded(forwarding.signed, &forwarding.digest), old);
+        self.delete(rows::forwarded(forwarding.signed_at, &forwarding.digest), old);
         self.view.forwarded.remove(forwarding);
     }
 
@@ -297,9 +297,9 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_key_use(&mut self, key_use: KeyUse) {
-        let old = self.view.uses.get(&key_use.key).map(|old| old.record().encode_to_vec());
+        let old = self.view.key_uses.get(&key_use.key).map(|old| old.record().encode_to_vec());
         self.put(rows::key_use(&key_use.key), old, key_use.record().encode_to_vec());
-        self.view.uses.insert_mut(key_use.key, key_use);
+        self.view.key_uses.insert_mut(key_use.key, key_use);
     }
 
     pub(crate) fn put_identity_use(&mut self, reported: IdentityUse) {
@@ -318,8 +318,8 @@ impl<'v> Transition<'v> {
 
     fn unindex_key(&mut self, key: &Key) {
         self.adjust_policy_refcount(&key.policy.id, false);
-        if let Some(deletion) = key.deletion {
-            self.view.deletions.remove_mut(&(deletion, key.id));
+        if let Some(deletion_at) = key.deletion_at {
+            self.view.deletions.remove_mut(&(deletion_at, key.id));
         }
         if let Some(rotation) = key.rotation_due() {
             self.view.rotations.remove_mut(&(rotation, key.id));
@@ -332,12 +332,12 @@ impl<'v> Transition<'v> {
     /// Increments or decrements a policy's reference count, and deletes the policy at zero.
     pub(crate) fn adjust_policy_refcount(&mut self, id: &[u8; 32], add: bool) {
         let Some(shared) = self.view.policies.get(id).cloned() else { return };
-        let uses = if add { shared.uses + 1 } else { shared.uses.saturating_sub(1) };
-        if uses == 0 {
+        let refcount = if add { shared.refcount + 1 } else { shared.refcount.saturating_sub(1) };
+        if refcount == 0 {
             self.view.policies.remove_mut(id);
             self.delete(rows::policy(id), Some(records::policy(&shared.policy)));
         } else {
-            self.view.policies.insert_mut(*id, SharedPolicy { uses, ..shared });
+            self.view.policies.insert_mut(*id, InternedPolicy { refcount, ..shared });
         }
     }
 
@@ -371,9 +371,9 @@ impl<'v> Transition<'v> {
             adjust_count(&mut self.view.grant_counts, key, true);
         }
         self.view.grants_by_key.insert_mut((key, id));
-        self.view.grants_by_grantee.insert_mut((key, grant.grantee.key(), id));
+        self.view.grants_by_grantee.insert_mut((key, grant.grantee.lookup_key(), id));
         if let Some(retiring) = &grant.retiring {
-            self.view.grants_by_retiring.insert_mut((retiring.key(), id));
+            self.view.grants_by_retiring.insert_mut((retiring.lookup_key(), id));
         }
         self.view.grants.insert_mut(id, Arc::new(grant));
     }
@@ -383,9 +383,9 @@ impl<'v> Transition<'v> {
         if self.view.grants_by_key.remove_mut(&(key, id)) {
             adjust_count(&mut self.view.grant_counts, key, false);
         }
-        self.view.grants_by_grantee.remove_mut(&(key, grant.grantee.key(), id));
+        self.view.grants_by_grantee.remove_mut(&(key, grant.grantee.lookup_key(), id));
         if let Some(retiring) = &grant.retiring {
-            self.view.grants_by_retiring.remove_mut(&(retiring.key(), id));
+            self.view.grants_by_retiring.remove_mut(&(retiring.lookup_key(), id));
         }
         self.delete(
             rows::grant(&key, &id),
@@ -396,7 +396,7 @@ impl<'v> Transition<'v> {
 
     /// Appends a request result. The digest covers each result instead of the chunk's row;
     /// otherwise every command would hash its whole chunk again.
-    pub(crate) fn put_request(&mut self, request: &RequestResult) {
+    pub(crate) fn put_request_result(&mut self, request: &RequestResult) {
         let number = chunk_number(request.index);
         if !self.view.request_chunks.contains_key(&number) {
             self.view.request_chunks.insert_mut(number, Arc::default());
@@ -410,7 +410,7 @@ impl<'v> Transition<'v> {
         self.changes.push(RowChange { key, value: Some(chunk.record().to_vec()) });
     }
 
-    pub(crate) fn load_requests(&mut self, number: u64, chunk: RequestChunk) {
+    pub(crate) fn load_request_chunk(&mut self, number: u64, chunk: RequestChunk) {
         let key = rows::request_chunk(number);
         for request in chunk.requests() {
             self.view.digest.add(&key, &request.record().encode_to_vec());
@@ -420,7 +420,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Removes a chunk and all of its requests.
-    pub(crate) fn remove_requests(&mut self, number: u64) {
+    pub(crate) fn remove_request_chunk(&mut self, number: u64) {
         let Some(chunk) = self.view.request_chunks.get(&number).cloned() else { return };
         let key = rows::request_chunk(number);
         for request in chunk.requests() {

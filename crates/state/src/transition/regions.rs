@@ -109,13 +109,13 @@ impl Transition<'_> {
         self.report_pending_import(old, new);
         let has_replicas =
             |key: &Key| key.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
-        let revision = |key: &Key| key.multi_region.as_deref().map(|relatives| relatives.revision);
+        let revision = |key: &Key| key.multi_region.as_deref().map(|related| related.revision);
         if (has_replicas(old) || has_replicas(new))
             && revision(old) == revision(new)
-            && shared_differs(old, new)
+            && shared_properties_differ(old, new)
         {
-            let starts_spreading = new.is_spreading() && !old.is_spreading();
-            self.bump_revision(new, starts_spreading);
+            let adds_material = new.is_propagating() && !old.is_propagating();
+            self.bump_revision(new, adds_material);
         }
     }
 
@@ -123,74 +123,74 @@ impl Transition<'_> {
     /// the primary has changed.
     fn report_pending_import(&mut self, old: &Key, new: &Key) {
         let Some(replica) = new.as_replica() else { return };
-        let primary = old.multi_region.as_deref().map(|relatives| &relatives.primary);
-        let (before, now) = (old.pending_import(), new.pending_import());
+        let primary = old.multi_region.as_deref().map(|related| &related.primary);
+        let (before, now) = (old.pending_import_id(), new.pending_import_id());
         if before != now || (now.is_some() && primary != Some(&replica.primary)) {
             self.enqueue(&replica.primary, new.id, change_message(replica));
         }
     }
 
-    /// Gives a primary its next revision and notifies its existing replicas. `starts_spreading`
+    /// Gives a primary its next revision and notifies its existing replicas. `adds_material`
     /// means that this revision adds key material that the replicas must receive.
-    pub(crate) fn bump_revision(&mut self, key: &mut Key, starts_spreading: bool) {
+    pub(crate) fn bump_revision(&mut self, key: &mut Key, adds_material: bool) {
         let tag = self.tag;
-        let Some(relatives) = key.multi_region.as_deref_mut() else { return };
-        if relatives.since.is_some() {
+        let Some(related) = key.multi_region.as_deref_mut() else { return };
+        if related.offer_revision.is_some() {
             return;
         }
-        relatives.revision = relatives.revision.next(tag);
-        if starts_spreading {
-            relatives.spreads = Some(relatives.revision);
+        related.revision = related.revision.next(tag);
+        if adds_material {
+            related.material_revision = Some(related.revision);
         }
         self.notify_replicas(key);
         // Finish at once if there is no replica to wait for.
-        self.update_spreading(key);
+        self.update_propagation(key);
     }
 
     /// Queues the key's shared properties for each replica that is known to exist.
     pub(crate) fn notify_replicas(&mut self, key: &Key) {
-        let Some(relatives) = key.multi_region.as_deref() else { return };
-        for replica in relatives.replicas.iter().filter(|replica| replica.holds.is_some()) {
-            self.enqueue(&replica.region, key.id, change_message(relatives));
+        let Some(related) = key.multi_region.as_deref() else { return };
+        for replica in related.replicas.iter().filter(|replica| replica.known_revision.is_some()) {
+            self.enqueue(&replica.region, key.id, change_message(related));
         }
     }
 
     /// Makes a primary's newest key material current (or, if imported, ready for rotation) once
     /// every replica in a connected Region has it.
-    pub(crate) fn update_spreading(&self, key: &mut Key) {
-        let Some(relatives) = key.as_primary() else { return };
-        let mut reachable = relatives.replicas.iter().filter(|replica| {
-            replica.holds.is_some() && self.view.region_peer(&replica.region).is_some()
+    pub(crate) fn update_propagation(&self, key: &mut Key) {
+        let Some(related) = key.as_primary() else { return };
+        let mut reachable = related.replicas.iter().filter(|replica| {
+            replica.known_revision.is_some() && self.view.region_peer(&replica.region).is_some()
         });
-        if let Some(pending) = key.pending().map(|pending| pending.id) {
+        if let Some(pending) = key.pending_material().map(|pending| pending.id) {
             let waits = reachable.any(|replica| replica.imported != Some(pending));
             let state =
-                if waits { MaterialState::Spreading } else { MaterialState::PendingRotation };
+                if waits { MaterialState::Propagating } else { MaterialState::PendingRotation };
             let mut materials = key.materials.iter_mut();
             materials.find(|one| one.id == pending).into_iter().for_each(|one| one.state = state);
-        } else if let Some(spreads) = relatives.spreads {
-            let waits = reachable.any(|replica| replica.holds < Some(spreads));
+        } else if let Some(spreads) = related.material_revision {
+            let waits = reachable.any(|replica| replica.known_revision < Some(spreads));
             if !waits {
-                key.finish_spreading();
+                key.finish_propagation();
             }
         }
     }
 }
 
 /// Builds the message that announces a key's current revision to a peer.
-pub(crate) fn change_message(relatives: &MultiRegion) -> Kind {
-    let revisions = (Some(revision(relatives.revision)), relatives.since.map(revision));
+pub(crate) fn change_message(related: &MultiRegion) -> Kind {
+    let revisions = (Some(revision(related.revision)), related.offer_revision.map(revision));
     let (revision, since) = revisions;
     Kind::Change(proto::SharedChange { revision, since, ..proto::SharedChange::default() })
 }
 
 impl Key {
     /// Makes the newest key material current, now that every replica has it.
-    fn finish_spreading(&mut self) {
-        if let Some(relatives) = self.multi_region.as_deref_mut() {
-            relatives.spreads = None;
+    fn finish_propagation(&mut self) {
+        if let Some(related) = self.multi_region.as_deref_mut() {
+            related.material_revision = None;
         }
-        let newest = self.materials.iter().position(|one| one.state == MaterialState::Spreading);
+        let newest = self.materials.iter().position(|one| one.state == MaterialState::Propagating);
         let Some(newest) = newest else { return };
         for material in &mut self.materials {
             if material.state == MaterialState::Current {
@@ -204,11 +204,11 @@ impl Key {
 
 /// Returns whether the shared properties differ. Ignores the replicas' progress, which only the
 /// primary tracks, and how the key material is wrapped.
-fn shared_differs(old: &Key, new: &Key) -> bool {
-    let relatives = |key: &Key| {
-        let regions = |relatives: &MultiRegion| {
-            let replicas = relatives.replicas.iter().map(|replica| replica.region.clone());
-            (relatives.primary.clone(), replicas.collect::<Vec<_>>())
+fn shared_properties_differ(old: &Key, new: &Key) -> bool {
+    let related = |key: &Key| {
+        let regions = |related: &MultiRegion| {
+            let replicas = related.replicas.iter().map(|replica| replica.region.clone());
+            (related.primary.clone(), replicas.collect::<Vec<_>>())
         };
         key.multi_region.as_deref().map(regions)
     };
@@ -217,6 +217,6 @@ fn shared_differs(old: &Key, new: &Key) -> bool {
         all.map(|one| (one.id, one.state, one.rotation)).collect::<Vec<_>>()
     };
     (old.current_material, &old.rotation) != (new.current_material, &new.rotation)
-        || relatives(old) != relatives(new)
+        || related(old) != related(new)
         || materials(old) != materials(new)
 }

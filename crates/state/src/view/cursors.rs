@@ -14,7 +14,7 @@ pub(crate) struct Cursors {
     pub(crate) incoming: Option<[u8; 16]>,
     pub(crate) received: u64,
     pub(crate) received_tag: u64,
-    pub(crate) wanted: Option<[u8; 16]>,
+    pub(crate) sync_request: Option<[u8; 16]>,
 }
 
 impl Cursors {
@@ -35,13 +35,13 @@ impl Cursors {
             incoming,
             received: cursors.received,
             received_tag: cursors.received_tag,
-            wanted: read_optional_id(&cursors.wanted)?,
+            sync_request: read_optional_id(&cursors.wanted)?,
         })
     }
 
     /// Returns whether the peer has requested a full sync that this Region has not sent yet.
     pub(crate) fn needs_full_sync(&self, stream: &RegionStream) -> bool {
-        self.wanted.is_some() && stream.answered != self.wanted
+        self.sync_request.is_some() && stream.answered != self.sync_request
     }
 }
 
@@ -52,12 +52,12 @@ impl View {
         let id = |id: Option<[u8; 16]>| id.map(Vec::from).unwrap_or_default();
         Some(StreamCursors {
             outgoing: stream.outgoing.to_vec(),
-            confirmed: self.confirmed(region),
+            confirmed: self.last_confirmed(region),
             confirmed_tag: stream.confirmed_tag,
             incoming: id(stream.incoming),
             received: stream.received,
             received_tag: stream.received_tag,
-            wanted: id(stream.wanted),
+            wanted: id(stream.sync_request),
         })
     }
 
@@ -93,7 +93,7 @@ impl View {
 
     /// Returns the tag of an outgoing message, if it is still known.
     fn sent_tag(&self, region: &Region, stream: &RegionStream, sequence: u64) -> Option<u64> {
-        if sequence == self.confirmed(region) {
+        if sequence == self.last_confirmed(region) {
             return Some(stream.confirmed_tag);
         }
         let message = self.regions.outbox.get(&(region.clone(), sequence))?;

@@ -178,7 +178,7 @@ impl<E: Entity> Table<E> {
     }
 
     /// Returns an account's entities whose names come after `after`, ordered by name.
-    pub(crate) fn of(
+    pub(crate) fn in_account(
         &self,
         account: AccountId,
         after: Option<Arc<str>>,

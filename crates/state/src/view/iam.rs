@@ -40,7 +40,7 @@ impl View {
         account: AccountId,
         after: Option<&UserName>,
     ) -> impl Iterator<Item = &Arc<User>> {
-        self.directory.users.of(account, after.map(UserName::case_folded))
+        self.directory.users.in_account(account, after.map(UserName::case_folded))
     }
 
     /// Returns the role with this unique id.
@@ -59,7 +59,7 @@ impl View {
         account: AccountId,
         after: Option<&RoleName>,
     ) -> impl Iterator<Item = &Arc<Role>> {
-        self.directory.roles.of(account, after.map(RoleName::case_folded))
+        self.directory.roles.in_account(account, after.map(RoleName::case_folded))
     }
 
     /// Returns the group with this unique id.
@@ -78,7 +78,7 @@ impl View {
         account: AccountId,
         after: Option<&GroupName>,
     ) -> impl Iterator<Item = &Arc<Group>> {
-        self.directory.groups.of(account, after.map(GroupName::case_folded))
+        self.directory.groups.in_account(account, after.map(GroupName::case_folded))
     }
 
     /// Returns the managed policy with this unique id.
@@ -110,7 +110,7 @@ impl View {
         account: AccountId,
         after: Option<&PolicyName>,
     ) -> impl Iterator<Item = &Arc<ManagedPolicy>> {
-        self.directory.policies.of(account, after.map(PolicyName::case_folded))
+        self.directory.policies.in_account(account, after.map(PolicyName::case_folded))
     }
 
     /// Returns the AWS managed policies, which every account can use, ordered by name.
@@ -142,7 +142,7 @@ impl View {
         &self,
         account: AccountId,
     ) -> impl Iterator<Item = &Arc<OidcProvider>> {
-        self.directory.oidc_providers.of(account, None)
+        self.directory.oidc_providers.in_account(account, None)
     }
 
     /// Returns the OIDC providers of all accounts, in any order.
@@ -207,9 +207,9 @@ impl View {
     /// each of its groups.
     pub fn identity_policies(&self, user: &User) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
-        self.list_policies(&format!("user/{}", user.name), &user.permissions, &mut list);
+        self.append_policies(&format!("user/{}", user.name), &user.permissions, &mut list);
         for group in user.groups.iter().filter_map(|id| self.group(id)) {
-            self.list_policies(&format!("group/{}", group.name), &group.permissions, &mut list);
+            self.append_policies(&format!("group/{}", group.name), &group.permissions, &mut list);
         }
         list
     }
@@ -217,14 +217,14 @@ impl View {
     /// Returns the identity policies of a role's sessions: its inline and attached policies.
     pub fn role_policies(&self, role: &Role) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
-        self.list_policies(&format!("role/{}", role.name), &role.permissions, &mut list);
+        self.append_policies(&format!("role/{}", role.name), &role.permissions, &mut list);
         list
     }
 
     /// Returns the policies that a group gives its members.
     pub fn group_policies(&self, group: &Group) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
-        self.list_policies(&format!("group/{}", group.name), &group.permissions, &mut list);
+        self.append_policies(&format!("group/{}", group.name), &group.permissions, &mut list);
         list
     }
 
@@ -238,7 +238,7 @@ impl View {
         self.boundary(user.boundary)
     }
 
-    fn list_policies(&self, of: &str, from: &Permissions, into: &mut Vec<NamedPolicy>) {
+    fn append_policies(&self, of: &str, from: &Permissions, into: &mut Vec<NamedPolicy>) {
         into.extend(from.inline.iter().map(|(name, policy)| NamedPolicy {
             name: format!("{of}/{name}"),
             policy: policy.clone(),

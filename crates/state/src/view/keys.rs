@@ -38,7 +38,8 @@ impl View {
     /// its custom key store is not connected. The stored key state does not change.
     pub fn key_as_of(&self, id: &KeyId, time: UnixMillis) -> Option<Arc<Key>> {
         let mut key = self.key(id)?.as_of(time);
-        let store = key.stored.as_ref().and_then(|stored| self.key_stores.get(&stored.store_id));
+        let store =
+            key.backing_key.as_ref().and_then(|stored| self.key_stores.get(&stored.store_id));
         if store.is_some_and(|store| store.connection != proto::Connection::Connected)
             && key.state != KeyState::PendingDeletion
         {
@@ -54,7 +55,7 @@ impl View {
 
     /// Returns the last known use of a key.
     pub fn last_use(&self, key: &KeyId) -> Option<&KeyUse> {
-        self.uses.get(key)
+        self.key_uses.get(key)
     }
 
     /// Returns when nodes started to report key usage, if they have.
@@ -96,7 +97,7 @@ impl View {
     pub fn keys_digest(&self) -> [u8; 32] {
         self.rows().fold([0; 32], |digest, (row, value)| {
             let value = match row.first() {
-                Some(&rows::KEY) => stable_fields(&value),
+                Some(&rows::KEY) => without_volatile_fields(&value),
                 Some(&(rows::POLICY | rows::ALIAS | rows::GRANT)) => value,
                 _ => return digest,
             };
@@ -209,7 +210,7 @@ impl View {
 }
 
 /// Re-encodes a key record without its deletion time and wrapped key material.
-fn stable_fields(key: &[u8]) -> Vec<u8> {
+fn without_volatile_fields(key: &[u8]) -> Vec<u8> {
     let mut record = proto::KeyRecord::decode(key).expect("this View encoded it");
     record.deletion_ms = None;
     record.materials.iter_mut().for_each(|material| material.wrapped.clear());

@@ -45,9 +45,9 @@ pub struct View {
     pub(crate) authority: Option<Arc<Authority>>,
     pub(crate) accounts: RedBlackTreeMapSync<AccountId, Account>,
     pub(crate) credentials: HashTrieMapSync<AccessKeyId, Arc<Credential>>,
-    pub(crate) policies: HashTrieMapSync<[u8; 32], SharedPolicy>,
+    pub(crate) policies: HashTrieMapSync<[u8; 32], InternedPolicy>,
     pub(crate) keys: HashTrieMapSync<KeyId, Arc<Key>>,
-    pub(crate) uses: HashTrieMapSync<KeyId, KeyUse>,
+    pub(crate) key_uses: HashTrieMapSync<KeyId, KeyUse>,
     /// The last use of each access key and role, by id.
     pub(crate) identity_uses: HashTrieMapSync<Arc<str>, IdentityUse>,
     pub(crate) keys_by_account: RedBlackTreeSetSync<(AccountId, KeyId)>,
@@ -76,9 +76,9 @@ pub struct View {
 
 /// A policy and its reference count.
 #[derive(Debug, Clone)]
-pub(crate) struct SharedPolicy {
+pub(crate) struct InternedPolicy {
     pub(crate) policy: Arc<Policy>,
-    pub(crate) uses: u64,
+    pub(crate) refcount: u64,
 }
 
 /// The branching factor of the `requests` trie, the largest map, whose keys are random. An insert
@@ -98,7 +98,7 @@ impl Default for View {
             credentials: HashTrieMapSync::default(),
             policies: HashTrieMapSync::default(),
             keys: HashTrieMapSync::default(),
-            uses: HashTrieMapSync::default(),
+            key_uses: HashTrieMapSync::default(),
             identity_uses: HashTrieMapSync::default(),
             keys_by_account: RedBlackTreeSetSync::default(),
             key_counts: HashTrieMapSync::default(),
@@ -228,7 +228,7 @@ impl View {
         let directory = &self.directory;
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();
         let iam = iam + directory.oidc_providers.size() + self.identity_uses.size();
-        let keys = self.keys.size() + self.uses.size() + self.grants.size();
+        let keys = self.keys.size() + self.key_uses.size() + self.grants.size();
         let keys = keys + self.key_stores.by_id.size();
         let reported = self.erasures.row_count() + self.forwarded.count();
         let regions = 2 * self.regions.peers.size() + self.regions.outbox.size();

@@ -61,7 +61,7 @@ impl View {
     pub fn message_to_send(&self, message: &RegionMessage) -> RegionMessage {
         let id = message.key_id.as_slice().try_into().map(|id| KeyId::new(id, true));
         let key = id.ok().and_then(|id| self.key(&id));
-        let shared = key.and_then(|key| key.shared());
+        let shared = key.and_then(|key| key.shared_properties());
         let mut message = message.clone();
         match &mut message.kind {
             Some(Kind::Offer(offer)) => {
@@ -71,9 +71,9 @@ impl View {
             Some(Kind::Change(change)) => {
                 // The key may have changed between primary and replica since the message was
                 // queued.
-                change.since = key.and_then(|key| key.as_replica()?.since).map(revision);
+                change.since = key.and_then(|key| key.as_replica()?.offer_revision).map(revision);
                 change.shared = shared;
-                let imported = key.and_then(|key| key.pending_import());
+                let imported = key.and_then(|key| key.pending_import_id());
                 change.imported = imported.map(|id| id.bytes().to_vec()).unwrap_or_default();
             }
             Some(Kind::TakeOver(question)) => question.shared = shared,
@@ -85,11 +85,11 @@ impl View {
     /// Returns whether a peer has ever sent or confirmed a message.
     pub fn has_exchanged_messages(&self, region: &Region) -> bool {
         let spoke = self.region_stream(region).is_some_and(|stream| stream.incoming.is_some());
-        spoke || self.confirmed(region) > 0
+        spoke || self.last_confirmed(region) > 0
     }
 
     /// Returns the sequence number of the last message that a peer has confirmed.
-    pub fn confirmed(&self, region: &Region) -> u64 {
+    pub fn last_confirmed(&self, region: &Region) -> u64 {
         let first = self.outbox(region).next().map(|(sequence, _)| sequence - 1);
         first.or(self.region_stream(region).map(|stream| stream.sent)).unwrap_or_default()
     }
@@ -97,9 +97,9 @@ impl View {
     /// Returns whether this Region was rolled back and awaits a full sync from a peer that has a
     /// key related to `key`.
     pub fn is_behind(&self, key: &Key) -> bool {
-        let Some(relatives) = key.multi_region.as_deref() else { return false };
+        let Some(related) = key.multi_region.as_deref() else { return false };
         let mut waits = self.regions.streams.iter().filter(|(_, stream)| stream.is_behind());
-        waits.any(|(region, _)| relatives.is_related(region))
+        waits.any(|(region, _)| related.is_related(region))
     }
 
     /// Returns whether this Region was rolled back and awaits a full sync from any peer. Until

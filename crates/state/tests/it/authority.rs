@@ -3,7 +3,7 @@
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason};
 
-use crate::common::{Replica, create_authority, done, rejected};
+use crate::common::{TestNode, create_authority, done, rejected};
 
 fn rotate(number: u8) -> Operation {
     let (certificate, sealed_key) = (vec![number; 40], vec![number; 40]);
@@ -15,16 +15,19 @@ fn advance(step: u64) -> Operation {
 }
 
 /// Returns the replacement step and the trusted certificates, starting with the one that signs.
-fn authority_state(replica: &mut Replica) -> (u64, Vec<u8>) {
+fn authority_state(replica: &mut TestNode) -> (u64, Vec<u8>) {
     replica.reload();
     let authority = replica.view.authority().unwrap();
     assert_eq!(authority.certificate, authority.sealed_key, "it has its own key");
-    (authority.step, authority.trusted().into_iter().map(|certificate| certificate[0]).collect())
+    (
+        authority.step,
+        authority.trusted_cas().into_iter().map(|certificate| certificate[0]).collect(),
+    )
 }
 
 #[test]
 fn ca_rotation_steps_are_idempotent() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     assert_eq!(replica.run(rotate(1)), rejected(Reason::NotInitialised));
     assert_eq!(replica.run(create_authority(1)), done());
     assert_eq!(replica.run(advance(0)), done());

@@ -1,10 +1,10 @@
 //! The AWS managed policies that every account can attach.
 
-use crate::common::Replica;
+use crate::common::TestNode;
 
 #[test]
 fn aws_managed_policies_parse_and_are_sorted_by_name() {
-    let view = Replica::initialised().view;
+    let view = TestNode::initialised().view;
     let all = view.aws_policies();
     assert_eq!(all.len(), 5);
     assert!(all.is_sorted_by_key(|policy| policy.name.case_folded()));

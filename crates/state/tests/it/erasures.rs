@@ -14,16 +14,16 @@ fn erasure_report(node: NodeId, through: u64) -> Operation {
 }
 
 /// Schedules a key's deletion, waits for the window and deletes the key. Returns the log index.
-fn delete(replica: &mut Replica, key: u8) -> u64 {
-    replica.run(schedule(key, 7));
-    replica.wait(7 * DAY);
+fn delete(replica: &mut TestNode, key: u8) -> u64 {
+    replica.run(schedule_deletion(key, 7));
+    replica.advance_clock(7 * DAY);
     replica.run(delete_due(&[key]));
     assert!(replica.view.key(&key_id(key)).is_none());
     replica.view.applied()
 }
 
-fn lost_at_index(replica: &Replica, key: u8) -> Option<u64> {
-    replica.view.erasures().of(&key_id(key)).map(|lost| lost.index)
+fn lost_at_index(replica: &TestNode, key: u8) -> Option<u64> {
+    replica.view.erasures().last_loss(&key_id(key)).map(|lost| lost.index)
 }
 
 fn import(number: u8, intent: ImportIntent) -> Operation {
@@ -37,8 +37,8 @@ fn import(number: u8, intent: ImportIntent) -> Operation {
     })
 }
 
-fn imported_key() -> Replica {
-    let mut replica = Replica::initialised();
+fn imported_key() -> TestNode {
+    let mut replica = TestNode::initialised();
     let origin = Origin::External.code().into();
     let key = proto::CreateKey { origin, material: None, ..symmetric_key(1) };
     replica.run(Operation::CreateKey(key));
@@ -53,20 +53,20 @@ fn delete_material() -> Operation {
 
 #[test]
 fn lost_material_is_recorded_only_when_the_key_is_deleted() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for key in [1, 3] {
         replica.run(create_key(key));
         replica.run(rotate(key, 0x50 + key));
-        replica.run(describe(key, "still there"));
+        replica.run(set_description(key, "still there"));
         replica.run(disable(key));
     }
-    assert_eq!((lost_at_index(&replica, 1), replica.view.erasures().latest()), (None, 0));
+    assert_eq!((lost_at_index(&replica, 1), replica.view.erasures().last_loss_index()), (None, 0));
     let index = delete(&mut replica, 1);
-    let told = *replica.view.erasures().of(&key_id(1)).unwrap();
+    let told = *replica.view.erasures().last_loss(&key_id(1)).unwrap();
     assert_eq!((told.index, told.at), (index, replica.view.clock()));
     assert_eq!(told.account, account(ACCOUNTS[0]));
     assert_eq!(lost_at_index(&replica, 3), None);
-    assert_eq!(replica.view.erasures().latest(), index);
+    assert_eq!(replica.view.erasures().last_loss_index(), index);
 }
 
 #[test]
@@ -87,29 +87,29 @@ fn imported_material_is_lost_on_deletion_or_expiry_but_not_on_reimport() {
     let imported = replica.run(again);
     assert!(matches!(imported, proto::outcome::Result::MaterialImported(_)), "{imported:?}");
     assert_eq!(lost_at_index(&replica, 1), Some(first));
-    replica.wait(DAY);
+    replica.advance_clock(DAY);
     let keys = key_ref(1).into_iter().collect();
     replica.run(Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
     assert_eq!(lost_at_index(&replica, 1), Some(replica.view.applied()));
-    let all: Vec<_> = replica.view.erasures().after(0).map(|lost| lost.index).collect();
+    let all: Vec<_> = replica.view.erasures().lost_after(0).map(|lost| lost.index).collect();
     assert_eq!(all, [replica.view.applied()], "the last time is the one that counts");
 }
 
 #[test]
 fn erasure_reports_record_log_index_and_time_per_node() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for key in [1, 2, 3] {
         replica.run(create_key(key));
     }
     let (first, second) = (delete(&mut replica, 1), delete(&mut replica, 2));
-    let at = |replica: &Replica, node, index| {
+    let at = |replica: &TestNode, node, index| {
         replica.view.erasures().erased_at(node, index).map(|at| at.0)
     };
     assert_eq!(at(&replica, NODE_A, first), None);
-    replica.wait(MINUTE);
+    replica.advance_clock(MINUTE);
     let when = replica.view.clock().0;
     assert_eq!(replica.run(erasure_report(NODE_A, first)), done());
-    replica.wait(MINUTE);
+    replica.advance_clock(MINUTE);
     assert_eq!(replica.run(erasure_report(NODE_A, second)), done());
     assert_eq!(replica.run(erasure_report(NODE_A, first)), done());
     assert_eq!(at(&replica, NODE_A, first), Some(when), "when it told first");
@@ -120,8 +120,8 @@ fn erasure_reports_record_log_index_and_time_per_node() {
     assert_eq!(replica.view.erasures().erased_through(NODE_B), 0);
     assert_eq!(replica.run(erasure_report(NODE_B, second)), done());
 
-    let (rows, indexes) = (replica.rows(), |replica: &Replica| -> Vec<u64> {
-        replica.view.erasures().after(first).map(|lost| lost.index).collect()
+    let (rows, indexes) = (replica.rows(), |replica: &TestNode| -> Vec<u64> {
+        replica.view.erasures().lost_after(first).map(|lost| lost.index).collect()
     });
     assert_eq!(indexes(&replica), [second]);
     replica.reload();
@@ -131,7 +131,7 @@ fn erasure_reports_record_log_index_and_time_per_node() {
 
 #[test]
 fn erasure_report_for_a_future_log_index_is_rejected() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let beyond = replica.view.applied() + 2;
     let before = replica.rows();
     assert_eq!(replica.run(erasure_report(NODE_A, beyond)), rejected(Reason::Malformed));
@@ -141,7 +141,7 @@ fn erasure_report_for_a_future_log_index_is_rejected() {
 
 #[test]
 fn lost_material_records_and_reports_are_pruned_after_a_year() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for key in [1, 2, 3] {
         replica.run(create_key(key));
     }
@@ -149,7 +149,7 @@ fn lost_material_records_and_reports_are_pruned_after_a_year() {
     replica.run(erasure_report(NODE_A, first));
     replica.run(erasure_report(NODE_B, first));
     let second = delete(&mut replica, 2);
-    replica.wait(YEAR - 7 * DAY);
+    replica.advance_clock(YEAR - 7 * DAY);
     let third = delete(&mut replica, 3);
     assert_eq!(lost_at_index(&replica, 1), Some(first), "until a node tells something");
     replica.run(erasure_report(NODE_A, third));

@@ -30,8 +30,8 @@ fn with_id_and_name(operation: Operation, number: usize, name: &str) -> Operatio
 
 /// Creates entities up to the limit, and checks that one more is accepted only after a deletion.
 fn check_entity_limit(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation) {
-    let mut replica = Replica::initialised();
-    let one_more = |replica: &mut Replica, number: usize| {
+    let mut replica = TestNode::initialised();
+    let one_more = |replica: &mut TestNode, number: usize| {
         let name = format!("name{number}");
         replica.run(with_id_and_name(prototype.clone(), number, &name))
     };
@@ -72,13 +72,13 @@ fn entity_limits_are_enforced_per_account() {
     check_entity_limit(&create_group(0, ""), 300, Reason::GroupLimit, &delete_entity(group));
     let role = role("name7");
     check_entity_limit(&create_role(0, ""), 1_000, Reason::RoleLimit, &delete_entity(role));
-    let policy = delete_entity(managed("name7"));
+    let policy = delete_entity(managed_policy("name7"));
     check_entity_limit(&create_policy(0, "", "{}"), 1_500, Reason::ManagedPolicyLimit, &policy);
 }
 
 #[test]
 fn a_user_is_in_ten_groups_at_most() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_user(0, "alice"));
     for number in 0..=10 {
         replica.run(create_group(number, &format!("g{number}")));
@@ -90,14 +90,14 @@ fn a_user_is_in_ten_groups_at_most() {
     assert_eq!(replica.run(join("alice", "g10")), rejected(Reason::GroupsPerUserLimit));
     assert_eq!(replica.rows(), rows);
     assert_eq!(replica.run(join("alice", "g3")), done(), "it is there already");
-    assert_eq!(replica.run(leave("alice", "g3")), done());
+    assert_eq!(replica.run(leave_group("alice", "g3")), done());
     assert_eq!(replica.run(join("alice", "g10")), done());
     assert_eq!(limits::GROUPS_PER_USER, 10);
 }
 
 #[test]
 fn ten_policies_are_attached_at_most() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_user(0, "alice"));
     replica.run(create_group(0, "devs"));
     for number in 0..=10 {
@@ -115,14 +115,14 @@ fn ten_policies_are_attached_at_most() {
     }
     // A permissions boundary does not count as an attached policy.
     assert_eq!(replica.run(put_boundary("alice", "p0")), done());
-    assert_eq!(limits::ATTACHED_POLICIES, 10);
+    assert_eq!(limits::MAX_ATTACHED_POLICIES, 10);
 }
 
 #[test]
 fn inline_policies_share_a_size_limit_that_ignores_whitespace() {
     assert_eq!(policy_size(" {\t\"a\":\r\n \"ä\" } "), 9);
     let cases = [(user("alice"), 2_048), (group("devs"), 5_120)];
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_user(0, "alice"));
     replica.run(create_group(0, "devs"));
     for (entity, room) in cases {
@@ -142,7 +142,7 @@ fn inline_policies_share_a_size_limit_that_ignores_whitespace() {
 
 #[test]
 fn policy_versions_are_limited_to_five_and_numbers_are_not_reused() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_policy(0, "p", "[1]"));
     for number in 2..=5 {
         assert_eq!(replica.run(create_version("p", "[2]", false)), version_created(number));
@@ -163,12 +163,12 @@ fn policy_versions_are_limited_to_five_and_numbers_are_not_reused() {
 
 #[test]
 fn entity_tags_are_limited_to_fifty_and_keys_ignore_case() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_user(0, "alice"));
     replica.run(create_policy(0, "p", "{}"));
     let names: Vec<String> = (0..=50).map(|n| format!("Tag{n}")).collect();
     let tags: Vec<_> = names.iter().map(|name| (name.as_str(), "")).collect();
-    for entity in [user("alice"), managed("p")] {
+    for entity in [user("alice"), managed_policy("p")] {
         let mut tag = |tags: &[(&str, &str)]| replica.run(tag_entity(entity.clone(), tags));
         assert_eq!(tag(&tags), rejected(Reason::EntityTagLimit));
         assert_eq!(tag(&tags[..50]), done());
@@ -186,7 +186,7 @@ fn entity_tags_are_limited_to_fifty_and_keys_ignore_case() {
 
 #[test]
 fn a_user_or_account_root_has_at_most_two_access_keys() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_user(0, "alice"));
     let limit = rejected(Reason::AccessKeyLimit);
     for (owner, prefix, first) in [("alice", "U", 0), ("", "R", 1)] {
@@ -214,8 +214,8 @@ fn a_user_or_account_root_has_at_most_two_access_keys() {
 
 #[test]
 fn equal_policies_are_stored_once_and_deleted_when_unreferenced() {
-    let mut replica = Replica::initialised();
-    let stored = |replica: &Replica| {
+    let mut replica = TestNode::initialised();
+    let stored = |replica: &TestNode| {
         let rows = replica.rows();
         assert_eq!(rows.keys().filter(|key| key[0] == 0x14).count(), replica.view.policy_count());
         replica.view.policy_count()
@@ -241,10 +241,10 @@ fn equal_policies_are_stored_once_and_deleted_when_unreferenced() {
     replica.run(delete_inline(user("alice"), "b"));
     replica.run(delete_inline(group("devs"), "a"));
     replica.run(delete_inline(group("devs"), "b"));
-    replica.run(schedule(1, 0));
+    replica.run(schedule_deletion(1, 0));
     replica.run(delete_due(&[1]));
     replica.run(delete_version("p", 1));
     assert_eq!(stored(&replica), 1);
-    assert_eq!(replica.run(delete_entity(managed("p"))), done());
+    assert_eq!(replica.run(delete_entity(managed_policy("p"))), done());
     assert_eq!(stored(&replica), 0);
 }

@@ -256,7 +256,7 @@ proptest! {
 
     #[test]
     fn iam_state_matches_the_reference_model(steps in steps()) {
-        let mut replica = Replica::initialised();
+        let mut replica = TestNode::initialised();
         let mut model = Model::initialised();
         check(&replica.view, &model);
         for (operation, author, lag) in steps {
@@ -297,7 +297,7 @@ fn random_commands_reach_every_outcome() {
 
     let mut runner = TestRunner::deterministic();
     for round in 0..400 {
-        let mut replica = Replica::initialised();
+        let mut replica = TestNode::initialised();
         for (operation, author, lag) in steps().new_tree(&mut runner).unwrap().current() {
             let authorised_at = replica.view.applied().saturating_sub(lag);
             let outcome = replica.send(&author.sends(authorised_at, operation));

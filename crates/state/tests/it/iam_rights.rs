@@ -9,8 +9,8 @@ use keystead_state::{Command, View};
 
 /// Creates alice (access key AKIA0, policy "write", boundary "all", group "devs" with "read") and
 /// bob (access key AKIA1, policy "touch", boundary "bound", group "ops" with "look").
-fn two_teams() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_two_users() -> TestNode {
+    let mut replica = TestNode::initialised();
     let operations = [
         create_user(0, "alice"),
         create_user(1, "bob"),
@@ -60,13 +60,13 @@ const OTHER_ACCOUNT_ROOT: Author = Author::Key(ACCOUNTS[1], ACCESS_KEYS[1]);
 
 /// Returns the outcome of an author's command authorised at a log index, without changing `view`.
 fn outcome_for(view: &View, author: &Author, authorised_at: u64) -> OutcomeResult {
-    let mut replica = Replica { view: view.clone(), changes: Vec::new() };
-    replica.send(&author.sends(authorised_at, describe(1, "x")))
+    let mut replica = TestNode { view: view.clone(), changes: Vec::new() };
+    replica.send(&author.sends(authorised_at, set_description(1, "x")))
 }
 
 /// Applies a change, and checks that exactly these authors have to be authorised again.
 fn check_stale_authors(what: &str, change: Operation, losers: &[&Author]) {
-    let mut replica = two_teams();
+    let mut replica = with_two_users();
     let before = replica.view.applied();
     let system = Author::System.sends(before, change);
     assert!(matches!(
@@ -104,7 +104,7 @@ fn permission_changes_make_a_users_commands_stale() {
         ("an inline policy came, which may deny", put_inline(user("ALICE"), "new", "[3]")),
         ("a policy was detached", detach(user("alice"), "write")),
         ("a policy was attached, which may deny", attach(user("alice"), "spare")),
-        ("left a group", leave("alice", "devs")),
+        ("left a group", leave_group("alice", "devs")),
         ("joined a group, which may deny", join("alice", "ops")),
         ("the boundary was replaced", put_boundary("alice", "spare")),
         ("the boundary went", delete_boundary("alice")),
@@ -114,7 +114,7 @@ fn permission_changes_make_a_users_commands_stale() {
         ("was moved", update_entity(user("alice"), None, Some("/left/"))),
         ("its policy has a new version in force", create_version("write", "[3]", true)),
         ("its policy has another version in force", set_default("write", 2)),
-        ("its policy was tagged", tag_entity(managed("write"), &[("a", "b")])),
+        ("its policy was tagged", tag_entity(managed_policy("write"), &[("a", "b")])),
         ("its boundary has another version in force", set_default("all", 2)),
         ("its boundary has a new version in force", create_version("all", "[3]", true)),
         ("a policy of its group has another version in force", set_default("read", 2)),
@@ -164,7 +164,7 @@ fn changes_that_remove_no_permission_make_no_command_stale() {
         ("no boundary, again", delete_boundary("carol")),
         ("what is attached, again", attach(user("alice"), "write")),
         ("the group, again", join("alice", "devs")),
-        ("a group that one was not in", leave("alice", "ops")),
+        ("a group that one was not in", leave_group("alice", "ops")),
         ("another access key", create_access_key("alice", "AKIA3")),
         ("an access key that is on, again", update_access_key("alice", "AKIA0", true)),
         ("an account that is not suspended, again", suspend(OWNER, false)),
@@ -180,7 +180,7 @@ fn changes_that_remove_no_permission_make_no_command_stale() {
 
 #[test]
 fn earlier_commands_stay_stale_after_access_is_restored() {
-    let mut replica = two_teams();
+    let mut replica = with_two_users();
     let before = replica.view.applied();
     replica.run(update_access_key("alice", "AKIA0", false));
     assert_eq!(outcome_for(&replica.view, &ALICE, replica.view.applied()), stale());
@@ -202,7 +202,7 @@ fn earlier_commands_stay_stale_after_access_is_restored() {
 
 #[test]
 fn commands_with_another_principals_access_key_are_stale() {
-    let replica = two_teams();
+    let replica = with_two_users();
     let now = replica.view.applied();
     for (user, key) in [(0, "AKIA1"), (0, ACCESS_KEYS[0]), (0, "AKIA2"), (7, "AKIA0")] {
         assert_eq!(outcome_for(&replica.view, &Author::User(OWNER, user, Some(key)), now), stale());
@@ -215,7 +215,7 @@ fn commands_with_another_principals_access_key_are_stale() {
 
 #[test]
 fn recreating_an_access_key_id_leaves_earlier_commands_stale() {
-    let mut replica = two_teams();
+    let mut replica = with_two_users();
     let before = replica.view.applied();
     replica.run(delete_access_key("alice", "AKIA0"));
     replica.run(create_access_key("alice", "AKIA0"));
@@ -225,7 +225,7 @@ fn recreating_an_access_key_id_leaves_earlier_commands_stale() {
 
 #[test]
 fn an_inactive_access_key_counts_towards_the_limit() {
-    let mut replica = two_teams();
+    let mut replica = with_two_users();
     replica.run(update_access_key("alice", "AKIA0", false));
     replica.run(create_access_key("alice", "AKIA3"));
     let limit = rejected(keystead_state::proto::Reason::AccessKeyLimit);
@@ -248,7 +248,7 @@ fn operations_on_alice() -> Vec<Operation> {
         put_boundary("alice", "spare"),
         delete_boundary("alice"),
         join("alice", "ops"),
-        leave("alice", "devs"),
+        leave_group("alice", "devs"),
         create_access_key("alice", "AKIA3"),
         update_access_key("alice", "AKIA0", false),
         delete_access_key("alice", "AKIA0"),
@@ -258,9 +258,9 @@ fn operations_on_alice() -> Vec<Operation> {
 /// Every operation on the policy "spare".
 fn operations_on_spare_policy() -> Vec<Operation> {
     vec![
-        delete_entity(managed("spare")),
-        tag_entity(managed("spare"), &[("a", "b")]),
-        untag_entity(managed("spare"), &["a"]),
+        delete_entity(managed_policy("spare")),
+        tag_entity(managed_policy("spare"), &[("a", "b")]),
+        untag_entity(managed_policy("spare"), &["a"]),
         attach(user("alice"), "spare"),
         detach(user("alice"), "spare"),
         put_boundary("alice", "spare"),
@@ -284,7 +284,7 @@ fn operations_on_devs_group() -> Vec<Operation> {
         attach(group("devs"), "spare"),
         detach(group("devs"), "read"),
         join("carol", "devs"),
-        leave("alice", "devs"),
+        leave_group("alice", "devs"),
     ]
 }
 
@@ -293,12 +293,12 @@ fn operations_on_devs_group() -> Vec<Operation> {
 fn commands_on_an_entity_are_stale_after_it_changes() {
     let cases = [
         (update_entity(user("alice"), None, Some("/a/")), operations_on_alice()),
-        (tag_entity(managed("spare"), &[("a", "c")]), operations_on_spare_policy()),
+        (tag_entity(managed_policy("spare"), &[("a", "c")]), operations_on_spare_policy()),
         (update_entity(group("devs"), None, Some("/b/")), operations_on_devs_group()),
     ];
     for (change, touching) in cases {
         for operation in touching {
-            let mut replica = two_teams();
+            let mut replica = with_two_users();
             let before = replica.view.applied();
             assert_eq!(replica.run(change.clone()), done());
             let rows = replica.rows();
@@ -312,26 +312,26 @@ fn commands_on_an_entity_are_stale_after_it_changes() {
 
 #[test]
 fn commands_are_stale_after_a_user_is_recreated_with_the_same_name() {
-    let mut replica = two_teams();
+    let mut replica = with_two_users();
     let before = replica.view.applied();
     assert_eq!(replica.run(delete_entity(user("carol"))), done());
     assert_eq!(replica.run(create_user(9, "carol")), done());
     let late = replica.run_authorised_at(before, attach(user("carol"), "all"));
     assert_eq!(late, stale());
-    let ask = Author::User(OWNER, 2, None).sends(replica.view.applied(), describe(1, "x"));
+    let ask = Author::User(OWNER, 2, None).sends(replica.view.applied(), set_description(1, "x"));
     assert_eq!(replica.send(&ask), stale(), "the old carol is not the new one");
 }
 
 #[test]
 fn malformed_user_ids_are_rejected_and_unknown_principals_are_ignored() {
-    let mut replica = two_teams();
+    let mut replica = with_two_users();
     let malformed = rejected(keystead_state::proto::Reason::Malformed);
     for user_id in ["alice", "AIDA", &group_id(0)] {
-        let ask = Command { user_id: user_id.into(), ..command(0, describe(1, "x")) };
+        let ask = Command { user_id: user_id.into(), ..command(0, set_description(1, "x")) };
         assert_eq!(replica.send(&ask), malformed);
     }
     for principal in ["", "arn:", "arn:aws:iam::x:root", "operator:jo", "arn:aws:iam::3:root"] {
-        let ask = Author::System.sends(replica.view.applied(), describe(1, "x"));
+        let ask = Author::System.sends(replica.view.applied(), set_description(1, "x"));
         assert_eq!(replica.send(&Command { principal: principal.into(), ..ask }), done());
     }
 }

@@ -42,7 +42,7 @@ fn as_existing(import: proto::ImportMaterial) -> proto::ImportMaterial {
 }
 
 fn expiring_after(millis: u64, mut import: proto::ImportMaterial) -> proto::ImportMaterial {
-    import.material.as_mut().unwrap().expires_ms = Some(START + millis);
+    import.material.as_mut().unwrap().expires_ms = Some(START_MS + millis);
     import
 }
 
@@ -71,37 +71,37 @@ fn expire(keys: &[u8]) -> Operation {
 }
 
 /// Returns a state in which key 1 is pending import.
-fn with_key_pending_import() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_key_pending_import() -> TestNode {
+    let mut replica = TestNode::initialised();
     replica.run(Operation::CreateKey(external_key(1)));
     replica
 }
 
 /// Returns a state in which key 1 has its first key material.
-fn with_first_material() -> Replica {
+fn with_first_material() -> TestNode {
     let mut replica = with_key_pending_import();
     assert_eq!(replica.run(import_operation(import(1, FIRST))), material_imported(FIRST));
     replica
 }
 
 /// Returns a state in which key 1 also has a second key material, pending rotation.
-fn with_second_material() -> Replica {
+fn with_second_material() -> TestNode {
     let mut replica = with_first_material();
     assert_eq!(replica.run(import_operation(as_new(import(1, SECOND)))), material_imported(SECOND));
     replica
 }
 
-fn key(replica: &Replica) -> &Key {
+fn key(replica: &TestNode) -> &Key {
     replica.view.key(&key_id(1)).unwrap()
 }
 
 /// Returns the number and state of each key material, and whether it is present.
-fn materials(replica: &Replica) -> Vec<(u8, MaterialState, bool)> {
+fn materials(replica: &TestNode) -> Vec<(u8, MaterialState, bool)> {
     let shown = |one: &Material| (one.id.bytes()[0], one.state, one.is_present());
     key(replica).materials.iter().map(shown).collect()
 }
 
-fn assert_rejected(replica: &mut Replica, operation: Operation, reason: Reason) {
+fn assert_rejected(replica: &mut TestNode, operation: Operation, reason: Reason) {
     let rows = replica.rows();
     assert_eq!(replica.run(operation), rejected(reason));
     assert_eq!(replica.rows(), rows);
@@ -115,7 +115,7 @@ fn first_imported_material_becomes_current() {
         assert_eq!(replica.run(import_operation(first)), material_imported(FIRST));
         assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
         assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, true)]);
-        assert_eq!(key(&replica).current().unwrap().created, replica.view.clock());
+        assert_eq!(key(&replica).current_material().unwrap().created, replica.view.clock());
         let before = replica.view.clone();
         replica.reload();
         assert_eq!(replica.view.key(&key_id(1)), before.key(&key_id(1)));
@@ -158,7 +158,7 @@ fn mismatched_material_is_rejected_even_after_the_original_is_deleted() {
 
 #[test]
 fn only_symmetric_encryption_keys_accept_a_second_material() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let spec = KeySpec::Hmac256.code().into();
     let usage = KeyUsage::GenerateVerifyMac.code().into();
     replica.run(Operation::CreateKey(proto::CreateKey { spec, usage, ..external_key(1) }));
@@ -193,7 +193,7 @@ fn only_one_imported_material_can_be_pending_rotation() {
     assert_eq!(materials(&replica), both[..1]);
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
     assert_eq!(replica.run(import_operation(as_new(import(1, THIRD)))), material_imported(THIRD));
-    assert_eq!(key(&replica).current().unwrap().id.bytes()[0], FIRST);
+    assert_eq!(key(&replica).current_material().unwrap().id.bytes()[0], FIRST);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn deleting_material_removes_its_bytes_but_keeps_its_id() {
         [(FIRST, MaterialState::Current, false), (SECOND, MaterialState::PendingRotation, true)]
     );
     // Requests that were authorised before the deletion are stale.
-    assert_eq!(replica.run_authorised_at(before, describe(1, "late")), stale());
+    assert_eq!(replica.run_authorised_at(before, set_description(1, "late")), stale());
     let rights = key(&replica).rights_removed_at;
     // Deleting the key material again makes no request stale.
     assert_eq!(replica.run(delete(1, Some(FIRST))), deleted(FIRST));
@@ -245,7 +245,7 @@ fn key_is_pending_import_until_all_used_material_is_reimported() {
 /// Returns the row tag of keys.
 fn key_row_tag() -> u8 {
     let replica = with_key_pending_import();
-    let before = Replica::initialised().rows();
+    let before = TestNode::initialised().rows();
     let rows = replica.rows();
     let tags = rows.keys().filter(|row| !before.contains_key(*row)).map(|row| row[0]);
     // The other new row is the policy's, which has a lower tag.
@@ -256,22 +256,22 @@ fn key_row_tag() -> u8 {
 fn material_expires_by_the_replicated_clock() {
     let mut replica = with_key_pending_import();
     replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST))));
-    let expires = UnixMillis(START + MINUTE);
+    let expires = UnixMillis(START_MS + MINUTE);
     assert_eq!(replica.view.keys_with_expired_material(expires).collect::<Vec<_>>(), [key_id(1)]);
     assert_eq!(replica.view.keys_with_expired_material(UnixMillis(expires.0 - 1)).count(), 0);
     // Too early: `apply` checks the expiry again, against the replicated clock.
     assert_eq!(replica.run(expire(&[1, 2])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
-    replica.wait(MINUTE - 1);
+    replica.advance_clock(MINUTE - 1);
     replica.run(expire(&[1]));
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
-    replica.wait(1);
+    replica.advance_clock(1);
     let before = replica.view.applied();
     assert_eq!(replica.run(expire(&[1])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
     assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, false)]);
     assert_eq!(replica.view.keys_with_expired_material(UnixMillis(u64::MAX)).count(), 0);
-    assert_eq!(replica.run_authorised_at(before, describe(1, "late")), stale());
+    assert_eq!(replica.run_authorised_at(before, set_description(1, "late")), stale());
     // No row contains the wrapped key material.
     let wrapped = vec![FIRST; 80];
     assert!(!replica.rows().values().any(|row| row.windows(80).any(|part| part == wrapped)));
@@ -282,10 +282,10 @@ fn expired_material_is_unusable_even_before_it_is_removed() {
     let mut replica = with_key_pending_import();
     replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST))));
     let key = replica.view.key(&key_id(1)).unwrap();
-    let at = |millis| key.as_of(UnixMillis(START + millis));
+    let at = |millis| key.as_of(UnixMillis(START_MS + millis));
     assert_eq!(at(MINUTE - 1), *key);
     assert_eq!(at(MINUTE).state, KeyState::PendingImport);
-    assert!(!at(MINUTE).current().unwrap().is_present());
+    assert!(!at(MINUTE).current_material().unwrap().is_present());
     assert_eq!(key.state, KeyState::Enabled);
 }
 
@@ -294,10 +294,16 @@ fn reimport_updates_the_expiry_time() {
     let mut replica = with_key_pending_import();
     replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST))));
     replica.run(import_operation(expiring_after(5 * MINUTE, import(1, FIRST))));
-    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START + MINUTE)).count(), 0);
-    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START + 5 * MINUTE)).count(), 1);
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START_MS + MINUTE)).count(), 0);
+    assert_eq!(
+        replica.view.keys_with_expired_material(UnixMillis(START_MS + 5 * MINUTE)).count(),
+        1
+    );
     replica.reload();
-    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START + 5 * MINUTE)).count(), 1);
+    assert_eq!(
+        replica.view.keys_with_expired_material(UnixMillis(START_MS + 5 * MINUTE)).count(),
+        1
+    );
     replica.run(import_operation(import(1, FIRST)));
     assert_eq!(replica.view.keys_with_expired_material(UnixMillis(u64::MAX)).count(), 0);
 }
@@ -306,7 +312,7 @@ fn reimport_updates_the_expiry_time() {
 fn expired_pending_material_is_removed_entirely() {
     let mut replica = with_first_material();
     replica.run(import_operation(as_new(expiring_after(MINUTE, import(1, SECOND)))));
-    replica.wait(MINUTE);
+    replica.advance_clock(MINUTE);
     replica.run(expire(&[1]));
     assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, true)]);
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
@@ -315,10 +321,10 @@ fn expired_pending_material_is_removed_entirely() {
 #[test]
 fn import_with_expired_material_or_token_is_rejected() {
     let mut replica = with_key_pending_import();
-    replica.wait(MINUTE);
+    replica.advance_clock(MINUTE);
     let late = expiring_after(MINUTE, import(1, FIRST));
     assert_rejected(&mut replica, import_operation(late), Reason::MaterialExpired);
-    let token_expires_ms = START + MINUTE;
+    let token_expires_ms = START_MS + MINUTE;
     let late = proto::ImportMaterial { token_expires_ms, ..import(1, FIRST) };
     assert_rejected(&mut replica, import_operation(late), Reason::ImportTokenExpired);
 }
@@ -345,13 +351,13 @@ fn reimport_keeps_the_description_unless_a_new_one_is_given() {
 fn key_pending_deletion_rejects_imports_and_its_material_still_expires() {
     let mut replica = with_key_pending_import();
     replica.run(import_operation(expiring_after(DAY, import(1, FIRST))));
-    replica.run(schedule(1, 7));
+    replica.run(schedule_deletion(1, 7));
     assert_rejected(&mut replica, import_operation(import(1, FIRST)), Reason::KeyPendingDeletion);
-    replica.wait(2 * DAY);
+    replica.advance_clock(2 * DAY);
     replica.run(expire(&[1]));
     assert_eq!(replica.key_state(1), Some(KeyState::PendingDeletion));
     assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, false)]);
-    assert_eq!(replica.run(cancel(1)), done());
+    assert_eq!(replica.run(cancel_deletion(1)), done());
     assert_eq!(replica.run(enable(1)), done());
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
 }
@@ -368,7 +374,7 @@ fn a_disabled_key_stays_disabled_after_reimport() {
 
 #[test]
 fn importing_or_deleting_material_requires_external_origin() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     assert_rejected(&mut replica, import_operation(import(1, FIRST)), Reason::KeyNotImported);
     assert_rejected(&mut replica, import_operation(import(1, 1)), Reason::KeyNotImported);
@@ -378,7 +384,7 @@ fn importing_or_deleting_material_requires_external_origin() {
 #[test]
 fn retried_imports_and_deletions_return_the_first_result() {
     let mut replica = with_second_material();
-    let send = |replica: &mut Replica, number, operation| {
+    let send = |replica: &mut TestNode, number, operation| {
         let authorised_at = replica.view.applied();
         let request_id = request_id(number);
         replica.send(&Command { authorised_at, request_id, ..command(0, operation) })

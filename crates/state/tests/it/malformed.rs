@@ -12,10 +12,10 @@ use proptest::prelude::*;
 use prost::Message;
 
 /// The tag of the cluster row. It holds the clock, so even a rejected command may write it.
-const CLUSTER: u8 = 0x10;
+const CLUSTER_ROW_TAG: u8 = 0x10;
 
-fn populated(steps: &[Step]) -> Replica {
-    let mut replica = Replica::initialised();
+fn state_after(steps: &[Step]) -> TestNode {
+    let mut replica = TestNode::initialised();
     for step in steps {
         replica.send(&step.command_for(&replica.view));
     }
@@ -27,7 +27,9 @@ fn check_apply(view: &View, command: &Command) {
     let mut next = view.clone();
     let Ok(applied) = apply(&mut next, view.applied() + 1, command) else { return };
     let content = |view: &View| -> BTreeMap<_, _> {
-        view.rows().filter(|(key, _)| ![CLUSTER, REQUEST_CHUNK].contains(&key[0])).collect()
+        view.rows()
+            .filter(|(key, _)| ![CLUSTER_ROW_TAG, REQUEST_CHUNK_TAG].contains(&key[0]))
+            .collect()
     };
     let outcome = applied.outcome.result.expect("an outcome always says something");
     if matches!(outcome, OutcomeResult::Rejected(_) | OutcomeResult::Stale(_)) {
@@ -248,7 +250,7 @@ fn operation() -> impl Strategy<Value = Operation> {
 }
 
 fn any_command() -> impl Strategy<Value = Command> {
-    let time = prop_oneof![any::<u64>(), START..START + 60 * DAY];
+    let time = prop_oneof![any::<u64>(), START_MS..START_MS + 60 * DAY];
     let odd = || prop_oneof![8 => Just(String::new()), 1 => any::<String>()];
     let author = (odd(), prop_oneof![4 => odd(), 1 => (0..4_u8).prop_map(iam::user_id)]);
     (bytes(), time, author, any::<u64>(), 0..3_u32, operation()).prop_map(
@@ -269,7 +271,7 @@ proptest! {
         steps in mixed_steps(20),
         commands in proptest::collection::vec(any_command(), 1..6),
     ) {
-        let mut replica = populated(&steps);
+        let mut replica = state_after(&steps);
         for command in &commands {
             check_apply(&View::empty(), command);
             check_apply(&replica.view, command);
@@ -287,7 +289,7 @@ proptest! {
         step in prop_oneof![step(), mixed_step()],
         mutations in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..5),
     ) {
-        let replica = populated(&steps);
+        let replica = state_after(&steps);
         let mut encoded = step.command_for(&replica.view).encode_to_vec();
         for (at, byte) in mutations {
             let at = at % encoded.len();
@@ -305,7 +307,7 @@ proptest! {
         mutations in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..4),
         step in prop_oneof![step(), mixed_step()],
     ) {
-        let replica = populated(&steps);
+        let replica = state_after(&steps);
         let mut rows: Vec<_> = replica.view.rows().collect();
         let row = row % rows.len();
         let (key, value) = &mut rows[row];
@@ -351,7 +353,7 @@ fn request_results_in_the_wrong_chunk_fail_to_load() {
     };
     let loads = |key: &[u8], request: &proto::RequestRecord| {
         let value = proto::RequestChunkRecord { requests: vec![request.clone()] }.encode_to_vec();
-        View::from_rows([([&[REQUEST_CHUNK], key].concat(), value)], 100).is_ok()
+        View::from_rows([([&[REQUEST_CHUNK_TAG], key].concat(), value)], 100).is_ok()
     };
     assert!(loads(&1_u64.to_be_bytes(), &request));
     for key in [&0_u64.to_be_bytes()[..], &2_u64.to_be_bytes(), &[0; 7], &[0; 9], &[]] {
@@ -363,7 +365,7 @@ fn request_results_in_the_wrong_chunk_fail_to_load() {
 
 #[test]
 fn a_key_whose_policy_row_is_missing_fails_to_load() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(crate::common::create_key(1));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x14);
     assert!(View::from_rows(rows, replica.view.applied()).is_err());

@@ -10,26 +10,26 @@ const OWNER: u64 = ACCOUNTS[0];
 const OTHER: u64 = ACCOUNTS[1];
 
 /// Returns a state with the AWS managed key 1, and the customer key 3 with "alias/a".
-fn with_keys() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_keys() -> TestNode {
+    let mut replica = TestNode::initialised();
     assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));
     assert_eq!(replica.run(create_key(3)), created(3));
     assert_eq!(replica.run(create_alias(OWNER, "alias/a", 3)), done());
     replica
 }
 
-fn key(replica: &Replica, number: u8) -> Key {
+fn key(replica: &TestNode, number: u8) -> Key {
     Key::clone(replica.view.key(&key_id(number)).unwrap())
 }
 
 /// Returns the target key of an alias.
-fn target(replica: &Replica, owner: u64, name: &str) -> Option<keystead_types::KeyId> {
+fn target(replica: &TestNode, owner: u64, name: &str) -> Option<keystead_types::KeyId> {
     replica.view.alias(account(owner), &alias_name(name)).map(|alias| alias.target)
 }
 
 #[test]
 fn an_account_has_one_managed_key_per_service() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));
     let before = replica.rows();
     assert_eq!(replica.run(create_managed_key(3, "s3")), created(1), "the first one stays");
@@ -49,19 +49,19 @@ fn an_account_has_one_managed_key_per_service() {
 
 #[test]
 fn managed_keys_have_the_same_properties_as_in_aws() {
-    let mut replica = Replica::initialised();
-    replica.wait(5 * DAY);
+    let mut replica = TestNode::initialised();
+    replica.advance_clock(5 * DAY);
     replica.run(create_managed_key(1, "s3"));
-    let now = UnixMillis(START + 5 * DAY);
+    let now = UnixMillis(START_MS + 5 * DAY);
     let made = key(&replica, 1);
     assert_eq!((made.account, made.manager), (account(OWNER), KeyManager::Aws));
     assert_eq!((made.spec, made.usage), (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt));
     assert_eq!((made.origin, made.state), (Origin::AwsKms, KeyState::Enabled));
     assert_eq!((&*made.description, &*made.policy.text), ("protects s3", "{}"));
-    assert_eq!((made.created, made.current().unwrap().created), (now, now));
+    assert_eq!((made.created, made.current_material().unwrap().created), (now, now));
     let rotation = made.rotation.as_ref().unwrap();
     assert_eq!((rotation.period_days, rotation.next), (365, now.plus(365 * DAY)));
-    assert!(made.tags.is_empty() && made.multi_region.is_none() && made.deletion.is_none());
+    assert!(made.tags.is_empty() && made.multi_region.is_none() && made.deletion_at.is_none());
 }
 
 /// Returns every operation with which an account could change key 1.
@@ -71,9 +71,9 @@ fn mutating_operations() -> Vec<Operation> {
     vec![
         enable(1),
         disable(1),
-        describe(1, "mine"),
-        schedule(1, 7),
-        cancel(1),
+        set_description(1, "mine"),
+        schedule_deletion(1, 7),
+        cancel_deletion(1),
         tag(1, &[("a", "b")]),
         untag(1, &["a"]),
         create_alias(OWNER, "alias/b", 1),
@@ -137,9 +137,9 @@ fn aliases_with_the_aws_prefix_are_reserved() {
 #[test]
 fn managed_keys_do_not_count_towards_the_key_quota() {
     let quotas = Quotas { keys_per_account: 2, ..Quotas::default() };
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let mut send = |operation| {
-        let mut command = Command { authorised_at: u64::MAX, ..command(START, operation) };
+        let mut command = Command { authorised_at: u64::MAX, ..command(START_MS, operation) };
         quotas.add_to_command(&mut command);
         replica.send(&command)
     };
@@ -158,16 +158,16 @@ fn managed_keys_do_not_count_towards_the_key_quota() {
 #[test]
 fn managed_keys_rotate_every_year() {
     let mut replica = with_keys();
-    let due = |replica: &Replica| replica.view.rotations_due(replica.view.clock()).count();
+    let due = |replica: &TestNode| replica.view.rotations_due(replica.view.clock()).count();
     for year in 1..=3 {
-        replica.wait(365 * DAY - 1);
+        replica.advance_clock(365 * DAY - 1);
         assert_eq!((due(&replica), replica.run(rotate_due(&[(1, 99)]))), (0, rotated(&[])));
-        replica.wait(1);
+        replica.advance_clock(1);
         assert_eq!(due(&replica), 1);
         assert_eq!(replica.run(rotate_due(&[(1, 10 + year)])), rotated(&[1]));
         let key = key(&replica, 1);
         assert_eq!(key.materials.len(), 1 + usize::from(year));
-        assert_eq!(key.current().unwrap().id.bytes()[0], 10 + year);
+        assert_eq!(key.current_material().unwrap().id.bytes()[0], 10 + year);
         assert_eq!(key.rotation.unwrap().next, replica.view.clock().plus(365 * DAY));
     }
     assert_eq!(replica.run(create_managed_key(4, "s3")), created(1));

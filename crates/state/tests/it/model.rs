@@ -29,7 +29,7 @@ struct ModelKey {
     rotation: Option<(u32, u64)>,
     policy: String,
     tags: BTreeMap<String, String>,
-    deletion: Option<u64>,
+    deletion_at: Option<u64>,
     rights_removed_at: u64,
 }
 
@@ -63,13 +63,13 @@ struct Model {
 type ModelResult = Result<OutcomeResult, OutcomeResult>;
 
 impl Model {
-    /// Returns the model state that matches `Replica::initialised`.
+    /// Returns the model state that matches `TestNode::initialised`.
     fn initialised() -> Self {
         Self {
             index: 3,
-            clock: START,
+            clock: START_MS,
             authority: None,
-            accounts: ACCOUNTS.into_iter().map(|account| (account, START)).collect(),
+            accounts: ACCOUNTS.into_iter().map(|account| (account, START_MS)).collect(),
             access_keys: ACCESS_KEYS.into_iter().zip(2..).collect(),
             keys: BTreeMap::new(),
             aliases: BTreeMap::new(),
@@ -117,24 +117,26 @@ impl Model {
             }
             Action::Enable(key) => self.set_enabled(at, *key, true)?,
             Action::Disable(key) => self.set_enabled(at, *key, false)?,
-            Action::Describe(key, text) => self.live_key(at, *key)?.description.clone_from(text),
-            Action::Schedule(key, days) => {
-                let deletion = self.clock + u64::from(*days) * DAY;
+            Action::SetDescription(key, text) => {
+                self.live_key(at, *key)?.description.clone_from(text)
+            }
+            Action::ScheduleDeletion(key, days) => {
+                let deletion_at = self.clock + u64::from(*days) * DAY;
                 let index = self.index;
                 let key = self.live_key(at, *key)?;
                 key.state = KeyState::PendingDeletion;
-                key.deletion = Some(deletion);
+                key.deletion_at = Some(deletion_at);
                 key.rights_removed_at = index;
-                let scheduled = proto::DeletionScheduled { deletion_ms: deletion };
+                let scheduled = proto::DeletionScheduled { deletion_ms: deletion_at };
                 return Ok(OutcomeResult::DeletionScheduled(scheduled));
             }
-            Action::Cancel(key) => {
+            Action::CancelDeletion(key) => {
                 let clock = self.clock;
                 let key = self.customer_key_unless_stale(at, key_id(*key))?;
-                let deletion = key.deletion.ok_or(rejected(Reason::KeyNotPendingDeletion))?;
-                ensure(deletion > clock, Reason::KeyNotFound)?;
+                let deletion_at = key.deletion_at.ok_or(rejected(Reason::KeyNotPendingDeletion))?;
+                ensure(deletion_at > clock, Reason::KeyNotFound)?;
                 key.state = KeyState::Disabled;
-                key.deletion = None;
+                key.deletion_at = None;
             }
             Action::DeleteDue(keys) => keys.iter().for_each(|&key| self.delete_due(key_id(key))),
             Action::CreateAlias(account, name, key) => {
@@ -170,14 +172,14 @@ impl Model {
             }
             Action::EnableRotation(key, days) => {
                 let clock = self.clock;
-                let key = self.rotatable(at, *key)?;
+                let key = self.rotatable_key(at, *key)?;
                 ensure((90..=2560).contains(days), Reason::Malformed)?;
                 key.rotation = Some((*days, clock + u64::from(*days) * DAY));
             }
-            Action::DisableRotation(key) => self.rotatable(at, *key)?.rotation = None,
+            Action::DisableRotation(key) => self.rotatable_key(at, *key)?.rotation = None,
             Action::Rotate(key, number) => {
                 let clock = self.clock;
-                let key = self.rotatable(at, *key)?;
+                let key = self.rotatable_key(at, *key)?;
                 let on_demand = key.materials.iter().filter(|material| material.2 == Some(true));
                 ensure(on_demand.count() < 25, Reason::RotationLimit)?;
                 let far = key.rotation.is_none_or(|(_, next)| next > clock + 20 * MINUTE);
@@ -187,7 +189,7 @@ impl Model {
                 key.materials.push((*number, clock, Some(true)));
             }
             Action::RotateDue(keys) => return self.rotate_due(keys),
-            Action::Uses(uses) => {
+            Action::RecordUses(uses) => {
                 self.usage_tracked_since.get_or_insert(self.clock);
                 for &(key, at, operation) in uses {
                     let (id, at) = (key_id(key), at.min(self.clock));
@@ -221,7 +223,7 @@ impl Model {
             rotation: None,
             policy: new.policy.into(),
             tags: new.tags.clone(),
-            deletion: None,
+            deletion_at: None,
             rights_removed_at: 0,
         };
         self.keys.insert(id, key);
@@ -249,7 +251,7 @@ impl Model {
             rotation: Some((365, now + 365 * DAY)),
             policy: "{}".into(),
             tags: BTreeMap::new(),
-            deletion: None,
+            deletion_at: None,
             rights_removed_at: 0,
         };
         self.keys.insert(id, key);
@@ -281,7 +283,7 @@ impl Model {
         let old_target = self.alias(&name)?.target;
         let old = self.customer_key_unless_stale(at, old_target)?.clone();
         if old_target == target {
-            ensure(old.deletion.is_none(), Reason::KeyPendingDeletion)?;
+            ensure(old.deletion_at.is_none(), Reason::KeyPendingDeletion)?;
         } else {
             let new = self.alias_target(at, name.0, target)?;
             let same = key_type(&old) == key_type(&new) && old.usage == new.usage;
@@ -303,7 +305,7 @@ impl Model {
     ) -> Result<ModelKey, OutcomeResult> {
         let key = self.customer_key_unless_stale(at, id)?.clone();
         ensure(key.account == account, Reason::KeyNotFound)?;
-        ensure(key.deletion.is_none(), Reason::KeyPendingDeletion)?;
+        ensure(key.deletion_at.is_none(), Reason::KeyPendingDeletion)?;
         Ok(key)
     }
 
@@ -326,11 +328,11 @@ impl Model {
 
     fn live_key(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
         let key = self.customer_key_unless_stale(at, key_id(key))?;
-        ensure(key.deletion.is_none(), Reason::KeyPendingDeletion)?;
+        ensure(key.deletion_at.is_none(), Reason::KeyPendingDeletion)?;
         Ok(key)
     }
 
-    fn rotatable(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
+    fn rotatable_key(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
         let key = self.live_key(at, key)?;
         ensure(key.state != KeyState::Disabled, Reason::KeyDisabled)?;
         ensure(key.state != KeyState::PendingImport, Reason::KeyPendingImport)?;
@@ -359,7 +361,8 @@ impl Model {
     }
 
     fn delete_due(&mut self, id: KeyId) {
-        let due = |key: &ModelKey| key.deletion.is_some_and(|deletion| deletion <= self.clock);
+        let due =
+            |key: &ModelKey| key.deletion_at.is_some_and(|deletion_at| deletion_at <= self.clock);
         if self.keys.get(&id).is_some_and(due) {
             self.keys.remove(&id);
             self.uses.remove(&id);
@@ -378,9 +381,9 @@ fn key_type(key: &ModelKey) -> u8 {
 
 fn model_key(key: &Key) -> ModelKey {
     assert_eq!(key.multi_region.is_some(), key.id.multi_region());
-    assert_eq!(key.current(), key.materials.last());
+    assert_eq!(key.current_material(), key.materials.last());
     for material in &key.materials {
-        let current = key.current().is_some_and(|current| current.id == material.id);
+        let current = key.current_material().is_some_and(|current| current.id == material.id);
         assert_eq!(material.state == MaterialState::Current, current);
     }
     ModelKey {
@@ -396,7 +399,7 @@ fn model_key(key: &Key) -> ModelKey {
         rotation: key.rotation.as_ref().map(|rotation| (rotation.period_days, rotation.next.0)),
         policy: key.policy.text.clone(),
         tags: key.tags.clone(),
-        deletion: key.deletion.map(|deletion| deletion.0),
+        deletion_at: key.deletion_at.map(|deletion_at| deletion_at.0),
         rights_removed_at: key.rights_removed_at,
     }
 }
@@ -507,12 +510,12 @@ fn check_rotations(view: &View, model: &Model) {
 
 fn check_deletions(view: &View, model: &Model) {
     let deletions: BTreeSet<_> =
-        model.keys.iter().filter_map(|(id, key)| Some((key.deletion?, *id))).collect();
+        model.keys.iter().filter_map(|(id, key)| Some((key.deletion_at?, *id))).collect();
     assert_eq!(view.next_deletion().map(|due| due.0), deletions.first().map(|(due, _)| *due));
     let edges = deletions.iter().flat_map(|(due, _)| [due.saturating_sub(1), *due]);
     for clock in edges.chain([0, model.clock, u64::MAX]) {
         let due: Vec<_> = view.deletions_due(UnixMillis(clock)).collect();
-        let expected = deletions.iter().filter(|(deletion, _)| *deletion <= clock);
+        let expected = deletions.iter().filter(|(deletion_at, _)| *deletion_at <= clock);
         assert_eq!(due, expected.map(|(_, id)| *id).collect::<Vec<_>>());
     }
 }
@@ -520,7 +523,7 @@ fn check_deletions(view: &View, model: &Model) {
 proptest! {
     #[test]
     fn state_matches_the_reference_model(steps in steps(60)) {
-        let mut replica = Replica::initialised();
+        let mut replica = TestNode::initialised();
         let mut model = Model::initialised();
         check(&replica.view, &model);
         for step in &steps {
@@ -535,7 +538,7 @@ proptest! {
 
 #[test]
 fn a_key_has_fifty_aliases_at_most() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for key in [0, 1] {
         assert!(matches!(replica.run(create_key(key)), OutcomeResult::KeyCreated(_)));
     }
@@ -555,7 +558,7 @@ fn a_key_has_fifty_aliases_at_most() {
 
 #[test]
 fn a_key_has_fifty_tags_at_most() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_key(0));
     let names: Vec<String> = (0..=TAGS_PER_KEY).map(|n| format!("tag{n}")).collect();
     let tags: Vec<_> = names.iter().map(|name| (name.as_str(), "")).collect();

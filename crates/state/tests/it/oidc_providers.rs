@@ -14,15 +14,15 @@ fn issuer(text: &str) -> Issuer {
 }
 
 /// Returns a state with a provider, a role for its sessions, and key 1.
-fn with_provider() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_provider() -> TestNode {
+    let mut replica = TestNode::initialised();
     for operation in [create_provider(0, IDP), create_role(0, "app"), create_key(1)] {
         replica.run(operation);
     }
     replica
 }
 
-fn client_ids(replica: &Replica) -> Vec<String> {
+fn client_ids(replica: &TestNode) -> Vec<String> {
     let provider = replica.view.oidc_provider_of(account(OWNER), &issuer(IDP));
     provider.unwrap().client_ids.clone()
 }
@@ -109,7 +109,7 @@ fn client_ids_can_be_added_and_removed_up_to_the_limit() {
 
 #[test]
 fn an_account_has_at_most_a_hundred_providers() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for number in 0..100 {
         assert_eq!(replica.run(create_provider(number, &format!("idp-{number}"))), done());
     }
@@ -138,9 +138,9 @@ fn commands_on_a_provider_are_stale_after_it_changes() {
 #[test]
 fn session_commands_are_stale_after_the_provider_is_deleted() {
     let mut replica = with_provider();
-    let author = Author::Session(OWNER, 0, START - 1);
-    let in_session = |replica: &mut Replica| {
-        let command = author.sends(u64::MAX, describe(1, "x"));
+    let author = Author::Session(OWNER, 0, START_MS - 1);
+    let in_session = |replica: &mut TestNode| {
+        let command = author.sends(u64::MAX, set_description(1, "x"));
         replica.send(&Command { provider_id: provider_id(0), ..command })
     };
     assert_eq!(in_session(&mut replica), done());
@@ -151,7 +151,7 @@ fn session_commands_are_stale_after_the_provider_is_deleted() {
     assert_eq!(in_session(&mut replica), stale());
     assert_eq!(replica.run(create_provider(1, IDP)), done());
     assert_eq!(in_session(&mut replica), stale());
-    let odd = author.sends(u64::MAX, describe(1, "x"));
+    let odd = author.sends(u64::MAX, set_description(1, "x"));
     let odd = replica.send(&Command { provider_id: "AOIP".into(), ..odd });
     assert_eq!(odd, rejected(Reason::Malformed));
 }

@@ -14,8 +14,8 @@ const OTHER_ROOT: &str = "arn:aws:iam::444455556666:root";
 const ALICE: &str = "arn:aws:iam::111122223333:user/alice";
 
 /// Returns a state with key 1 and the users alice and BOB.
-fn with_key() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_key() -> TestNode {
+    let mut replica = TestNode::initialised();
     for operation in [create_key(1), create_user(0, "alice"), create_user(1, "BOB")] {
         assert!(!matches!(replica.run(operation), OutcomeResult::Rejected(_)));
     }
@@ -74,7 +74,7 @@ fn created(id: u8) -> OutcomeResult {
 }
 
 /// Applies an operation as the user alice, authorised on the current View.
-fn run_as_alice(replica: &mut Replica, operation: Operation) -> OutcomeResult {
+fn run_as_alice(replica: &mut TestNode, operation: Operation) -> OutcomeResult {
     let authorised_at = replica.view.applied();
     let (principal, user_id) = (ALICE.into(), user_id(0));
     replica.send(&Command { authorised_at, principal, user_id, ..command(0, operation) })
@@ -254,8 +254,8 @@ fn deleting_a_key_deletes_its_grants() {
         assert_eq!(replica.run(create(grant(id, "", ROOT))), created(id));
     }
     assert_eq!(replica.rows().len(), without + 3);
-    replica.run(schedule(1, 7));
-    replica.wait(8 * DAY);
+    replica.run(schedule_deletion(1, 7));
+    replica.advance_clock(8 * DAY);
     assert_eq!(replica.run(delete_due(&[1])), done());
     assert_eq!(replica.view.grants_retirable_by(ROOT, None).count(), 0);
     // The key's row and its policy's row are also deleted; one for lost material is added.

@@ -11,13 +11,13 @@ const SMALL_QUOTAS: Quotas =
     Quotas { keys_per_account: 2, aliases_per_key: 2, grants_per_key: 2, tags_per_key: 2 };
 
 fn command_with_quotas(quotas: Quotas, operation: Operation) -> Command {
-    let mut command = Command { authorised_at: u64::MAX, ..command(START, operation) };
+    let mut command = Command { authorised_at: u64::MAX, ..command(START_MS, operation) };
     quotas.add_to_command(&mut command);
     command
 }
 
 /// Applies a command and returns its outcome. Checks that a rejection changes nothing.
-fn send(replica: &mut Replica, command: &Command) -> OutcomeResult {
+fn send(replica: &mut TestNode, command: &Command) -> OutcomeResult {
     let before = replica.rows();
     let outcome = replica.send(command);
     if matches!(outcome, OutcomeResult::Rejected(_)) {
@@ -26,25 +26,25 @@ fn send(replica: &mut Replica, command: &Command) -> OutcomeResult {
     outcome
 }
 
-fn assert_rejected(replica: &mut Replica, operation: Operation, reason: Reason) {
+fn assert_rejected(replica: &mut TestNode, operation: Operation, reason: Reason) {
     assert_eq!(send(replica, &command_with_quotas(SMALL_QUOTAS, operation)), rejected(reason));
 }
 
-fn assert_accepted(replica: &mut Replica, operation: Operation) {
+fn assert_accepted(replica: &mut TestNode, operation: Operation) {
     let outcome = send(replica, &command_with_quotas(SMALL_QUOTAS, operation));
     assert!(!matches!(outcome, OutcomeResult::Rejected(_)), "{outcome:?}");
 }
 
 #[test]
 fn key_quota_counts_an_accounts_keys_in_any_state() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     assert_accepted(&mut replica, create_key(1));
     assert_accepted(&mut replica, create_key(2));
-    assert_accepted(&mut replica, schedule(2, 7));
+    assert_accepted(&mut replica, schedule_deletion(2, 7));
     assert_rejected(&mut replica, create_key(3), Reason::KeyLimit);
     replica.reload();
     assert_rejected(&mut replica, create_key(3), Reason::KeyLimit);
-    replica.wait(8 * DAY);
+    replica.advance_clock(8 * DAY);
     assert_accepted(&mut replica, delete_due(&[2]));
     assert_accepted(&mut replica, create_key(3));
     assert_rejected(&mut replica, create_key(4), Reason::KeyLimit);
@@ -53,7 +53,7 @@ fn key_quota_counts_an_accounts_keys_in_any_state() {
 
 #[test]
 fn alias_and_tag_quotas_apply_per_key() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     assert_accepted(&mut replica, create_key(1));
     assert_accepted(&mut replica, create_key(2));
     assert_accepted(&mut replica, create_alias(OWNER, "alias/a", 1));
@@ -69,7 +69,7 @@ fn alias_and_tag_quotas_apply_per_key() {
 
 #[test]
 fn existing_tags_can_be_updated_after_the_quota_is_lowered() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     replica.run(tag(1, &[("a", "1"), ("b", "1"), ("c", "1")]));
     assert_accepted(&mut replica, tag(1, &[("c", "2")]));
@@ -78,14 +78,14 @@ fn existing_tags_can_be_updated_after_the_quota_is_lowered() {
 
 #[test]
 fn a_command_without_quotas_has_no_key_limit() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for number in 1..5 {
-        let outcome = replica.send(&command(START, create_key(number)));
+        let outcome = replica.send(&command(START_MS, create_key(number)));
         assert!(matches!(outcome, OutcomeResult::KeyCreated(_)), "{outcome:?}");
     }
     assert!(command_with_quotas(SMALL_QUOTAS, create_key(9)).quotas.is_some());
     assert_eq!(
         command_with_quotas(SMALL_QUOTAS, disable(1)),
-        Command { authorised_at: u64::MAX, ..command(START, disable(1)) }
+        Command { authorised_at: u64::MAX, ..command(START_MS, disable(1)) }
     );
 }

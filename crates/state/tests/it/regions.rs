@@ -11,15 +11,15 @@ use keystead_state::proto::{self, Reason, RegionMessage};
 use keystead_state::{Key, MaterialState, View};
 use keystead_types::{KeyState, Region};
 
-pub(crate) const HERE: &str = "eu-central-1";
-pub(crate) const THERE: &str = "eu-west-1";
+pub(crate) const REGION_A: &str = "eu-central-1";
+pub(crate) const REGION_B: &str = "eu-west-1";
 /// A multi-Region key.
 pub(crate) const KEY: u8 = 2;
 
 /// Two connected Regions. The first one has key [`KEY`].
 pub(crate) struct Regions {
-    pub(crate) here: Replica,
-    pub(crate) there: Replica,
+    pub(crate) here: TestNode,
+    pub(crate) there: TestNode,
 }
 
 fn region(name: &str) -> Region {
@@ -67,7 +67,7 @@ fn messages(from: &View, to: &str) -> (u64, Vec<RegionMessage>) {
 }
 
 /// Delivers and confirms the outbox from one Region to another. Returns `None` if it is empty.
-fn deliver(from: &mut Replica, to: &mut Replica) -> Option<proto::MessagesReceived> {
+fn deliver(from: &mut TestNode, to: &mut TestNode) -> Option<proto::MessagesReceived> {
     let names = [from.view.region().unwrap().to_string(), to.view.region().unwrap().to_string()];
     let (first, messages) = messages(&from.view, &names[1]);
     if messages.is_empty() {
@@ -97,7 +97,7 @@ fn random() -> Vec<u8> {
 }
 
 /// Compares the peer's stream positions with the Region's own, and resynchronises if needed.
-fn resync_if_needed(region: &mut Replica, peer: &Replica) {
+fn resync_if_needed(region: &mut TestNode, peer: &TestNode) {
     let cursors = peer.view.stream_cursors(&name(region)).unwrap();
     if region.view.needs_resync(&name(peer), &cursors) {
         let operation = proto::Resynchronise {
@@ -110,12 +110,12 @@ fn resync_if_needed(region: &mut Replica, peer: &Replica) {
     }
 }
 
-fn name(of: &Replica) -> Region {
+fn name(of: &TestNode) -> Region {
     of.view.region().unwrap().clone()
 }
 
-fn rolled_back(to: &View) -> Replica {
-    Replica { view: to.clone(), changes: Vec::new() }
+fn rolled_back(to: &View) -> TestNode {
+    TestNode { view: to.clone(), changes: Vec::new() }
 }
 
 fn move_primary(to: &str) -> Operation {
@@ -125,15 +125,15 @@ fn move_primary(to: &str) -> Operation {
 
 impl Regions {
     pub(crate) fn connected() -> Self {
-        let mut here = Replica::initialised();
-        let mut there = Replica::default();
+        let mut here = TestNode::initialised();
+        let mut there = TestNode::default();
         let Operation::Initialise(initialise) = initialise() else { unreachable!() };
         let initialise =
-            proto::Initialise { cluster_id: vec![8; 16], region: THERE.into(), ..initialise };
-        there.send(&command(START, Operation::Initialise(initialise)));
+            proto::Initialise { cluster_id: vec![8; 16], region: REGION_B.into(), ..initialise };
+        there.send(&command(START_MS, Operation::Initialise(initialise)));
         there.run(create_account(ACCOUNTS[0], ACCESS_KEYS[0]));
-        assert_eq!(here.run(connect(THERE, 8, 1)), done());
-        assert_eq!(there.run(connect(HERE, 7, 2)), done());
+        assert_eq!(here.run(connect(REGION_B, 8, 1)), done());
+        assert_eq!(there.run(connect(REGION_A, 7, 2)), done());
         let key = proto::CreateKey { family: vec![9; 16], ..symmetric_key(KEY) };
         assert_eq!(here.run(Operation::CreateKey(key)), created(KEY));
         Self { here, there }
@@ -142,7 +142,7 @@ impl Regions {
     /// Like `connected`, with a replica of the key in the second Region.
     pub(crate) fn replicated() -> Self {
         let mut regions = Self::connected();
-        assert_eq!(regions.here.run(replicate(THERE)), done());
+        assert_eq!(regions.here.run(replicate(REGION_B)), done());
         regions.deliver_all();
         regions
     }
@@ -160,7 +160,7 @@ impl Regions {
     }
 
     /// Lets a rolled-back Region request a full sync, then delivers all messages.
-    fn reconcile(&mut self) {
+    fn full_sync(&mut self) {
         for _ in 0..2 {
             resync_if_needed(&mut self.here, &self.there);
             resync_if_needed(&mut self.there, &self.here);
@@ -168,7 +168,7 @@ impl Regions {
         self.deliver_all();
         for replica in [&self.here, &self.there] {
             let peer = replica.view.region_peers().next().unwrap().region.clone();
-            assert_eq!(replica.view.region_stream(&peer).unwrap().wanted, None);
+            assert_eq!(replica.view.region_stream(&peer).unwrap().sync_request, None);
         }
     }
 
@@ -188,8 +188,8 @@ fn material_states(key: &Key) -> Vec<(u8, MaterialState)> {
 #[test]
 fn a_replica_is_creating_until_the_shared_properties_arrive() {
     let mut regions = Regions::connected();
-    assert_eq!(regions.here.run(replicate(THERE)), done());
-    assert_eq!(regions.here.run(replicate(THERE)), rejected(Reason::ReplicaExists));
+    assert_eq!(regions.here.run(replicate(REGION_B)), done());
+    assert_eq!(regions.here.run(replicate(REGION_B)), rejected(Reason::ReplicaExists));
     let received = deliver(&mut regions.here, &mut regions.there).unwrap();
     assert_eq!(received.created, [key_ref(KEY).unwrap()]);
     assert_eq!(regions.replica().state, KeyState::Creating);
@@ -199,8 +199,8 @@ fn a_replica_is_creating_until_the_shared_properties_arrive() {
     let (replica, primary) = (regions.replica(), regions.primary());
     assert_eq!(replica.state, KeyState::Enabled);
     assert_eq!(replica.materials, primary.materials);
-    assert_eq!(replica.as_replica().unwrap().primary, region(HERE));
-    assert_eq!(replica.as_replica().unwrap().replicas[0].region, region(THERE));
+    assert_eq!(replica.as_replica().unwrap().primary, region(REGION_A));
+    assert_eq!(replica.as_replica().unwrap().replicas[0].region, region(REGION_B));
     assert_eq!((&*replica.description, &*primary.description), ("over there", ""));
     assert_eq!(replica.tags["where"], "there");
 }
@@ -210,7 +210,7 @@ fn a_refused_replica_is_removed_from_the_primarys_list() {
     let mut regions = Regions::connected();
     let foreign = proto::CreateKey { account: ACCOUNTS[1], ..symmetric_key(8) };
     regions.here.run(Operation::CreateKey(foreign));
-    let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
+    let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
     let offer = proto::ReplicateKey { key: key_ref(8), ..offer };
     assert_eq!(regions.here.run(Operation::ReplicateKey(offer)), done());
     assert_eq!(deliver(&mut regions.here, &mut regions.there).unwrap().created, []);
@@ -226,15 +226,15 @@ fn new_material_becomes_current_once_every_replica_has_it() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.there.run(rotate(KEY, 20)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(rotate(KEY, 10)).clone(), done());
-    use MaterialState::{Current, NonCurrent, Spreading};
-    assert_eq!(material_states(regions.primary()), [(KEY, Current), (10, Spreading)]);
+    use MaterialState::{Current, NonCurrent, Propagating};
+    assert_eq!(material_states(regions.primary()), [(KEY, Current), (10, Propagating)]);
     assert_eq!(regions.here.run(rotate(KEY, 11)), rejected(Reason::MaterialSpreading));
     deliver(&mut regions.here, &mut regions.there);
-    assert_eq!(material_states(regions.replica()), [(KEY, Current), (10, Spreading)]);
+    assert_eq!(material_states(regions.replica()), [(KEY, Current), (10, Propagating)]);
     assert_eq!(material_states(regions.primary()), [(KEY, NonCurrent), (10, Current)]);
     regions.deliver_all();
     assert_eq!(material_states(regions.replica()), [(KEY, NonCurrent), (10, Current)]);
-    assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 10);
 }
 
 #[test]
@@ -243,23 +243,23 @@ fn only_the_primary_rotates_automatically() {
     assert_eq!(regions.here.run(enable_rotation(KEY, 90)), done());
     regions.deliver_all();
     assert_eq!(regions.replica().rotation, regions.primary().rotation);
-    regions.there.wait(100 * DAY);
-    regions.here.wait(100 * DAY);
+    regions.there.advance_clock(100 * DAY);
+    regions.here.advance_clock(100 * DAY);
     assert_eq!(regions.there.view.rotations_due(regions.there.view.clock()).count(), 0);
     assert_eq!(regions.there.run(rotate_due(&[(KEY, 30)])), rotated(&[]));
     assert_eq!(regions.there.run(disable_rotation(KEY)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(rotate_due(&[(KEY, 30)])), rotated(&[KEY]));
     regions.deliver_all();
-    assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 30);
+    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 30);
 }
 
 #[test]
 fn description_tags_and_key_state_are_not_replicated() {
     let mut regions = Regions::replicated();
-    for operation in [describe(KEY, "here"), tag(KEY, &[("a", "b")]), disable(KEY)] {
+    for operation in [set_description(KEY, "here"), tag(KEY, &[("a", "b")]), disable(KEY)] {
         assert_eq!(regions.here.run(operation), done());
     }
-    assert_eq!(regions.here.view.outbox(&region(THERE)).count(), 0);
+    assert_eq!(regions.here.view.outbox(&region(REGION_B)).count(), 0);
     regions.deliver_all();
     assert_eq!(regions.replica().state, KeyState::Enabled);
     assert_eq!(&*regions.replica().description, "over there");
@@ -268,22 +268,22 @@ fn description_tags_and_key_state_are_not_replicated() {
 #[test]
 fn primarys_deletion_window_starts_when_its_last_replica_is_deleted() {
     let mut regions = Regions::replicated();
-    assert_eq!(regions.here.run(schedule(KEY, 8)), done());
+    assert_eq!(regions.here.run(schedule_deletion(KEY, 8)), done());
     assert_eq!(regions.primary().state, KeyState::PendingReplicaDeletion);
-    assert_eq!(regions.primary().deletion, None);
-    assert_eq!(regions.here.run(cancel(KEY)), done());
+    assert_eq!(regions.primary().deletion_at, None);
+    assert_eq!(regions.here.run(cancel_deletion(KEY)), done());
     assert_eq!(regions.primary().state, KeyState::Disabled);
-    regions.here.run(schedule(KEY, 8));
+    regions.here.run(schedule_deletion(KEY, 8));
 
-    regions.there.run(schedule(KEY, 7));
-    regions.there.wait(7 * DAY);
-    regions.here.wait(7 * DAY);
+    regions.there.run(schedule_deletion(KEY, 7));
+    regions.there.advance_clock(7 * DAY);
+    regions.here.advance_clock(7 * DAY);
     regions.there.run(delete_due(&[KEY]));
     assert!(regions.there.view.key(&key_id(KEY)).is_none());
     regions.deliver_all();
     assert_eq!(regions.primary().state, KeyState::PendingDeletion);
     let window = regions.here.view.clock().plus(8 * DAY);
-    assert_eq!(regions.primary().deletion, Some(window));
+    assert_eq!(regions.primary().deletion_at, Some(window));
     assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
 }
 
@@ -291,11 +291,11 @@ fn primarys_deletion_window_starts_when_its_last_replica_is_deleted() {
 fn duplicate_and_out_of_order_messages_change_nothing() {
     let mut regions = Regions::replicated();
     regions.here.run(rotate(KEY, 10));
-    let stream = regions.here.view.region_stream(&region(THERE)).unwrap().outgoing.to_vec();
-    let (first, sent) = messages(&regions.here.view, THERE);
+    let stream = regions.here.view.region_stream(&region(REGION_B)).unwrap().outgoing.to_vec();
+    let (first, sent) = messages(&regions.here.view, REGION_B);
     let receive = |first, stream: &[u8]| {
         Operation::ReceiveMessages(proto::ReceiveMessages {
-            region: HERE.into(),
+            region: REGION_A.into(),
             stream: stream.to_vec(),
             first,
             messages: sent.clone(),
@@ -319,7 +319,7 @@ fn duplicate_and_out_of_order_messages_change_nothing() {
 #[test]
 fn changes_with_the_wrong_family_secret_are_ignored() {
     let mut regions = Regions::replicated();
-    let mut shared = regions.primary().shared().unwrap();
+    let mut shared = regions.primary().shared_properties().unwrap();
     shared.revision = Some(proto::RevisionRecord { epoch: 9, number: 9, tag: 9 });
     shared.current_material = None;
     let forged = |from: &str, shared: &proto::SharedKeyRecord| RegionMessage {
@@ -341,7 +341,7 @@ fn changes_with_the_wrong_family_secret_are_ignored() {
     regions.here.run(connect(third, 9, 4));
     for replica in [&mut regions.there, &mut regions.here] {
         let before = replica.view.key(&key_id(KEY)).unwrap().clone();
-        let messages = vec![forged(third, &shared), forged(HERE, &shared)];
+        let messages = vec![forged(third, &shared), forged(REGION_A, &shared)];
         replica.run(Operation::ReceiveMessages(proto::ReceiveMessages {
             region: third.into(),
             stream: stream_name(1, 5),
@@ -355,7 +355,7 @@ fn changes_with_the_wrong_family_secret_are_ignored() {
 #[test]
 fn a_peer_cannot_claim_a_replica_with_only_the_key_id() {
     let mut regions = Regions::connected();
-    let known = regions.primary().shared().unwrap();
+    let known = regions.primary().shared_properties().unwrap();
     for family in [Vec::new(), vec![0; 16]] {
         let (materials, current_material) = (Vec::new(), None);
         let claim = proto::SharedKeyRecord { materials, current_material, family, ..known.clone() };
@@ -367,15 +367,15 @@ fn a_peer_cannot_claim_a_replica_with_only_the_key_id() {
             kind: Some(Kind::Change(change)),
             ..RegionMessage::default()
         };
-        let stream = regions.here.view.region_stream(&region(THERE)).unwrap();
+        let stream = regions.here.view.region_stream(&region(REGION_B)).unwrap();
         regions.here.run(Operation::ReceiveMessages(proto::ReceiveMessages {
-            region: THERE.into(),
+            region: REGION_B.into(),
             stream: stream_name(1, 5),
             first: stream.received + 1,
             messages: vec![claim],
         }));
         assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
-        assert_eq!(regions.here.view.outbox(&region(THERE)).count(), 0);
+        assert_eq!(regions.here.view.outbox(&region(REGION_B)).count(), 0);
     }
 }
 
@@ -383,19 +383,19 @@ fn a_peer_cannot_claim_a_replica_with_only_the_key_id() {
 fn a_disconnected_region_gets_no_messages_and_blocks_no_rotation() {
     let mut regions = Regions::replicated();
     regions.here.run(rotate(KEY, 10));
-    assert_eq!(regions.here.run(disconnect(THERE)), done());
-    assert_eq!(regions.here.run(disconnect(THERE)), rejected(Reason::RegionPeerNotFound));
-    assert_eq!(regions.here.view.outbox(&region(THERE)).count(), 0);
-    assert_eq!(regions.primary().current().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.here.run(disconnect(REGION_B)), done());
+    assert_eq!(regions.here.run(disconnect(REGION_B)), rejected(Reason::RegionPeerNotFound));
+    assert_eq!(regions.here.view.outbox(&region(REGION_B)).count(), 0);
+    assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 10);
     assert_eq!(regions.here.run(replicate("us-east-1")), rejected(Reason::RegionPeerNotFound));
 
     assert_eq!(regions.here.run(rotate(KEY, 11)).clone(), done());
-    assert_eq!(regions.primary().current().unwrap().id.bytes()[0], 11);
+    assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 11);
 
     // After reconnecting, the replica receives the changes that it missed.
-    assert_eq!(regions.here.run(connect(THERE, 8, 6)), done());
-    regions.reconcile();
-    assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 11);
+    assert_eq!(regions.here.run(connect(REGION_B, 8, 6)), done());
+    regions.full_sync();
+    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 11);
 }
 
 #[test]
@@ -416,12 +416,12 @@ fn multi_region_state_survives_a_reload() {
 #[test]
 fn the_primary_can_move_to_another_region_and_back() {
     let mut regions = Regions::replicated();
-    assert_eq!(regions.there.run(move_primary(HERE)), rejected(Reason::KeyNotPrimary));
+    assert_eq!(regions.there.run(move_primary(REGION_A)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(move_primary("us-east-1")), rejected(Reason::ReplicaNotFound));
-    assert_eq!(regions.here.run(move_primary(THERE)), done());
+    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
     assert_eq!(regions.primary().state, KeyState::Updating);
     assert_eq!(regions.here.run(rotate(KEY, 10)), rejected(Reason::KeyUpdating));
-    assert_eq!(regions.here.run(disconnect(THERE)), rejected(Reason::PrimaryMoving));
+    assert_eq!(regions.here.run(disconnect(REGION_B)), rejected(Reason::PrimaryMoving));
 
     deliver(&mut regions.here, &mut regions.there);
     assert_eq!(regions.replica().state, KeyState::Updating);
@@ -430,25 +430,25 @@ fn the_primary_can_move_to_another_region_and_back() {
     for (key, primary) in [(regions.replica(), true), (regions.primary(), false)] {
         assert_eq!(key.state, KeyState::Enabled);
         assert_eq!(key.as_primary().is_some(), primary);
-        let relatives = key.multi_region.as_deref().unwrap();
-        assert_eq!(relatives.primary, region(THERE));
-        assert_eq!(relatives.replicas[0].region, region(HERE));
+        let related = key.multi_region.as_deref().unwrap();
+        assert_eq!(related.primary, region(REGION_B));
+        assert_eq!(related.replicas[0].region, region(REGION_A));
     }
     assert_eq!(regions.there.run(rotate(KEY, 10)), done());
     regions.deliver_all();
-    assert_eq!(regions.primary().current().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 10);
 
-    assert_eq!(regions.there.run(move_primary(HERE)), done());
+    assert_eq!(regions.there.run(move_primary(REGION_A)), done());
     regions.deliver_all();
     assert_eq!(regions.primary().as_primary().unwrap().revision.epoch, 3);
-    assert_eq!(regions.replica().as_replica().unwrap().primary, region(HERE));
+    assert_eq!(regions.replica().as_replica().unwrap().primary, region(REGION_A));
 }
 
 #[test]
 fn a_primary_cannot_be_deleted_or_disabled_during_a_takeover() {
     let mut regions = Regions::replicated();
-    assert_eq!(regions.here.run(move_primary(THERE)), done());
-    assert_eq!(regions.here.run(schedule(KEY, 7)), rejected(Reason::KeyUpdating));
+    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
+    assert_eq!(regions.here.run(schedule_deletion(KEY, 7)), rejected(Reason::KeyUpdating));
     assert_eq!(regions.here.run(disable(KEY)), rejected(Reason::KeyUpdating));
     regions.deliver_all();
     assert!(regions.replica().as_primary().is_some());
@@ -458,7 +458,7 @@ fn a_primary_cannot_be_deleted_or_disabled_during_a_takeover() {
 fn a_disabled_replica_refuses_the_takeover() {
     let mut regions = Regions::replicated();
     regions.there.run(disable(KEY));
-    assert_eq!(regions.here.run(move_primary(THERE)), done());
+    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
     regions.deliver_all();
     assert_eq!(regions.primary().state, KeyState::Enabled);
     assert_eq!(regions.primary().as_primary().unwrap().revision.epoch, 3);
@@ -475,9 +475,9 @@ fn a_rolled_back_primary_recovers_shared_properties_from_its_replica() {
     regions.here = rolled_back(&earlier);
     // The rolled-back primary rotates before it hears from its peer.
     assert_eq!(regions.here.run(rotate(KEY, 11)), done());
-    regions.reconcile();
+    regions.full_sync();
     for key in [regions.primary(), regions.replica()] {
-        assert_eq!(key.current().unwrap().id.bytes()[0], 10);
+        assert_eq!(key.current_material().unwrap().id.bytes()[0], 10);
         let mut ids: Vec<_> = material_states(key).into_iter().map(|(id, _)| id).collect();
         ids.sort_unstable();
         assert_eq!(ids, [KEY, 10, 11], "what may have been used stays");
@@ -490,31 +490,31 @@ fn a_rolled_back_primary_recovers_shared_properties_from_its_replica() {
 fn a_primary_rolled_back_to_before_replication_rediscovers_its_replica() {
     let mut regions = Regions::connected();
     let earlier = regions.here.view.clone();
-    regions.here.run(replicate(THERE));
+    regions.here.run(replicate(REGION_B));
     regions.deliver_all();
     regions.here = rolled_back(&earlier);
-    regions.reconcile();
-    assert_eq!(regions.primary().as_primary().unwrap().replicas[0].region, region(THERE));
+    regions.full_sync();
+    assert_eq!(regions.primary().as_primary().unwrap().replicas[0].region, region(REGION_B));
     regions.here.run(rotate(KEY, 10));
     regions.deliver_all();
-    assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 10);
 }
 
 #[test]
 fn a_rolled_back_replica_catches_up_or_is_dropped_if_missing() {
     let mut regions = Regions::connected();
     let before_it = regions.there.view.clone();
-    regions.here.run(replicate(THERE));
+    regions.here.run(replicate(REGION_B));
     regions.deliver_all();
     let with_it = regions.there.view.clone();
     regions.here.run(rotate(KEY, 10));
     regions.deliver_all();
     regions.there = rolled_back(&with_it);
-    regions.reconcile();
-    assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
+    regions.full_sync();
+    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 10);
 
     regions.there = rolled_back(&before_it);
-    regions.reconcile();
+    regions.full_sync();
     assert!(regions.there.view.key(&key_id(KEY)).is_none());
     assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
 }
@@ -523,7 +523,7 @@ fn a_rolled_back_replica_catches_up_or_is_dropped_if_missing() {
 fn a_former_primary_becomes_a_replica_again_after_a_rollback() {
     let mut regions = Regions::replicated();
     let earlier = regions.here.view.clone();
-    regions.here.run(move_primary(THERE));
+    regions.here.run(move_primary(REGION_B));
     let asked = regions.here.view.clone();
     regions.deliver_all();
     regions.there.run(rotate(KEY, 10));
@@ -531,11 +531,11 @@ fn a_former_primary_becomes_a_replica_again_after_a_rollback() {
     for moment in [earlier, asked] {
         regions.here = rolled_back(&moment);
         assert!(regions.primary().as_primary().is_some());
-        regions.reconcile();
+        regions.full_sync();
         assert!(regions.primary().as_primary().is_none());
         assert!(regions.replica().as_primary().is_some());
         assert_eq!(regions.primary().state, KeyState::Enabled);
-        assert_eq!(regions.primary().current().unwrap().id.bytes()[0], 10);
+        assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 10);
     }
 }
 
@@ -543,36 +543,36 @@ fn a_former_primary_becomes_a_replica_again_after_a_rollback() {
 fn a_rolled_back_primary_discovers_unknown_related_keys() {
     let mut regions = Regions::connected();
     let alone = regions.here.view.clone();
-    regions.here.run(replicate(THERE));
+    regions.here.run(replicate(REGION_B));
     regions.deliver_all();
-    regions.here.run(move_primary(THERE));
+    regions.here.run(move_primary(REGION_B));
     regions.deliver_all();
-    regions.here.run(schedule(KEY, 7));
-    regions.here.wait(7 * DAY);
+    regions.here.run(schedule_deletion(KEY, 7));
+    regions.here.advance_clock(7 * DAY);
     regions.here.run(delete_due(&[KEY]));
     regions.deliver_all();
     assert!(regions.replica().as_primary().unwrap().replicas.is_empty());
 
     regions.here = rolled_back(&alone);
     assert!(regions.primary().as_primary().is_some());
-    regions.reconcile();
-    assert_eq!(regions.primary().as_replica().unwrap().primary, region(THERE));
-    assert_eq!(regions.replica().as_primary().unwrap().replicas[0].region, region(HERE));
+    regions.full_sync();
+    assert_eq!(regions.primary().as_replica().unwrap().primary, region(REGION_B));
+    assert_eq!(regions.replica().as_primary().unwrap().replicas[0].region, region(REGION_A));
 }
 
 #[test]
 fn updating_a_peers_endpoints_keeps_its_stream_positions() {
     let mut regions = Regions::replicated();
-    let before = *regions.here.view.region_stream(&region(THERE)).unwrap();
-    let Operation::AddRegionPeer(again) = connect(THERE, 8, 9) else { unreachable!() };
+    let before = *regions.here.view.region_stream(&region(REGION_B)).unwrap();
+    let Operation::AddRegionPeer(again) = connect(REGION_B, 8, 9) else { unreachable!() };
     let endpoints = vec!["elsewhere.example.com:9474".to_owned()];
     let peer = again.peer.map(|peer| proto::RegionPeerRecord { endpoints, ..peer });
     let again = proto::AddRegionPeer { peer, ..again };
     assert_eq!(regions.here.run(Operation::AddRegionPeer(again)), done());
-    let peer = regions.here.view.region_peer(&region(THERE)).unwrap();
+    let peer = regions.here.view.region_peer(&region(REGION_B)).unwrap();
     assert_eq!(peer.endpoints, ["elsewhere.example.com:9474"]);
-    assert_eq!(*regions.here.view.region_stream(&region(THERE)).unwrap(), before);
-    assert_eq!(regions.here.run(connect(THERE, 9, 9)), rejected(Reason::RegionPeerExists));
+    assert_eq!(*regions.here.view.region_stream(&region(REGION_B)).unwrap(), before);
+    assert_eq!(regions.here.run(connect(REGION_B, 9, 9)), rejected(Reason::RegionPeerExists));
 }
 
 #[test]
@@ -586,10 +586,10 @@ fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
             revision: Some(proto::RevisionRecord::default()),
             materials: Vec::new(),
             current_material: None,
-            ..regions.primary().shared().unwrap()
+            ..regions.primary().shared_properties().unwrap()
         }),
         since: regions.primary().as_primary().unwrap().replicas.last().map(|replica| {
-            let since = replica.since;
+            let since = replica.offer_revision;
             proto::RevisionRecord { epoch: since.epoch, number: since.number, tag: since.tag }
         }),
         imported: Vec::new(),
@@ -608,7 +608,7 @@ fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
     let confirm = proto::ConfirmMessages { region: "us-east-1".into(), stream, through };
     assert_eq!(regions.here.run(Operation::ConfirmMessages(confirm)), done());
     regions.deliver_all();
-    assert_eq!(regions.here.run(move_primary(THERE)), done());
+    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
     assert_eq!(regions.here.run(disconnect("us-east-1")), done());
     assert_eq!(regions.primary().state, KeyState::Updating);
     assert_eq!(regions.here.run(rotate(KEY, 10)), rejected(Reason::KeyUpdating));
@@ -620,37 +620,37 @@ fn an_inquiry_replayed_by_another_region_is_not_answered() {
     let other = proto::CreateKey { family: vec![7; 16], ..symmetric_key(8) };
     regions.here.run(Operation::CreateKey(other));
     let earlier = regions.here.view.clone();
-    let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
+    let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
     regions.here.run(Operation::ReplicateKey(proto::ReplicateKey { key: key_ref(8), ..offer }));
     regions.deliver_all();
     regions.here = rolled_back(&earlier);
     resync_if_needed(&mut regions.here, &regions.there);
     let own = key_id(KEY);
     let is_own = |message: &RegionMessage| message.key_id == own.bytes();
-    let (_, asked) = messages(&regions.here.view, THERE);
+    let (_, asked) = messages(&regions.here.view, REGION_B);
     let inquiry = asked.into_iter().find(is_own).unwrap();
     assert!(matches!(inquiry.kind, Some(Kind::Inquiry(_))));
 
-    let before = messages(&regions.here.view, THERE).1.len();
+    let before = messages(&regions.here.view, REGION_B).1.len();
     let receive = proto::ReceiveMessages {
-        region: THERE.into(),
+        region: REGION_B.into(),
         stream: stream_name(9, 5),
         first: 1,
         messages: vec![inquiry],
     };
     regions.here.run(Operation::ReceiveMessages(receive));
-    assert_eq!(messages(&regions.here.view, THERE).1.len(), before);
+    assert_eq!(messages(&regions.here.view, REGION_B).1.len(), before);
 }
 
 #[test]
 fn malformed_stream_positions_are_rejected() {
     let mut regions = Regions::replicated();
-    let cursors = regions.there.view.stream_cursors(&region(HERE)).unwrap();
-    assert!(!regions.here.view.needs_resync(&region(THERE), &cursors));
+    let cursors = regions.there.view.stream_cursors(&region(REGION_A)).unwrap();
+    assert!(!regions.here.view.needs_resync(&region(REGION_B), &cursors));
     let senseless = proto::StreamCursors { confirmed: u64::MAX, ..cursors };
-    assert!(regions.here.view.needs_resync(&region(THERE), &senseless));
+    assert!(regions.here.view.needs_resync(&region(REGION_B), &senseless));
     let (stream, wanted, peer) = (random(), random(), Some(senseless));
-    let operation = proto::Resynchronise { region: THERE.into(), stream, peer, wanted };
+    let operation = proto::Resynchronise { region: REGION_B.into(), stream, peer, wanted };
     let before = regions.here.rows();
     assert_eq!(regions.here.run(Operation::Resynchronise(operation)), rejected(Reason::Malformed));
     assert_eq!(regions.here.rows(), before);

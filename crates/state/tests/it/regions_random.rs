@@ -18,11 +18,11 @@ use keystead_types::{KeyState, Region};
 const REGIONS: [&str; 3] = ["eu-central-1", "eu-west-1", "us-east-1"];
 /// Multi-Region keys.
 const KEYS: [u8; 2] = [2, 8];
-const STEPS: usize = 100;
+const STEP_COUNT: usize = 100;
 
 struct Simulation {
     rng: Rng,
-    regions: Vec<Replica>,
+    regions: Vec<TestNode>,
     /// The earlier Views of each Region, to roll back to.
     snapshots: Vec<Vec<View>>,
     /// The peers that each Region has contacted since its last rollback. See `may_change`.
@@ -59,11 +59,11 @@ impl Simulation {
             history: Vec::new(),
         };
         for (region, name) in REGIONS.into_iter().enumerate() {
-            world.regions.push(Replica::default());
+            world.regions.push(TestNode::default());
             let Operation::Initialise(initialise) = initialise() else { unreachable!() };
             let cluster_id = vec![u8::try_from(region).unwrap() + 1; 16];
             let initialise = proto::Initialise { cluster_id, region: name.into(), ..initialise };
-            world.regions[region].send(&command(START, Operation::Initialise(initialise)));
+            world.regions[region].send(&command(START_MS, Operation::Initialise(initialise)));
             if !seed.is_multiple_of(4) {
                 // Every fourth seed stays at the cluster version of the first release.
                 world.run(region, Operation::RaiseVersion(proto::RaiseVersion { version: 9 }));
@@ -166,10 +166,11 @@ impl Simulation {
     fn may_change(&self, at: usize, key: u8) -> bool {
         let view = &self.regions[at].view;
         let Some(key) = view.key(&key_id(key)) else { return false };
-        let relatives = key.multi_region.as_deref().unwrap();
+        let related = key.multi_region.as_deref().unwrap();
         let is_awaited = |region: &Region| {
-            let replica = relatives.replica(region);
-            relatives.primary == *region || replica.is_some_and(|replica| replica.holds.is_some())
+            let replica = related.replica(region);
+            related.primary == *region
+                || replica.is_some_and(|replica| replica.known_revision.is_some())
         };
         (0..REGIONS.len())
             .all(|peer| self.contacted_peers[at].contains(&peer) || !is_awaited(&name(peer)))
@@ -239,9 +240,9 @@ impl Simulation {
                 return;
             }
             93..98 => enable(key),
-            98..99 => schedule(key, 7),
+            98..99 => schedule_deletion(key, 7),
             _ => {
-                self.regions[at].wait(7 * DAY);
+                self.regions[at].advance_clock(7 * DAY);
                 delete_due(&KEYS)
             }
         };
@@ -285,11 +286,11 @@ impl Simulation {
     fn fail(&self, why: &str) -> ! {
         let history = self.history.join("\n  ");
         let keys: Vec<_> = KEYS.iter().map(|key| self.keys(*key)).collect();
-        let relatives = keys
+        let related = keys
             .iter()
             .flatten()
             .map(|(region, key)| format!("{region}: {:?} {:?}", key.state, key.multi_region));
-        panic!("{why}\n  {history}\n{}", relatives.collect::<Vec<_>>().join("\n"));
+        panic!("{why}\n  {history}\n{}", related.collect::<Vec<_>>().join("\n"));
     }
 
     fn check(&self, key: u8, before: &BTreeSet<[u8; 32]>) {
@@ -300,7 +301,7 @@ impl Simulation {
         if primaries.len() != 1 {
             self.fail(&format!("key {key} has the primaries {primaries:?}"));
         }
-        let relatives: BTreeSet<_> = keys.keys().collect();
+        let related: BTreeSet<_> = keys.keys().collect();
         let seen = |key: &Key| {
             let materials: Vec<_> = key.materials.iter().map(|one| (one.id, one.state)).collect();
             let revision = key.multi_region.as_ref().unwrap().revision;
@@ -310,7 +311,7 @@ impl Simulation {
             let known = other.multi_region.as_deref().unwrap();
             let replicas = known.replicas.iter().map(|replica| &replica.region);
             let known: BTreeSet<_> = replicas.chain([&known.primary]).collect();
-            if known != relatives {
+            if known != related {
                 self.fail(&format!("{region} has other relatives of key {key}: {known:?}"));
             }
             if seen(other) != seen(one) {
@@ -319,7 +320,7 @@ impl Simulation {
             if matches!(other.state, KeyState::Creating | KeyState::Updating) {
                 self.fail(&format!("{region} waits for ever with key {key}"));
             }
-            if other.materials.iter().any(|one| one.state == MaterialState::Spreading) {
+            if other.materials.iter().any(|one| one.state == MaterialState::Propagating) {
                 self.fail(&format!("a material of key {key} spreads for ever"));
             }
         }
@@ -350,7 +351,7 @@ fn regions_converge_after_random_operations_and_faults() {
     for seed in first..first + worlds {
         let mut world = Simulation::new(seed);
         world.history.push(format!("KEYSTEAD_SEED={seed} KEYSTEAD_WORLDS=1"));
-        (0..STEPS).for_each(|_| world.step());
+        (0..STEP_COUNT).for_each(|_| world.step());
         for summary in &world.history {
             *counts.entry(summary.split(' ').nth(1).unwrap_or_default().to_owned()).or_default() +=
                 1;

@@ -17,9 +17,9 @@ fn history() -> impl Strategy<Value = (Vec<Step>, Vec<Step>)> {
 /// Runs a history and returns the rows after each command. Calls `between` before each command.
 fn run(
     (early, later): &(Vec<Step>, Vec<Step>),
-    mut between: impl FnMut(usize, &mut Replica),
+    mut between: impl FnMut(usize, &mut TestNode),
 ) -> Vec<Rows> {
-    let mut replica = Replica::default();
+    let mut replica = TestNode::default();
     let mut rows = Rows::new();
     let mut seen = Vec::new();
     let birth = [initialise()]
@@ -27,14 +27,14 @@ fn run(
         .chain(ACCOUNTS.into_iter().zip(ACCESS_KEYS).map(|(a, k)| create_account(a, k)));
     let commands = early
         .iter()
-        .map(Planned::Step)
-        .chain(birth.map(|operation| Planned::Command(Box::new(command(START, operation)))))
-        .chain(later.iter().map(Planned::Step));
+        .map(Input::Step)
+        .chain(birth.map(|operation| Input::Command(Box::new(command(START_MS, operation)))))
+        .chain(later.iter().map(Input::Step));
     for (at, planned) in commands.enumerate() {
         between(at, &mut replica);
         let command = match planned {
-            Planned::Step(step) => step.command_for(&replica.view),
-            Planned::Command(command) => *command,
+            Input::Step(step) => step.command_for(&replica.view),
+            Input::Command(command) => *command,
         };
         replica.send(&command);
         write(&mut rows, &replica.changes);
@@ -46,7 +46,7 @@ fn run(
     seen
 }
 
-enum Planned<'a> {
+enum Input<'a> {
     Step(&'a Step),
     Command(Box<Command>),
 }
@@ -73,8 +73,8 @@ proptest! {
     fn rows_do_not_depend_on_the_order_of_key_creation(
         numbers in Just((0..6_u8).collect::<Vec<_>>()).prop_shuffle(),
     ) {
-        let mut straight = Replica::initialised();
-        let mut shuffled = Replica::initialised();
+        let mut straight = TestNode::initialised();
+        let mut shuffled = TestNode::initialised();
         for number in 0..6 {
             straight.run(create_key(number));
         }
@@ -87,13 +87,13 @@ proptest! {
 
 #[test]
 fn a_command_before_initialisation_changes_nothing() {
-    let mut replica = Replica::default();
-    let early = Command { request_id: request_id(1), ..command(START + DAY, tick()) };
+    let mut replica = TestNode::default();
+    let early = Command { request_id: request_id(1), ..command(START_MS + DAY, tick()) };
     replica.send(&early);
     assert_eq!(replica.changes, []);
     assert_eq!(replica.view.clock().0, 0);
     assert_eq!(replica.view.applied(), 1);
-    replica.send(&command(START, initialise()));
-    assert_eq!(replica.view.clock().0, START);
+    replica.send(&command(START_MS, initialise()));
+    assert_eq!(replica.view.clock().0, START_MS);
     assert_eq!(replica.send(&early), done());
 }

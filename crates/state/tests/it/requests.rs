@@ -9,32 +9,32 @@ use keystead_state::{Command, View};
 use prost::Message;
 
 /// Applies an operation with a request id, authorised on the newest View.
-fn send_request(replica: &mut Replica, id: u32, operation: Operation) -> OutcomeResult {
+fn send_request(replica: &mut TestNode, id: u32, operation: Operation) -> OutcomeResult {
     let authorised_at = replica.view.applied();
     replica.send(&Command { request_id: request_id(id), authorised_at, ..command(0, operation) })
 }
 
-fn with_key() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_key() -> TestNode {
+    let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     replica
 }
 
 #[test]
 fn a_retry_returns_the_first_outcome_and_changes_nothing() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let created = send_request(&mut replica, 1, create_key(1));
     assert!(matches!(created, OutcomeResult::KeyCreated(_)), "{created:?}");
-    let scheduled = send_request(&mut replica, 2, schedule(1, 7));
-    let refused = send_request(&mut replica, 3, describe(1, "new"));
+    let scheduled = send_request(&mut replica, 2, schedule_deletion(1, 7));
+    let refused = send_request(&mut replica, 3, set_description(1, "new"));
     assert_eq!(refused, rejected(Reason::KeyPendingDeletion));
-    replica.run(cancel(1));
+    replica.run(cancel_deletion(1));
 
     let rows = replica.rows();
     assert_eq!(send_request(&mut replica, 1, create_key(1)), created);
-    assert_eq!(send_request(&mut replica, 2, schedule(1, 7)), scheduled);
+    assert_eq!(send_request(&mut replica, 2, schedule_deletion(1, 7)), scheduled);
     // The request would succeed now, but its first result is returned.
-    assert_eq!(send_request(&mut replica, 3, describe(1, "new")), refused);
+    assert_eq!(send_request(&mut replica, 3, set_description(1, "new")), refused);
     assert_eq!(replica.changes, []);
     assert_eq!(replica.rows(), rows);
 }
@@ -42,10 +42,10 @@ fn a_retry_returns_the_first_outcome_and_changes_nothing() {
 #[test]
 fn a_retry_is_deduplicated_after_a_restart() {
     let mut replica = with_key();
-    let first = send_request(&mut replica, 1, schedule(1, 7));
-    replica.run(cancel(1));
+    let first = send_request(&mut replica, 1, schedule_deletion(1, 7));
+    replica.run(cancel_deletion(1));
     replica.reload();
-    assert_eq!(send_request(&mut replica, 1, schedule(1, 7)), first);
+    assert_eq!(send_request(&mut replica, 1, schedule_deletion(1, 7)), first);
     assert_eq!(replica.key_state(1), Some(keystead_types::KeyState::Disabled));
 }
 
@@ -67,12 +67,12 @@ fn a_stale_outcome_is_not_stored() {
     let late = Command {
         request_id: request_id(1),
         authorised_at: before,
-        ..command(0, describe(1, "late"))
+        ..command(0, set_description(1, "late"))
     };
     assert_eq!(replica.send(&late), stale());
     assert_eq!(replica.changes, []);
     // After a new authorisation, the same request is executed.
-    assert_eq!(send_request(&mut replica, 1, describe(1, "late")), done());
+    assert_eq!(send_request(&mut replica, 1, set_description(1, "late")), done());
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "late");
 }
 
@@ -96,14 +96,14 @@ fn requests_with_different_or_invalid_ids_are_not_deduplicated() {
 #[test]
 fn a_request_result_expires_after_ten_minutes_of_the_replicated_clock() {
     assert_eq!(REQUEST_RETENTION_MS, 10 * MINUTE);
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let rows = replica.rows().len();
-    let refused = send_request(&mut replica, 1, describe(1, ""));
+    let refused = send_request(&mut replica, 1, set_description(1, ""));
     assert_eq!(refused, rejected(Reason::KeyNotFound));
     assert_eq!(replica.rows().len(), rows + 1);
-    replica.wait(10 * MINUTE);
+    replica.advance_clock(10 * MINUTE);
     assert_eq!(send_request(&mut replica, 1, create_key(1)), refused);
-    replica.wait(1);
+    replica.advance_clock(1);
     assert_eq!(replica.rows().len(), rows, "its row is gone");
     assert!(matches!(send_request(&mut replica, 1, create_key(1)), OutcomeResult::KeyCreated(_)));
 }
@@ -111,25 +111,25 @@ fn a_request_result_expires_after_ten_minutes_of_the_replicated_clock() {
 #[test]
 fn a_retry_after_expiry_is_executed_and_stored_again() {
     let mut replica = with_key();
-    send_request(&mut replica, 1, describe(1, "first"));
-    replica.wait(9 * MINUTE);
+    send_request(&mut replica, 1, set_description(1, "first"));
+    replica.advance_clock(9 * MINUTE);
     // This request shares a row with the first, and keeps the row for another nine minutes.
-    send_request(&mut replica, 2, describe(1, "second"));
-    replica.wait(MINUTE + 1);
+    send_request(&mut replica, 2, set_description(1, "second"));
+    replica.advance_clock(MINUTE + 1);
     for _ in 0..64 {
         replica.run(tick());
     }
-    send_request(&mut replica, 1, describe(1, "first again"));
-    let count = |replica: &Replica, id| {
+    send_request(&mut replica, 1, set_description(1, "first again"));
+    let count = |replica: &TestNode, id| {
         let id = request_id(id);
         replica.stored_requests().iter().filter(|request| request.request_id == id).count()
     };
     assert_eq!((count(&replica, 1), count(&replica, 2)), (2, 1));
     replica.reload();
 
-    replica.wait(9 * MINUTE);
+    replica.advance_clock(9 * MINUTE);
     assert_eq!((count(&replica, 1), count(&replica, 2)), (1, 0), "the first row is gone");
-    send_request(&mut replica, 1, describe(1, "not carried out"));
+    send_request(&mut replica, 1, set_description(1, "not carried out"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "first again");
 }
 
@@ -138,9 +138,9 @@ fn requests_of_64_log_entries_share_a_row() {
     let mut replica = with_key();
     let mut written = Vec::new();
     for id in 0..200 {
-        send_request(&mut replica, id, describe(1, "x"));
+        send_request(&mut replica, id, set_description(1, "x"));
         let changed = replica.changes.iter().map(|change| &change.key);
-        let rows: Vec<_> = changed.filter(|key| key[0] == REQUEST_CHUNK).cloned().collect();
+        let rows: Vec<_> = changed.filter(|key| key[0] == REQUEST_CHUNK_TAG).cloned().collect();
         assert_eq!(rows.len(), 1);
         written.extend(rows);
     }
@@ -157,17 +157,17 @@ fn requests_of_64_log_entries_share_a_row() {
 
 #[test]
 fn expired_results_are_pruned_one_chunk_per_command() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let rows = replica.rows().len();
     for id in 0..200 {
         send_request(&mut replica, id, tick());
     }
     assert_eq!(replica.stored_requests().len(), 200);
-    replica.wait(11 * MINUTE);
+    replica.advance_clock(11 * MINUTE);
     let mut commands = 1;
     while replica.rows().len() > rows {
         assert!(replica.changes.len() <= 2, "{}", replica.changes.len());
-        replica.wait(1);
+        replica.advance_clock(1);
         commands += 1;
         assert!(commands <= 4);
     }
@@ -176,7 +176,7 @@ fn expired_results_are_pruned_one_chunk_per_command() {
 #[test]
 fn the_number_of_stored_request_results_is_bounded() {
     let mut replica = with_key();
-    let first = send_request(&mut replica, 0, describe(1, "0"));
+    let first = send_request(&mut replica, 0, set_description(1, "0"));
     let template = replica.changes.pop().expect("the row of the requests comes last");
     let outcome = proto::Outcome { result: Some(first) }.encode_to_vec();
 
@@ -200,15 +200,15 @@ fn the_number_of_stored_request_results_is_bounded() {
     assert_eq!(replica.stored_requests().len(), MAX_REQUEST_RESULTS);
 
     // One more request evicts the oldest result; the second oldest is still stored.
-    send_request(&mut replica, full, describe(1, "one more"));
+    send_request(&mut replica, full, set_description(1, "one more"));
     assert_eq!(replica.stored_requests().len(), MAX_REQUEST_RESULTS);
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "one more");
     // The results of one chunk are evicted together.
-    send_request(&mut replica, 0, describe(1, "carried out again"));
+    send_request(&mut replica, 0, set_description(1, "carried out again"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
     assert_eq!(replica.stored_requests().len(), MAX_REQUEST_RESULTS - 64 + 1);
-    send_request(&mut replica, 65, describe(1, "still known"));
+    send_request(&mut replica, 65, set_description(1, "still known"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
-    send_request(&mut replica, 64, describe(1, "forgotten"));
+    send_request(&mut replica, 64, set_description(1, "forgotten"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "forgotten");
 }

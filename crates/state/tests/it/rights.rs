@@ -12,8 +12,8 @@ use prost::Message;
 const OWNER: u64 = ACCOUNTS[0];
 
 /// Returns a state with keys 1 and 2, and "alias/a" pointing to key 1.
-fn with_keys() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_keys() -> TestNode {
+    let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     replica.run(create_key(2));
     assert_eq!(replica.run(create_alias(OWNER, "alias/a", 1)), done());
@@ -25,9 +25,9 @@ fn operations_on_key_1() -> Vec<Operation> {
     vec![
         enable(1),
         disable(1),
-        describe(1, "x"),
-        schedule(1, 7),
-        cancel(1),
+        set_description(1, "x"),
+        schedule_deletion(1, 7),
+        cancel_deletion(1),
         create_alias(OWNER, "alias/b", 1),
         update_alias(OWNER, "alias/a", 1),
         update_alias(OWNER, "alias/a", 2),
@@ -42,10 +42,10 @@ fn operations_on_key_1() -> Vec<Operation> {
 
 #[test]
 fn commands_on_a_key_are_stale_after_a_permission_is_removed() {
-    type Loss = fn() -> Operation;
-    let losses: [(&str, Loss); 7] = [
+    type Revocation = fn() -> Operation;
+    let losses: [(&str, Revocation); 7] = [
         ("disabled", || disable(1)),
-        ("to be deleted", || schedule(1, 7)),
+        ("to be deleted", || schedule_deletion(1, 7)),
         ("tagged", || tag(1, &[("a", "c")])),
         ("untagged", || untag(1, &["a"])),
         ("gained an alias", || create_alias(OWNER, "alias/c", 1)),
@@ -73,7 +73,7 @@ fn commands_on_a_key_are_stale_after_a_permission_is_removed() {
 fn changes_that_remove_no_permission_make_no_command_stale() {
     let harmless: [fn() -> Operation; 6] = [
         || enable(1),
-        || describe(1, "new"),
+        || set_description(1, "new"),
         || disable(2),
         || tag(2, &[("a", "b")]),
         || update_alias(OWNER, "alias/a", 1),
@@ -84,7 +84,7 @@ fn changes_that_remove_no_permission_make_no_command_stale() {
         let before = replica.view.applied();
         assert_eq!(replica.run(change()), done());
         assert_eq!(
-            replica.run_authorised_at(before, describe(1, "late")),
+            replica.run_authorised_at(before, set_description(1, "late")),
             done(),
             "{:?}",
             change()
@@ -116,14 +116,14 @@ fn alias_commands_authorised_on_the_old_target_are_stale() {
 }
 
 /// Returns a copy of the replica in which the first access key has these field values.
-fn with_credential(replica: &Replica, active: bool, rights_removed_at: u64) -> Replica {
+fn with_credential(replica: &TestNode, active: bool, rights_removed_at: u64) -> TestNode {
     let record = |value: &[u8]| {
         let old = proto::CredentialRecord::decode(value).unwrap();
         proto::CredentialRecord { active, rights_removed_at, ..old }.encode_to_vec()
     };
     // Find the access key's row key among the rows that creating an account writes.
-    let mut fresh = Replica::default();
-    fresh.send(&command(START, initialise()));
+    let mut fresh = TestNode::default();
+    fresh.send(&command(START_MS, initialise()));
     fresh.run(create_account(OWNER, ACCESS_KEYS[0]));
     let row = fresh.changes.last().unwrap().key.clone();
     let rows = replica.view.rows().map(|(key, value)| {
@@ -131,16 +131,16 @@ fn with_credential(replica: &Replica, active: bool, rights_removed_at: u64) -> R
         (key, value)
     });
     let view = View::from_rows(rows, replica.view.applied()).unwrap();
-    Replica { view, changes: Vec::new() }
+    TestNode { view, changes: Vec::new() }
 }
 
 #[test]
 fn commands_of_a_changed_inactive_or_missing_access_key_are_stale() {
     let replica = with_keys();
     let now = replica.view.applied();
-    let ask = |replica: &mut Replica, access_key: &str, authorised_at: u64| {
+    let ask = |replica: &mut TestNode, access_key: &str, authorised_at: u64| {
         let access_key_id = access_key.into();
-        let plain = command(0, describe(2, "x"));
+        let plain = command(0, set_description(2, "x"));
         replica.send(&Command { access_key_id, authorised_at, ..plain })
     };
     let mut changed = with_credential(&replica, true, now);
@@ -156,7 +156,7 @@ fn commands_of_a_changed_inactive_or_missing_access_key_are_stale() {
 
 #[test]
 fn deleting_a_due_key_also_removes_its_aliases_material_and_policy() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let rows = replica.rows();
     let policy = r#"{"Id":"of key 1 alone"}"#;
     let key = proto::CreateKey { policy: policy.into(), ..symmetric_key(1) };
@@ -164,24 +164,24 @@ fn deleting_a_due_key_also_removes_its_aliases_material_and_policy() {
     for name in ["alias/a", "alias/b", "alias/c"] {
         replica.run(create_alias(OWNER, name, 1));
     }
-    let OutcomeResult::DeletionScheduled(scheduled) = replica.run(schedule(1, 7)) else {
+    let OutcomeResult::DeletionScheduled(scheduled) = replica.run(schedule_deletion(1, 7)) else {
         panic!("not scheduled")
     };
     assert_eq!(scheduled.deletion_ms, replica.view.clock().0 + 7 * DAY);
 
-    replica.wait(7 * DAY - 1);
+    replica.advance_clock(7 * DAY - 1);
     let waiting = replica.rows();
     assert_eq!(replica.run(delete_due(&[1])), done());
     assert_eq!(replica.rows(), waiting, "not due yet");
-    replica.wait(1);
+    replica.advance_clock(1);
     assert_eq!(replica.view.deletions_due(replica.view.clock()).collect::<Vec<_>>(), [key_id(1)]);
     assert_eq!(replica.run(delete_due(&[3, 1, 1])), done());
 
     assert_eq!(replica.view.key(&key_id(1)), None);
     assert_eq!(replica.view.aliases_of(account(OWNER), None).count(), 0);
     assert_eq!(replica.view.next_deletion(), None);
-    assert!(replica.view.erasures().of(&key_id(1)).is_some());
-    let left = replica.rows().into_keys().filter(|row| row[0] != LOST_MATERIAL);
+    assert!(replica.view.erasures().last_loss(&key_id(1)).is_some());
+    let left = replica.rows().into_keys().filter(|row| row[0] != LOST_MATERIAL_TAG);
     assert!(left.eq(rows.into_keys()), "no other row of the key is left");
     let wrapped = material(1).wrapped;
     let holds_material = |value: &[u8]| value.windows(wrapped.len()).any(|part| part == wrapped);
@@ -192,9 +192,9 @@ fn deleting_a_due_key_also_removes_its_aliases_material_and_policy() {
 #[test]
 fn a_key_that_is_not_due_is_never_deleted() {
     let mut replica = with_keys();
-    replica.run(schedule(1, 7));
-    replica.run(cancel(1));
-    replica.wait(30 * DAY);
+    replica.run(schedule_deletion(1, 7));
+    replica.run(cancel_deletion(1));
+    replica.advance_clock(30 * DAY);
     assert_eq!(replica.run(delete_due(&[1, 2])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
     assert_eq!(replica.key_state(2), Some(KeyState::Enabled));
@@ -203,7 +203,7 @@ fn a_key_that_is_not_due_is_never_deleted() {
 #[test]
 fn a_refused_batch_of_deletions_deletes_nothing() {
     let mut replica = with_keys();
-    replica.run(schedule(1, 0));
+    replica.run(schedule_deletion(1, 0));
     let keys = vec![key_ref(1).unwrap(), proto::KeyRef { id: vec![1; 15], multi_region: false }];
     let operation = Operation::DeleteDueKeys(proto::DeleteDueKeys { keys });
     assert_eq!(replica.run(operation), rejected(Reason::Malformed));
@@ -213,30 +213,30 @@ fn a_refused_batch_of_deletions_deletes_nothing() {
 #[test]
 fn a_deletion_cannot_be_cancelled_after_its_window_ends() {
     let mut replica = with_keys();
-    assert_eq!(replica.run(cancel(1)), rejected(Reason::KeyNotPendingDeletion));
-    replica.run(schedule(1, 7));
-    replica.run(schedule(2, 7));
-    replica.wait(7 * DAY - 1);
-    assert_eq!(replica.run(cancel(1)), done());
+    assert_eq!(replica.run(cancel_deletion(1)), rejected(Reason::KeyNotPendingDeletion));
+    replica.run(schedule_deletion(1, 7));
+    replica.run(schedule_deletion(2, 7));
+    replica.advance_clock(7 * DAY - 1);
+    assert_eq!(replica.run(cancel_deletion(1)), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
     // The cancelling command's own time advances the clock to the end of the window.
     let time = replica.view.clock().plus(1).0;
     let authorised_at = replica.view.applied();
-    let late = Command { authorised_at, ..command(time, cancel(2)) };
+    let late = Command { authorised_at, ..command(time, cancel_deletion(2)) };
     assert_eq!(replica.send(&late), rejected(Reason::KeyNotFound));
     assert_eq!(replica.key_state(2), Some(KeyState::PendingDeletion));
 }
 
 #[test]
 fn a_key_without_material_is_never_enabled() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     let origin = Origin::External.code().into();
     let key = proto::CreateKey { material: None, origin, ..symmetric_key(1) };
     replica.run(Operation::CreateKey(key));
     assert_eq!(replica.run(enable(1)), rejected(Reason::KeyPendingImport));
     assert_eq!(replica.run(disable(1)), rejected(Reason::KeyPendingImport));
-    replica.run(schedule(1, 7));
-    replica.run(cancel(1));
+    replica.run(schedule_deletion(1, 7));
+    replica.run(cancel_deletion(1));
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
     assert_eq!(replica.run(enable(1)), done());
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
@@ -245,22 +245,22 @@ fn a_key_without_material_is_never_enabled() {
 #[test]
 fn the_replicated_clock_never_goes_backwards() {
     let mut replica = with_keys();
-    replica.wait(DAY);
+    replica.advance_clock(DAY);
     let clock = replica.view.clock();
-    for time in [0, START, clock.0 - 1] {
+    for time in [0, START_MS, clock.0 - 1] {
         replica.send(&command(time, tick()));
         assert_eq!(replica.view.clock(), clock);
         assert_eq!(replica.changes, []);
     }
     replica.reload();
     assert_eq!(replica.view.clock(), clock);
-    replica.send(&command(START, create_account(5, "ACCESS5")));
+    replica.send(&command(START_MS, create_account(5, "ACCESS5")));
     assert_eq!(replica.view.account(account(5)).unwrap().created, clock);
 }
 
 #[test]
 fn a_second_initialisation_is_refused() {
-    let mut replica = Replica::default();
+    let mut replica = TestNode::default();
     assert_eq!(replica.run(create_key(1)), rejected(Reason::NotInitialised));
     assert_eq!(replica.run(initialise()), done());
     assert_eq!(replica.run(initialise()), rejected(Reason::AlreadyInitialised));

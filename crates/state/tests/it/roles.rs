@@ -11,14 +11,14 @@ use keystead_types::RoleName;
 
 const ARN: &str = "arn:aws:iam::111122223333:role/app";
 /// The issue time of the test sessions, which is before every revocation.
-const ISSUED: u64 = START - 1;
-const APP: Author = Author::Session(OWNER, 0, ISSUED);
-const DEPLOY: Author = Author::Session(OWNER, 1, ISSUED);
+const ISSUED_MS: u64 = START_MS - 1;
+const APP: Author = Author::Session(OWNER, 0, ISSUED_MS);
+const DEPLOY: Author = Author::Session(OWNER, 1, ISSUED_MS);
 
 /// Returns a state with the roles "app" (attached policy "read", inline policy "in", boundary
 /// "all") and "deploy" (attached policy "look").
-fn two_roles() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_two_roles() -> TestNode {
+    let mut replica = TestNode::initialised();
     let operations = [
         create_user(0, "alice"),
         create_access_key("alice", "AKIA0"),
@@ -42,13 +42,13 @@ fn two_roles() -> Replica {
     replica
 }
 
-fn outcome_for(replica: &Replica, author: &Author, authorised_at: u64) -> OutcomeResult {
-    sends(&replica.view, &author.sends(authorised_at, describe(1, "x")))
+fn outcome_for(replica: &TestNode, author: &Author, authorised_at: u64) -> OutcomeResult {
+    sends(&replica.view, &author.sends(authorised_at, set_description(1, "x")))
 }
 
 /// Returns the outcome of a command, without changing `view`.
 fn sends(view: &View, command: &Command) -> OutcomeResult {
-    Replica { view: view.clone(), changes: Vec::new() }.send(command)
+    TestNode { view: view.clone(), changes: Vec::new() }.send(command)
 }
 
 #[test]
@@ -64,9 +64,9 @@ fn session_commands_are_stale_after_the_role_changes() {
         create_version("all", "[]", true),
         untag_entity(role("app"), &["team"]),
         update_role("app", Some("x"), None),
-        put_trust("app", &trust("111122223333")),
+        put_trust_policy("app", &trust("111122223333")),
     ] {
-        let mut replica = two_roles();
+        let mut replica = with_two_roles();
         let before = replica.view.applied();
         assert_eq!(outcome_for(&replica, &APP, before), done());
         let outcome = replica.run(change.clone());
@@ -80,11 +80,11 @@ fn session_commands_are_stale_after_the_role_changes() {
 
 #[test]
 fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     let policy = KEY_POLICY_TEMPLATE.replace("WHO", ARN);
     let put = proto::PutKeyPolicy { key: key_ref(1), policy, lockout_check: None };
     assert_eq!(replica.run(Operation::PutKeyPolicy(put)), done());
-    assert_eq!(replica.run(put_trust("deploy", &trust(ARN))), done());
+    assert_eq!(replica.run(put_trust_policy("deploy", &trust(ARN))), done());
     let before = replica.view.key(&key_id(1)).unwrap().policy.clone();
     assert_eq!(before.principals[ARN], role_id(0));
     for change in [
@@ -97,7 +97,7 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     }
     replica.reload();
     assert_eq!(outcome_for(&replica, &APP, replica.view.applied()), stale());
-    let third = Author::Session(OWNER, 3, ISSUED);
+    let third = Author::Session(OWNER, 3, ISSUED_MS);
     assert_eq!(outcome_for(&replica, &third, replica.view.applied()), done());
     let (old, new) = (session_caller(&role_id(0)), session_caller(&role_id(3)));
     assert!(can_assume_role(&replica.view, "deploy", &old), "by its unique id");
@@ -106,10 +106,10 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     assert_eq!((after.id, &after.principals[ARN]), (before.id, &role_id(0)));
     // The old role's id can no longer be used, and the name refers to the new role.
     assert_eq!(
-        replica.run(put_trust("deploy", &trust(&role_id(0)))),
+        replica.run(put_trust_policy("deploy", &trust(&role_id(0)))),
         rejected(Reason::PolicyPrincipal)
     );
-    assert_eq!(replica.run(put_trust("deploy", &trust(ARN))), done());
+    assert_eq!(replica.run(put_trust_policy("deploy", &trust(ARN))), done());
     assert!(can_assume_role(&replica.view, "deploy", &new));
     assert!(!can_assume_role(&replica.view, "deploy", &old));
 }
@@ -139,16 +139,16 @@ fn can_assume_role(view: &View, name: &str, caller: &Caller) -> bool {
 
 #[test]
 fn malformed_trust_policies_and_unknown_principals_are_rejected() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     for nobody in ["999999999999", "arn:aws:iam::111122223333:role/absent", "AROA00000000000000009"]
     {
-        let outcome = replica.run(put_trust("app", &trust(nobody)));
+        let outcome = replica.run(put_trust_policy("app", &trust(nobody)));
         assert_eq!(outcome, rejected(Reason::PolicyPrincipal), "{nobody}");
     }
     let identity = r#"{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Resource":"*"}}"#;
     let key = KEY_POLICY_TEMPLATE.replace("WHO", "111122223333");
     for text in ["", "{}", identity, &key] {
-        let outcome = replica.run(put_trust("app", text));
+        let outcome = replica.run(put_trust_policy("app", text));
         assert_eq!(outcome, rejected(Reason::PolicyMalformed), "{text}");
     }
     // The same text is stored as a separate policy when it is used as a key policy.
@@ -165,11 +165,11 @@ fn malformed_trust_policies_and_unknown_principals_are_rejected() {
 
 #[test]
 fn revocation_affects_only_sessions_issued_before_it() {
-    let mut replica = two_roles();
-    replica.wait(1000);
+    let mut replica = with_two_roles();
+    replica.advance_clock(1000);
     assert_eq!(replica.run(revoke("", "APP")), done());
     let (now, clock) = (replica.view.applied(), replica.view.clock().0);
-    for (issued, expected) in [(ISSUED, stale()), (clock, stale()), (clock + 1, done())] {
+    for (issued, expected) in [(ISSUED_MS, stale()), (clock, stale()), (clock + 1, done())] {
         assert_eq!(
             outcome_for(&replica, &Author::Session(OWNER, 0, issued), now),
             expected,
@@ -179,18 +179,18 @@ fn revocation_affects_only_sessions_issued_before_it() {
     assert_eq!(outcome_for(&replica, &DEPLOY, now), done());
 
     let in_session = |author: Author, issued| {
-        let command = author.sends(now + 2, describe(1, "x"));
+        let command = author.sends(now + 2, set_description(1, "x"));
         Command { session_issued_ms: issued, ..command }
     };
     let alice = || Author::User(OWNER, 0, Some("AKIA0"));
     let root = || Author::Key(OWNER, ACCESS_KEYS[0]);
-    assert_eq!(sends(&replica.view, &in_session(alice(), ISSUED)), done());
+    assert_eq!(sends(&replica.view, &in_session(alice(), ISSUED_MS)), done());
     assert_eq!(replica.run(revoke("alice", "")), done());
-    assert_eq!(sends(&replica.view, &in_session(alice(), ISSUED)), stale());
-    assert_eq!(sends(&replica.view, &in_session(root(), ISSUED)), done());
+    assert_eq!(sends(&replica.view, &in_session(alice(), ISSUED_MS)), stale());
+    assert_eq!(sends(&replica.view, &in_session(root(), ISSUED_MS)), done());
     assert_eq!(replica.run(revoke("", "")), done());
     replica.reload();
-    assert_eq!(sends(&replica.view, &in_session(root(), ISSUED)), stale());
+    assert_eq!(sends(&replica.view, &in_session(root(), ISSUED_MS)), stale());
     for author in [alice(), root()] {
         let later = in_session(author.clone(), clock + 1);
         assert_eq!(sends(&replica.view, &later), done(), "{author:?}");
@@ -204,9 +204,10 @@ fn revocation_affects_only_sessions_issued_before_it() {
 
 #[test]
 fn account_suspension_or_access_key_deactivation_ends_a_session() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     let now = replica.view.applied() + 2;
-    let with_key = Command { access_key_id: "AKIA0".into(), ..APP.sends(now, describe(1, "x")) };
+    let with_key =
+        Command { access_key_id: "AKIA0".into(), ..APP.sends(now, set_description(1, "x")) };
     assert_eq!(sends(&replica.view, &with_key), done());
     assert_eq!(replica.run(update_access_key("alice", "AKIA0", false)), done());
     assert_eq!(sends(&replica.view, &with_key), stale());
@@ -230,12 +231,15 @@ fn with_session_policies(command: Command, numbers: &[u8]) -> Command {
 
 #[test]
 fn session_commands_are_stale_after_a_session_policy_changes() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     for operation in [delete_role_boundary("app"), create_version("all", "[2]", false)] {
         assert!(!matches!(replica.run(operation), OutcomeResult::Rejected(_)));
     }
-    let asks = |replica: &Replica, at: u64, numbers: &[u8]| {
-        sends(&replica.view, &with_session_policies(DEPLOY.sends(at, describe(1, "x")), numbers))
+    let asks = |replica: &TestNode, at: u64, numbers: &[u8]| {
+        sends(
+            &replica.view,
+            &with_session_policies(DEPLOY.sends(at, set_description(1, "x")), numbers),
+        )
     };
     for change in [set_default("all", 2), create_version("all", "[3]", true)] {
         let before = replica.view.applied();
@@ -246,20 +250,20 @@ fn session_commands_are_stale_after_a_session_policy_changes() {
         assert_eq!(asks(&replica, replica.view.applied(), &[2, 1]), done(), "{change:?}");
     }
     for change in
-        [delete_version("all", 1), delete_version("all", 2), delete_entity(managed("all"))]
+        [delete_version("all", 1), delete_version("all", 2), delete_entity(managed_policy("all"))]
     {
         assert_eq!(replica.run(change.clone()), done(), "{change:?}");
     }
     let now = replica.view.applied();
     assert_eq!(asks(&replica, now, &[1]), stale());
-    let odd = DEPLOY.sends(now, describe(1, "x"));
+    let odd = DEPLOY.sends(now, set_description(1, "x"));
     let odd = Command { session_policy_ids: vec!["ANPA".into()], ..odd };
     assert_eq!(sends(&replica.view, &odd), rejected(Reason::Malformed));
 }
 
 #[test]
 fn lockout_check_considers_session_policies() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     let puts = r#"{"Statement":{"Effect":"Allow","Action":"kms:PutKeyPolicy","Resource":"*"}}"#;
     let lists = r#"{"Statement":{"Effect":"Allow","Action":"kms:List*","Resource":"*"}}"#;
     for operation in
@@ -271,7 +275,7 @@ fn lockout_check_considers_session_policies() {
         |who: &str| KEY_POLICY_TEMPLATE.replace(r#""111122223333","WHO""#, &format!("{who:?}"));
     let bare = "arn:aws:iam::111122223333:role/bare";
     let mut by = |policy: &str, inline: &str, managed: &[u8]| {
-        let author = Author::Session(OWNER, 2, ISSUED);
+        let author = Author::Session(OWNER, 2, ISSUED_MS);
         let command = author.sends(replica.view.applied(), put_with_lockout_check(policy, inline));
         replica.send(&with_session_policies(command, managed))
     };
@@ -289,7 +293,7 @@ fn lockout_check_considers_session_policies() {
 
 #[test]
 fn lockout_check_evaluates_a_session_as_its_role() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     let lists = r#"{"Statement":{"Effect":"Allow","Action":"kms:List*","Resource":"*"}}"#;
     for operation in [
         create_role(2, "bare"),
@@ -303,7 +307,7 @@ fn lockout_check_evaluates_a_session_as_its_role() {
     let names =
         |name| KEY_POLICY_TEMPLATE.replace(r#""111122223333","WHO""#, &format!("{:?}", arn(name)));
     let mut by = |number, policy: &str| {
-        let author = Author::Session(OWNER, number, ISSUED);
+        let author = Author::Session(OWNER, number, ISSUED_MS);
         replica.send(&author.sends(replica.view.applied(), put_with_lockout_check(policy, "")))
     };
     assert_eq!(by(2, &names("bound")), rejected(Reason::PolicyLockout), "it names another");
@@ -314,14 +318,17 @@ fn lockout_check_evaluates_a_session_as_its_role() {
 
 #[test]
 fn a_role_can_be_deleted_only_without_policies() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     assert_eq!(replica.run(delete_entity(role("app"))), rejected(Reason::HasInlinePolicies));
     assert_eq!(replica.run(delete_inline(role("app"), "in")), done());
     assert_eq!(replica.run(delete_entity(role("app"))), rejected(Reason::HasAttachedPolicies));
     assert_eq!(replica.run(detach(role("app"), "read")), done());
-    assert_eq!(replica.run(delete_entity(managed("all"))), rejected(Reason::ManagedPolicyInUse));
+    assert_eq!(
+        replica.run(delete_entity(managed_policy("all"))),
+        rejected(Reason::ManagedPolicyInUse)
+    );
     assert_eq!(replica.run(delete_entity(role("app"))), done());
-    assert_eq!(replica.run(delete_entity(managed("all"))), done());
+    assert_eq!(replica.run(delete_entity(managed_policy("all"))), done());
     assert_eq!(replica.run(create_role(0, "app")), done());
     assert_eq!(replica.run(create_role(0, "other")), rejected(Reason::UniqueIdExists));
     assert_eq!(replica.run(create_role(5, "APP")), rejected(Reason::RoleExists));
@@ -331,7 +338,7 @@ fn a_role_can_be_deleted_only_without_policies() {
 
 #[test]
 fn role_inline_policy_size_and_session_duration_are_limited() {
-    let mut replica = two_roles();
+    let mut replica = with_two_roles();
     let fits = put_inline(role("deploy"), "in", &document(10_240));
     assert_eq!(replica.run(fits), done());
     let one_more = put_inline(role("deploy"), "more", "[]");

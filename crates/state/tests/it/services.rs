@@ -20,8 +20,8 @@ fn create_service_account(account: u64, access_key: &str, service: &str) -> Oper
     })
 }
 
-fn with_service() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_service() -> TestNode {
+    let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     assert_eq!(
         replica.run(create_service_account(SERVICE, SERVICE_ACCESS_KEY, "s3.amazonaws.com")),
@@ -31,8 +31,8 @@ fn with_service() -> Replica {
 }
 
 /// Returns the outcome of a command that the service forwarded for another account's root.
-fn send_forwarded(replica: &mut Replica, authorised_at: u64, issued: u64) -> OutcomeResult {
-    let plain = command(0, describe(1, "x"));
+fn send_forwarded(replica: &mut TestNode, authorised_at: u64, issued: u64) -> OutcomeResult {
+    let plain = command(0, set_description(1, "x"));
     replica.send(&Command {
         authorised_at,
         session_issued_ms: issued,
@@ -83,7 +83,7 @@ fn service_accounts_have_no_key_quota() {
     for number in 2..5 {
         let Operation::CreateKey(key) = create_key(number) else { unreachable!() };
         let key = proto::CreateKey { account: SERVICE, ..key };
-        let mut command = command(START, Operation::CreateKey(key));
+        let mut command = command(START_MS, Operation::CreateKey(key));
         one.add_to_command(&mut command);
         assert!(matches!(replica.send(&command), OutcomeResult::KeyCreated(_)));
     }
@@ -143,7 +143,7 @@ fn a_replayed_forwarded_call_is_rejected() {
         done(),
         "another one, signed at the same time"
     );
-    replica.wait(limits::FORWARDED_RETENTION_MS - 1 - (replica.view.clock().0 - signed));
+    replica.advance_clock(limits::FORWARDED_RETENTION_MS - 1 - (replica.view.clock().0 - signed));
     assert_eq!(replica.run(record_forwarded(1, signed)), before());
 }
 
@@ -151,12 +151,12 @@ fn a_replayed_forwarded_call_is_rejected() {
 fn expired_forwarded_calls_are_rejected_and_pruned() {
     let mut replica = with_service();
     let signed = replica.view.clock().0;
-    let rows = |replica: &Replica| replica.view.rows().filter(|(key, _)| key[0] == 0x2D).count();
+    let rows = |replica: &TestNode| replica.view.rows().filter(|(key, _)| key[0] == 0x2D).count();
     for number in 0..20 {
         assert_eq!(replica.run(record_forwarded(number, signed)), done());
     }
     assert_eq!(rows(&replica), 20);
-    replica.wait(limits::FORWARDED_RETENTION_MS);
+    replica.advance_clock(limits::FORWARDED_RETENTION_MS);
     assert_eq!(replica.run(record_forwarded(1, signed)), rejected(Reason::AlreadyForwarded));
     assert_eq!(
         replica.run(record_forwarded(99, signed)),

@@ -7,18 +7,18 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason};
 use keystead_types::{CryptographicOperation, UnixMillis};
 
-const KEY_USE: u8 = 0x24;
+const KEY_USE_ROW_TAG: u8 = 0x24;
 const ENCRYPT: u32 = 3;
 const DECRYPT: u32 = 1;
 
-fn with_key() -> Replica {
-    let mut replica = Replica::initialised();
+fn with_key() -> TestNode {
+    let mut replica = TestNode::initialised();
     replica.run(create_key(1));
-    replica.wait(DAY);
+    replica.advance_clock(DAY);
     replica
 }
 
-fn last_use(replica: &Replica) -> Option<(u64, CryptographicOperation)> {
+fn last_use(replica: &TestNode) -> Option<(u64, CryptographicOperation)> {
     replica.view.last_use(&key_id(1)).map(|last| (last.at.0, last.operation))
 }
 
@@ -26,10 +26,10 @@ fn last_use(replica: &Replica) -> Option<(u64, CryptographicOperation)> {
 fn the_latest_use_is_kept_regardless_of_report_order() {
     let mut replica = with_key();
     assert_eq!(last_use(&replica), None);
-    let expected = Some((START + 2000, CryptographicOperation::Decrypt));
+    let expected = Some((START_MS + 2000, CryptographicOperation::Decrypt));
     for at in [2000, 1000, 2000, 0] {
         let operation = if at == 2000 { DECRYPT } else { ENCRYPT };
-        replica.run(record_uses(vec![key_use_record(1, START + at, operation)]));
+        replica.run(record_uses(vec![key_use_record(1, START_MS + at, operation)]));
         assert_eq!(last_use(&replica), expected);
     }
     let (seen, replica_rows) = (replica.view.last_use(&key_id(1)).copied(), replica.rows());
@@ -46,7 +46,7 @@ fn use_time_is_capped_at_the_replicated_clock() {
     let now = replica.view.clock();
     replica.run(record_uses(vec![key_use_record(1, u64::MAX, ENCRYPT)]));
     assert_eq!(last_use(&replica).unwrap().0, now.0);
-    replica.wait(1);
+    replica.advance_clock(1);
     replica.run(record_uses(vec![key_use_record(1, now.0 + 1, DECRYPT)]));
     assert_eq!(last_use(&replica), Some((now.0 + 1, CryptographicOperation::Decrypt)));
 }
@@ -73,33 +73,33 @@ fn use_time_may_exceed_the_clock_by_ahead_ms() {
 fn a_usage_report_changes_no_key_and_makes_no_command_stale() {
     let mut replica = with_key();
     let before = replica.view.applied();
-    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
     let tags: Vec<_> = replica.changes.iter().map(|change| change.key[0]).collect();
-    assert!(tags.contains(&KEY_USE) && !tags.contains(&0x15), "{tags:x?}");
+    assert!(tags.contains(&KEY_USE_ROW_TAG) && !tags.contains(&0x15), "{tags:x?}");
     // A command that was authorised before the report is not stale.
-    assert_eq!(replica.run_authorised_at(before, describe(1, "x")), done());
+    assert_eq!(replica.run_authorised_at(before, set_description(1, "x")), done());
     // A report without a newer use writes no row.
-    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
     assert_eq!(replica.changes, []);
 }
 
 #[test]
 fn uses_of_a_deleted_key_are_removed_and_ignored() {
     let mut replica = with_key();
-    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
-    replica.run(schedule(1, 7));
-    replica.wait(8 * DAY);
+    replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
+    replica.run(schedule_deletion(1, 7));
+    replica.advance_clock(8 * DAY);
     replica.run(delete_due(&[1]));
-    assert!(replica.rows().keys().all(|key| key[0] != KEY_USE));
-    assert_eq!(replica.run(record_uses(vec![key_use_record(1, START + 1, ENCRYPT)])), done());
-    assert!(replica.rows().keys().all(|key| key[0] != KEY_USE));
+    assert!(replica.rows().keys().all(|key| key[0] != KEY_USE_ROW_TAG));
+    assert_eq!(replica.run(record_uses(vec![key_use_record(1, START_MS + 1, ENCRYPT)])), done());
+    assert!(replica.rows().keys().all(|key| key[0] != KEY_USE_ROW_TAG));
     assert_eq!(last_use(&replica), None);
 }
 
 #[test]
 fn a_use_row_without_its_key_fails_to_load() {
     let mut replica = with_key();
-    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x15);
     assert!(View::from_rows(rows, replica.view.applied()).is_err());
 }
@@ -110,7 +110,7 @@ fn usage_tracking_starts_with_the_first_report() {
     assert_eq!(replica.view.usage_tracked_since(), None);
     let since = replica.view.clock();
     replica.run(record_uses(Vec::new()));
-    replica.wait(DAY);
+    replica.advance_clock(DAY);
     replica.run(record_uses(Vec::new()));
     replica.reload();
     assert_eq!(replica.view.usage_tracked_since(), Some(UnixMillis(since.0)));
@@ -119,7 +119,7 @@ fn usage_tracking_starts_with_the_first_report() {
 #[test]
 fn the_number_of_uses_per_command_is_limited() {
     let mut replica = with_key();
-    let uses = |count| record_uses(vec![key_use_record(1, START, ENCRYPT); count]);
+    let uses = |count| record_uses(vec![key_use_record(1, START_MS, ENCRYPT); count]);
     assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND + 1)), rejected(Reason::Malformed));
     assert_eq!(last_use(&replica), None);
     assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND)), done());

@@ -34,26 +34,26 @@ fn bytes(hex: &str) -> Vec<u8> {
 
 #[test]
 fn a_command_of_a_newer_version_stops_the_node() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     for version in [CLUSTER_VERSION + 1, u32::MAX] {
-        let newer = Command { version, ..command(START, tick()) };
+        let newer = Command { version, ..command(START_MS, tick()) };
         let error = apply(&mut replica.view, 4, &newer).unwrap_err();
         assert!(error.to_string().contains(&version.to_string()), "{error}");
     }
     for version in 0..=CLUSTER_VERSION {
         assert!(
-            apply(&mut replica.view, 4, &Command { version, ..command(START, tick()) }).is_ok()
+            apply(&mut replica.view, 4, &Command { version, ..command(START_MS, tick()) }).is_ok()
         );
     }
 }
 
 #[test]
 fn the_cluster_version_never_decreases() {
-    let mut replica = Replica::initialised();
+    let mut replica = TestNode::initialised();
     assert_eq!(replica.view.cluster_version(), 1);
     let raise = |of: u32, version: u32| {
         let operation = Operation::RaiseVersion(proto::RaiseVersion { version });
-        Command { version: of, ..command(START, operation) }
+        Command { version: of, ..command(START_MS, operation) }
     };
     for (of, version, then) in [(1, 2, 1), (2, 2, 2), (2, 1, 2), (2, 2, 2), (2, 0, 2), (2, 9, 2)] {
         let index = replica.view.applied() + 1;
@@ -66,8 +66,8 @@ fn the_cluster_version_never_decreases() {
 
 #[test]
 fn an_unknown_operation_stops_the_node() {
-    let mut replica = Replica::initialised();
-    let none = Command { operation: None, ..command(START, tick()) };
+    let mut replica = TestNode::initialised();
+    let none = Command { operation: None, ..command(START_MS, tick()) };
     assert!(apply(&mut replica.view, 4, &none).is_err());
     // Append an operation with field number 1000, which only a newer version could define.
     let mut encoded = none.encode_to_vec();
@@ -80,7 +80,7 @@ fn an_unknown_operation_stops_the_node() {
 fn first_release_commands_give_the_recorded_outcomes_and_rows() {
     let mut operations = HashSet::new();
     for region in COMMANDS.split("\n#\n") {
-        let mut replica = Replica::default();
+        let mut replica = TestNode::default();
         for line in region.lines().filter(|line| !line.starts_with('#')) {
             let columns: Vec<_> = line.split(' ').map(bytes).collect();
             let command = Command::decode(columns[0].as_slice()).unwrap();
@@ -138,7 +138,7 @@ fn first_release_rows_decode_to_the_expected_state() {
     assert_eq!(view.cluster_version(), 8);
     assert_eq!(view.region().unwrap().as_str(), "eu-central-1");
     assert_eq!(view.sealed_roots().len(), 1);
-    assert_eq!(view.domain_key(1).unwrap().created, UnixMillis(START));
+    assert_eq!(view.domain_key(1).unwrap().created, UnixMillis(START_MS));
     assert_eq!(view.credential(&"ACCESS0".parse().unwrap()).unwrap().account, account(ACCOUNTS[0]));
     let key = view.key(&key_id(1)).unwrap();
     assert_eq!((key.state, &*key.description), (KeyState::Disabled, "payroll"));
@@ -149,7 +149,7 @@ fn first_release_rows_decode_to_the_expected_state() {
     );
     assert!(view.key(&key_id(2)).unwrap().multi_region.is_some());
     assert_eq!(view.key(&key_id(3)).unwrap().state, KeyState::PendingImport);
-    assert_eq!(view.next_deletion(), view.key(&key_id(4)).unwrap().deletion);
+    assert_eq!(view.next_deletion(), view.key(&key_id(4)).unwrap().deletion_at);
 
     let view = View::from_rows(parse_rows(MORE_ROWS), 100).unwrap();
     let credential = view.credential(&"ACCESS9".parse().unwrap()).unwrap();
@@ -157,17 +157,17 @@ fn first_release_rows_decode_to_the_expected_state() {
     assert_eq!((credential.rights_removed_at, credential.version), (90, 80));
     let key = view.key(&key_id(9)).unwrap();
     assert_eq!(key.materials.len(), 3);
-    assert_eq!(key.current().unwrap().expires, Some(UnixMillis(START + DAY)));
-    assert_eq!(&*key.current().unwrap().description, "second import");
-    let relatives = key.multi_region.as_ref().unwrap();
-    assert_eq!(relatives.primary.as_str(), "us-east-1");
-    assert_eq!(relatives.replicas.len(), 2);
+    assert_eq!(key.current_material().unwrap().expires, Some(UnixMillis(START_MS + DAY)));
+    assert_eq!(&*key.current_material().unwrap().description, "second import");
+    let related = key.multi_region.as_ref().unwrap();
+    assert_eq!(related.primary.as_str(), "us-east-1");
+    assert_eq!(related.replicas.len(), 2);
 }
 
 #[test]
 fn first_release_rotation_rows_decode_to_the_expected_state() {
     let view = View::from_rows(parse_rows(ROTATION_ROWS), 100).unwrap();
-    let day = |days| UnixMillis(START + days * DAY);
+    let day = |days| UnixMillis(START_MS + days * DAY);
     let materials = |number| -> Vec<_> {
         let materials = view.key(&key_id(number)).unwrap().materials.iter();
         materials.map(|material| (material.id.bytes()[0], material.rotation)).collect()

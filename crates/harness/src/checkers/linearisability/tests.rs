@@ -130,7 +130,7 @@ fn brute_force(operations: &[Operation], order: &mut Vec<usize>, state: KeyState
         })
         .collect();
     candidates.into_iter().any(|next| {
-        let Some(state) = step(state, &operations[next]) else { return false };
+        let Some(state) = state_after(state, &operations[next]) else { return false };
         order.push(next);
         let found = brute_force(operations, order, state);
         order.pop();

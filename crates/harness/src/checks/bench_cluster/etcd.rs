@@ -12,7 +12,7 @@ use fastrand::Rng;
 use prost::Message;
 
 use super::load::LoadClient;
-use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value, write};
+use super::{Cluster, Fixture, NODES, POLL_INTERVAL, START_TIMEOUT, random_value, write};
 use crate::client::Target;
 use crate::grpc::{self, Client};
 use crate::mutate::proto;
@@ -20,10 +20,10 @@ use crate::node::free_ports;
 use crate::process::Process;
 use crate::tls::Authority;
 
-const PUT: &str = "/etcdserverpb.KV/Put";
-const STATUS: &str = "/etcdserverpb.Maintenance/Status";
+const PUT_PATH: &str = "/etcdserverpb.KV/Put";
+const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
 /// The largest quota that etcd recommends. etcd keeps old values and rejects writes when full.
-const QUOTA: &str = "8589934592";
+const QUOTA_BYTES: &str = "8589934592";
 /// The number of key names per writer, equal to the number of tags per Keystead writer.
 const KEYS_PER_WRITER: usize = 8;
 
@@ -70,21 +70,21 @@ impl Etcd {
     /// # Errors
     /// The cluster does not form. The error includes a node's log.
     pub(super) async fn start(program: &Path, fixture: &Fixture) -> Result<Self> {
-        let folder = fixture.folder("etcd")?;
+        let folder = fixture.create_folder("etcd")?;
         let authority = Authority::new("etcd peers")?;
         fs::write(folder.join("peers.crt"), authority.pem())?;
-        write(&authority.peer(Ipv4Addr::LOCALHOST.into())?, &folder.join("peer"))?;
+        write(&authority.issue_peer(Ipv4Addr::LOCALHOST.into())?, &folder.join("peer"))?;
         let ports = free_ports::<{ 2 * NODES }>()?;
         let (clients, peers) = ports.split_at(NODES);
         let members: Vec<_> =
-            (0..NODES).map(|node| format!("{}={}", name(node), url(peers[node]))).collect();
+            (0..NODES).map(|node| format!("{}={}", node_name(node), url(peers[node]))).collect();
         let (mut processes, mut targets) = (Vec::new(), Vec::new());
         for node in 0..NODES {
             let mut argv =
                 vec![program.into(), "--initial-cluster".into(), members.join(",").into()];
-            argv.extend(settings(node, clients[node], peers[node]));
+            argv.extend(node_arguments(node, clients[node], peers[node]));
             argv.extend(tls_arguments(fixture, &folder));
-            let home = folder.join(name(node));
+            let home = folder.join(node_name(node));
             fs::create_dir(&home)?;
             let mut process = Process::new(argv, &home);
             process.start()?;
@@ -92,15 +92,15 @@ impl Etcd {
             targets.push(fixture.target((Ipv4Addr::LOCALHOST, clients[node]).into())?);
         }
         let mut started = Self { processes, targets, version: String::new() };
-        started.wait().await?;
+        started.wait_until_ready().await?;
         Ok(started)
     }
 
-    async fn wait(&mut self) -> Result<()> {
+    async fn wait_until_ready(&mut self) -> Result<()> {
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
             for process in &mut self.processes {
-                ensure!(process.is_alive(), "a node ended:\n{}", process.last_lines());
+                ensure!(process.is_alive(), "a node ended:\n{}", process.log_tail());
             }
             let error = match self.statuses().await {
                 Ok(statuses) => {
@@ -110,9 +110,9 @@ impl Etcd {
                 Err(error) => error,
             };
             if Instant::now() > deadline {
-                bail!("etcd does not get ready: {error:#}\n{}", self.processes[0].last_lines());
+                bail!("etcd does not get ready: {error:#}\n{}", self.processes[0].log_tail());
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -123,7 +123,7 @@ impl Etcd {
     async fn statuses(&self) -> Result<Vec<StatusResponse>> {
         let mut statuses = Vec::new();
         for target in &self.targets {
-            let request = grpc::request(target, STATUS, proto::frame(&[]))?;
+            let request = grpc::request(target, STATUS_PATH, proto::frame(&[]))?;
             let answer = Client::new(target.clone()).send(request).await?;
             ensure!(answer.code() == "OK", "{} {}", answer.code(), answer.message());
             statuses.push(StatusResponse::decode(answer.payload())?);
@@ -156,12 +156,12 @@ impl Cluster for Etcd {
             let key = format!("{number:036}/tag-{}", names.next().unwrap_or_default());
             PutRequest { key: key.into_bytes(), value: random_value(&mut rng).into_bytes() }
         };
-        LoadClient::new((node, &self.targets[node]), PUT.into(), message)
+        LoadClient::new((node, &self.targets[node]), PUT_PATH.into(), message)
     }
 }
 
-fn settings(node: usize, client: u16, peer: u16) -> Vec<OsString> {
-    let (name, client, peer) = (name(node), url(client), url(peer));
+fn node_arguments(node: usize, client: u16, peer: u16) -> Vec<OsString> {
+    let (name, client, peer) = (node_name(node), url(client), url(peer));
     let settings = [
         ["--name", &name],
         ["--data-dir", "data"],
@@ -170,7 +170,7 @@ fn settings(node: usize, client: u16, peer: u16) -> Vec<OsString> {
         ["--advertise-client-urls", &client],
         ["--listen-peer-urls", &peer],
         ["--initial-advertise-peer-urls", &peer],
-        ["--quota-backend-bytes", QUOTA],
+        ["--quota-backend-bytes", QUOTA_BYTES],
     ];
     let switches = [
         "--client-cert-auth",
@@ -193,7 +193,7 @@ fn tls_arguments(fixture: &Fixture, folder: &Path) -> impl Iterator<Item = OsStr
     files.into_iter().flat_map(|(option, file)| [option.into(), file.into()])
 }
 
-fn name(node: usize) -> String {
+fn node_name(node: usize) -> String {
     format!("node-{node}")
 }
 

@@ -12,15 +12,15 @@ use keystead_api::{Wire, kms};
 use serde_json::Value;
 
 use super::load::{LoadClient, LoadRun};
-use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value};
+use super::{Cluster, Fixture, NODES, POLL_INTERVAL, START_TIMEOUT, random_value};
 use crate::client::Target;
-use crate::grpc::SERVICE;
+use crate::grpc::SERVICE_PATH;
 use crate::kms::KmsClient;
 use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
 use crate::process::Process;
 
 /// The number of tags per key that a writer updates in turn.
-const TAGS: usize = 8;
+const TAGS_PER_KEY: usize = 8;
 
 const PLAINTEXT: &[u8] = &[7; 32];
 
@@ -37,9 +37,9 @@ pub(super) struct Keystead {
 struct Node {
     name: String,
     folder: PathBuf,
-    clients: SocketAddr,
-    operations: SocketAddr,
-    peers: SocketAddr,
+    client_addr: SocketAddr,
+    operations_addr: SocketAddr,
+    peer_addr: SocketAddr,
 }
 
 impl Keystead {
@@ -49,26 +49,26 @@ impl Keystead {
     /// The cluster does not form. The error includes the nodes' logs.
     pub(super) async fn start(binary: &Path, fixture: &Fixture, keys: usize) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
-        let folder = fixture.folder("keystead")?;
+        let folder = fixture.create_folder("keystead")?;
         let nodes = nodes(&folder)?;
         for node in &nodes {
-            node.configure(fixture, &folder, &nodes)?;
+            node.write_config(fixture, &folder, &nodes)?;
         }
-        node::initialise(binary, &nodes[0].config())?;
+        node::initialise(binary, &nodes[0].config_path())?;
         let mut processes = Vec::new();
         for node in &nodes {
             let mut argv: Vec<OsString> = vec![binary.into(), "server".into()];
-            argv.extend(["--config".into(), node.config().into()]);
+            argv.extend(["--config".into(), node.config_path().into()]);
             let mut process = Process::new(argv, &node.folder);
             process.start()?;
             processes.push(process);
         }
         let targets =
-            nodes.iter().map(|node| fixture.target(node.clients)).collect::<Result<_>>()?;
+            nodes.iter().map(|node| fixture.target(node.client_addr)).collect::<Result<_>>()?;
         let binary = binary.to_owned();
         let mut started = Self { binary, nodes, processes, targets, keys: Vec::new() };
-        started.wait().await?;
-        started.make_keys(keys).await?;
+        started.wait_until_ready().await?;
+        started.create_keys(keys).await?;
         Ok(started)
     }
 
@@ -79,7 +79,7 @@ impl Keystead {
             plaintext: Some(PLAINTEXT.into()),
             ..Default::default()
         };
-        let path = format!("{SERVICE}Encrypt");
+        let path = format!("{SERVICE_PATH}Encrypt");
         LoadClient::new((node, &self.targets[node]), path, move || message.clone())
     }
 
@@ -91,31 +91,31 @@ impl Keystead {
         LoadRun::run(vec![self.encrypter(0, follower)], time).await?;
         let middle = async |node: usize, what: &str| {
             let name = format!("keystead_raft_{what}_seconds{{quantile=\"0.5\"}}");
-            metric(self.nodes[node].operations, &name).await.map(|seconds| seconds * 1000.0)
+            metric(self.nodes[node].operations_addr, &name).await.map(|seconds| seconds * 1000.0)
         };
         Ok((middle(leader, "confirm").await?, middle(follower, "read_index").await?))
     }
 
-    async fn wait(&mut self) -> Result<()> {
+    async fn wait_until_ready(&mut self) -> Result<()> {
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
             for process in &mut self.processes {
-                ensure!(process.is_alive(), "a node ended:\n{}", process.last_lines());
+                ensure!(process.is_alive(), "a node ended:\n{}", process.log_tail());
             }
-            if self.ready().await {
+            if self.all_ready().await {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                let logs: Vec<_> = self.processes.iter().map(Process::last_lines).collect();
+                let logs: Vec<_> = self.processes.iter().map(Process::log_tail).collect();
                 bail!("the cluster does not get ready:\n{}", logs.join("\n--\n"));
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn ready(&self) -> bool {
+    async fn all_ready(&self) -> bool {
         for node in &self.nodes {
-            if !is_ready(node.operations).await.unwrap_or(false) {
+            if !is_ready(node.operations_addr).await.unwrap_or(false) {
                 return false;
             }
         }
@@ -126,10 +126,10 @@ impl Keystead {
     }
 
     fn members(&self) -> Result<Vec<Value>> {
-        node::members(&self.binary, "--config", &self.nodes[0].config())
+        node::members(&self.binary, "--config", &self.nodes[0].config_path())
     }
 
-    async fn make_keys(&mut self, count: usize) -> Result<()> {
+    async fn create_keys(&mut self, count: usize) -> Result<()> {
         let mut client = KmsClient::new(self.targets[0].clone(), Wire::Proto, START_TIMEOUT);
         for number in 0..count {
             let request = kms::CreateKeyRequest::default();
@@ -158,13 +158,13 @@ impl Cluster for Keystead {
 
     fn writer(&self, number: usize, node: usize, mut rng: Rng) -> LoadClient {
         let key = self.keys[number % self.keys.len()].clone();
-        let mut tags = (0..TAGS).cycle();
+        let mut tags = (0..TAGS_PER_KEY).cycle();
         let message = move || {
             let name = format!("tag-{}", tags.next().unwrap_or_default());
             let tag = kms::Tag { tag_key: Some(name), tag_value: Some(random_value(&mut rng)) };
             kms::TagResourceRequest { key_id: Some(key.clone()), tags: vec![tag] }
         };
-        LoadClient::new((node, &self.targets[node]), format!("{SERVICE}TagResource"), message)
+        LoadClient::new((node, &self.targets[node]), format!("{SERVICE_PATH}TagResource"), message)
     }
 }
 
@@ -173,13 +173,13 @@ impl Node {
         self.folder.join(name)
     }
 
-    fn config(&self) -> PathBuf {
+    fn config_path(&self) -> PathBuf {
         self.file("keystead.toml")
     }
 
-    fn configure(&self, fixture: &Fixture, shared: &Path, nodes: &[Self]) -> Result<()> {
+    fn write_config(&self, fixture: &Fixture, shared: &Path, nodes: &[Self]) -> Result<()> {
         fs::create_dir(&self.folder)?;
-        let seeds: Vec<_> = nodes.iter().map(|node| node.peers.to_string()).collect();
+        let seeds: Vec<_> = nodes.iter().map(|node| node.peer_addr.to_string()).collect();
         let text = format!(
             "region = {REGION:?}\ndata_dir = {:?}\nname = {:?}\n\
              [listen]\nclients = \"{}\"\noperations = \"{}\"\npeers = \"{}\"\n\
@@ -189,9 +189,9 @@ impl Node {
              [[client_ca]]\nfile = {:?}\naccounts = [{ACCOUNT:?}]\n",
             self.file("data"),
             self.name,
-            self.clients,
-            self.operations,
-            self.peers,
+            self.client_addr,
+            self.operations_addr,
+            self.peer_addr,
             shared.join("join.secret"),
             fixture.file("tls.crt"),
             fixture.file("tls.key"),
@@ -199,7 +199,7 @@ impl Node {
             self.file("audit.json"),
             fixture.file("clients.crt"),
         );
-        Ok(fs::write(self.config(), text)?)
+        Ok(fs::write(self.config_path(), text)?)
     }
 }
 
@@ -209,7 +209,7 @@ fn nodes(folder: &Path) -> Result<Vec<Node>> {
         let at = |index: usize| SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
         let name = format!("node-{number}");
         let folder = folder.join(&name);
-        Node { name, folder, clients: at(0), operations: at(1), peers: at(2) }
+        Node { name, folder, client_addr: at(0), operations_addr: at(1), peer_addr: at(2) }
     };
     Ok(ports.chunks_exact(3).enumerate().map(node).collect())
 }

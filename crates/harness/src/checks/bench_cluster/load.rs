@@ -16,13 +16,13 @@ use crate::grpc::{self, Client, GrpcResponse};
 use crate::mutate::proto;
 
 /// The pause after a failed call, so that a dead node is not called in a tight loop.
-const PAUSE: Duration = Duration::from_millis(10);
+const ERROR_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A connection to one node, and the generator of its requests.
 pub(super) struct LoadClient {
     node: usize,
     client: Client,
-    next: Box<dyn FnMut() -> Result<Request<Full<Bytes>>> + Send>,
+    next_request: Box<dyn FnMut() -> Result<Request<Full<Bytes>>> + Send>,
 }
 
 /// The results of running clients for a fixed time.
@@ -32,7 +32,7 @@ pub(super) struct LoadRun {
     latencies: Vec<(usize, u32)>,
     seconds: f64,
     /// How many calls failed.
-    pub(super) failed: usize,
+    pub(super) failed_calls: usize,
     /// The error of the first failed call.
     pub(super) failure: Option<String>,
 }
@@ -52,16 +52,16 @@ impl LoadClient {
         mut message: impl FnMut() -> M + Send + 'static,
     ) -> Self {
         let (client, target) = (Client::new(target.clone()), target.clone());
-        let next = move || {
+        let next_request = move || {
             let body = proto::frame(&message().encode_to_vec());
             grpc::request(&target, &path, body)
         };
-        Self { node, client, next: Box::new(next) }
+        Self { node, client, next_request: Box::new(next_request) }
     }
 
     /// Opens the connection by making one call.
     async fn connect(&mut self) -> Result<()> {
-        let request = (self.next)()?;
+        let request = (self.next_request)()?;
         self.client.send(request).await.map(|_| ())
     }
 
@@ -69,7 +69,7 @@ impl LoadClient {
         let end = Instant::now() + time;
         let mut load = LoadRun { seconds: time.as_secs_f64(), ..LoadRun::default() };
         while Instant::now() < end {
-            let request = (self.next)()?;
+            let request = (self.next_request)()?;
             let start = Instant::now();
             let failure = match self.client.send(request).await {
                 Ok(answer) if is_ok(&answer) => {
@@ -82,9 +82,9 @@ impl LoadClient {
                 Ok(answer) => format!("{} {}", answer.code(), answer.message()),
                 Err(error) => format!("{error:#}"),
             };
-            load.failed += 1;
+            load.failed_calls += 1;
             load.failure.get_or_insert(failure);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ERROR_BACKOFF).await;
         }
         Ok(load)
     }
@@ -118,7 +118,7 @@ impl LoadRun {
         for task in tasks {
             let one = task.await??;
             all.latencies.extend(one.latencies);
-            all.failed += one.failed;
+            all.failed_calls += one.failed_calls;
             all.failure = all.failure.or(one.failure);
         }
         Ok(all)

@@ -12,7 +12,7 @@ use crate::checks::bench::median;
 #[derive(Default)]
 pub(super) struct Measurements {
     /// `fdatasync` latencies, in milliseconds.
-    syncs: Vec<f64>,
+    sync_ms: Vec<f64>,
     /// The read barrier latency of the leader and of a follower when idle, in milliseconds.
     read_barrier_ms: Option<(f64, f64)>,
     /// Mutations per second.
@@ -31,8 +31,8 @@ pub(super) struct Latency {
 
 impl Measurements {
     /// Records an `fdatasync` latency.
-    pub(super) fn sync(&mut self, milliseconds: f64) {
-        self.syncs.push(milliseconds);
+    pub(super) fn record_sync(&mut self, milliseconds: f64) {
+        self.sync_ms.push(milliseconds);
     }
 
     /// Records the read barrier latencies.
@@ -46,7 +46,7 @@ impl Measurements {
     }
 
     /// Records an Encrypt latency.
-    pub(super) fn latency(&mut self, busy: bool, latency: Latency) {
+    pub(super) fn record_latency(&mut self, busy: bool, latency: Latency) {
         self.latencies.entry(busy).or_default().push(latency);
     }
 
@@ -59,7 +59,7 @@ impl Measurements {
             etcd.unwrap_or("not measured")
         )];
         parts.extend(WriteRoute::ALL.map(|route| self.format_route(route)));
-        let sync = median(self.syncs.iter().copied());
+        let sync = median(self.sync_ms.iter().copied());
         parts.push(format!("fdatasync of 4 KiB p50 {sync:.2} ms"));
         if let Some((leader, follower)) = self.read_barrier_ms {
             parts.push(format!(

@@ -37,7 +37,7 @@ pub(super) struct FinalCheck {
 /// The state needed to run the final check and to create its clients.
 pub(super) struct FinalChecker<'a> {
     pub(super) cluster: &'a Cluster,
-    pub(super) began: Instant,
+    pub(super) run_start: Instant,
     /// The number of the next client.
     pub(super) next_client: usize,
 }
@@ -56,7 +56,7 @@ impl FinalChecker<'_> {
         let made = made.filter(|operation| operation.observed == Observed::Done);
         let acknowledged: Keys = made.map(|operation| operation.key.clone()).collect();
 
-        let all = self.list(&acknowledged, &mut final_check).await;
+        let all = self.list_keys(&acknowledged, &mut final_check).await;
         self.describe(&all, &acknowledged, &mut final_check).await?;
         let disabled =
             |final_reads: &&Operation| final_reads.observed == Observed::State(KeyState::Disabled);
@@ -69,11 +69,11 @@ impl FinalChecker<'_> {
     }
 
     /// Returns all listed keys. The nodes' lists must be equal and include every acknowledged key.
-    async fn list(&mut self, acknowledged: &Keys, final_check: &mut FinalCheck) -> Keys {
+    async fn list_keys(&mut self, acknowledged: &Keys, final_check: &mut FinalCheck) -> Keys {
         let mut lists = Vec::<Keys>::new();
         for node in 0..NODES {
-            let mut caller = self.caller([node]);
-            let listed = caller.list().await;
+            let mut caller = self.new_client([node]);
+            let listed = caller.list_keys().await;
             final_check.log.add(caller.log);
             let Some(listed) = listed else {
                 final_check.violations.push(format!("node {node} does not list its keys"));
@@ -102,7 +102,7 @@ impl FinalChecker<'_> {
         let keys: Vec<_> = keys.iter().cloned().collect();
         let mut tasks = Vec::new();
         for (node, part) in chunks_per_node(&keys) {
-            let mut caller = self.caller([node]);
+            let mut caller = self.new_client([node]);
             tasks.push(tokio::spawn(async move {
                 let mut descriptions = Vec::new();
                 for key in part {
@@ -113,7 +113,7 @@ impl FinalChecker<'_> {
             }));
         }
         let mut made = BTreeMap::<String, Keys>::new();
-        for (mut log, descriptions) in join(tasks).await? {
+        for (mut log, descriptions) in join_tasks(tasks).await? {
             log.history.retain(|operation| acknowledged.contains(&operation.key));
             final_check.final_reads.extend(log.history.iter().cloned());
             final_check.log.add(log);
@@ -132,7 +132,7 @@ impl FinalChecker<'_> {
         let keys: Vec<_> = keys.into_iter().collect();
         let mut tasks = Vec::new();
         for part in keys.chunks(keys.len().div_ceil(CLIENTS_PER_NODE).max(1)) {
-            let (mut caller, part) = (self.caller(0..NODES), part.to_vec());
+            let (mut caller, part) = (self.new_client(0..NODES), part.to_vec());
             tasks.push(tokio::spawn(async move {
                 let mut failed = Vec::new();
                 for key in part {
@@ -143,7 +143,7 @@ impl FinalChecker<'_> {
                 (caller.log, failed)
             }));
         }
-        for (log, failed) in join(tasks).await? {
+        for (log, failed) in join_tasks(tasks).await? {
             final_check.log.add(log);
             final_check.violations.extend(failed);
         }
@@ -157,7 +157,7 @@ impl FinalChecker<'_> {
     ) -> Result<()> {
         let mut tasks = Vec::new();
         for (node, part) in chunks_per_node(encrypted) {
-            let mut caller = self.caller([node]);
+            let mut caller = self.new_client([node]);
             tasks.push(tokio::spawn(async move {
                 let (mut decrypted, mut failed) = (0, Vec::new());
                 for encrypted in part {
@@ -171,7 +171,7 @@ impl FinalChecker<'_> {
                 (caller.log, (decrypted, failed))
             }));
         }
-        for (log, (decrypted, failed)) in join(tasks).await? {
+        for (log, (decrypted, failed)) in join_tasks(tasks).await? {
             final_check.log.add(log);
             final_check.decrypted += decrypted;
             final_check.violations.extend(failed);
@@ -179,11 +179,11 @@ impl FinalChecker<'_> {
         Ok(())
     }
 
-    fn caller(&mut self, nodes: impl IntoIterator<Item = usize>) -> RecordingClient {
+    fn new_client(&mut self, nodes: impl IntoIterator<Item = usize>) -> RecordingClient {
         let number = self.next_client;
         self.next_client += 1;
         let rng = Rng::with_seed(number as u64);
-        RecordingClient::new(self.cluster, nodes, number, SETTINGS, self.began, rng)
+        RecordingClient::new(self.cluster, nodes, number, SETTINGS, self.run_start, rng)
     }
 }
 
@@ -193,7 +193,7 @@ fn chunks_per_node<T: Clone>(items: &[T]) -> impl Iterator<Item = (usize, Vec<T>
     (0..NODES).flat_map(move |node| items.chunks(size).map(move |part| (node, part.to_vec())))
 }
 
-async fn join<T>(tasks: Vec<JoinHandle<T>>) -> Result<Vec<T>> {
+async fn join_tasks<T>(tasks: Vec<JoinHandle<T>>) -> Result<Vec<T>> {
     let mut results = Vec::new();
     for task in tasks {
         results.push(task.await?);

@@ -20,7 +20,7 @@ const BRIEF_FAULT_MS: (u64, u64) = (100, 400);
 const DOWNTIME_MS: (u64, u64) = (0, 1500);
 const FAULT_INTERVAL_MS: (u64, u64) = (600, 1200);
 /// The minimum number of leader kills per minute: 20 in 5 minutes.
-const KILLS_PER_MINUTE: u64 = 4;
+const MIN_KILLS_PER_MINUTE: u64 = 4;
 
 /// The kinds of fault that a node can suffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(super) enum Victim {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fault(FaultKind, Victim);
 
-/// The faults injected between leader kills. Every run must include the first `REQUIRED_FAULTS`.
+/// The faults injected between leader kills. Every run must include the first `REQUIRED_FAULT_COUNT`.
 const FAULTS: [Fault; 13] = [
     Fault(FaultKind::Pause, Victim::Follower),
     Fault(FaultKind::Isolate, Victim::Leader),
@@ -67,7 +67,7 @@ const FAULTS: [Fault; 13] = [
     Fault(FaultKind::Unplug, Victim::Follower),
 ];
 
-const REQUIRED_FAULTS: usize = 3;
+const REQUIRED_FAULT_COUNT: usize = 3;
 
 /// The injected faults and the cluster's reaction to them.
 #[derive(Debug, Default)]
@@ -111,7 +111,7 @@ impl<'a> Nemesis<'a> {
     pub(super) async fn inject_faults(mut self, time: Duration) -> Report {
         let until = Instant::now() + time;
         while Instant::now() < until {
-            if let Err(error) = self.round().await {
+            if let Err(error) = self.run_round().await {
                 self.report.failure = Some(format!("{error:#}"));
                 break;
             }
@@ -134,7 +134,7 @@ impl<'a> Nemesis<'a> {
         self.report
     }
 
-    async fn round(&mut self) -> Result<()> {
+    async fn run_round(&mut self) -> Result<()> {
         let pause = self.random_duration(FAULT_INTERVAL_MS);
         let leadership = self.wait_without_faults(pause).await?;
         self.kill_leader(leadership).await?;
@@ -164,7 +164,7 @@ impl<'a> Nemesis<'a> {
         self.probe.warm_up().await;
         let since = Instant::now();
         self.cluster.kill(leader)?;
-        let outage = self.probe.outage(leader, since).await;
+        let outage = self.probe.measure_outage(leader, since).await;
         self.report.outages.push(outage.context("after a leader's death nobody took a change")?);
         let down = self.random_duration(DOWNTIME_MS);
         tokio::time::sleep(down).await;
@@ -223,10 +223,11 @@ impl<'a> Nemesis<'a> {
 impl Report {
     /// Lists the required faults that a run of `minutes` missed. A run with gaps proves little.
     pub(super) fn coverage_gaps(&self, minutes: u64) -> Vec<String> {
-        let required =
-            FAULTS[..REQUIRED_FAULTS].iter().filter(|fault| !self.long_faults.contains_key(fault));
+        let required = FAULTS[..REQUIRED_FAULT_COUNT]
+            .iter()
+            .filter(|fault| !self.long_faults.contains_key(fault));
         let mut gaps: Vec<_> = required.map(|fault| format!("there was no {fault}")).collect();
-        let (kills, least) = (self.outages.len() as u64, minutes * KILLS_PER_MINUTE);
+        let (kills, least) = (self.outages.len() as u64, minutes * MIN_KILLS_PER_MINUTE);
         if kills < least {
             gaps.push(format!("only {kills} leaders were killed, not {least}"));
         }
@@ -314,7 +315,7 @@ mod tests {
             ]
         );
         report.outages.push(Duration::ZERO);
-        report.long_faults.extend(FAULTS[..REQUIRED_FAULTS].iter().map(|fault| (*fault, 1)));
+        report.long_faults.extend(FAULTS[..REQUIRED_FAULT_COUNT].iter().map(|fault| (*fault, 1)));
         assert_eq!(report.coverage_gaps(5), Vec::<String>::new());
     }
 }

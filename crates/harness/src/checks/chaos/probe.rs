@@ -13,7 +13,7 @@ use crate::grpc::Client;
 use crate::kms::KmsClient;
 
 /// The interval at which a mutation is sent to each surviving node.
-const INTERVAL: Duration = Duration::from_millis(10);
+const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 /// The timeout of each mutation. It keeps the calls in flight below one connection's limit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an outage may last before the probe gives up.
@@ -50,14 +50,14 @@ impl Probe {
     /// Opens any connections that are closed.
     pub(super) async fn warm_up(&mut self) {
         for client in &mut self.clients {
-            attempt(client, &self.message).await;
+            try_mutation(client, &self.message).await;
         }
     }
 
     /// Returns the time from `since`, when node `lost` was killed, until a new mutation succeeds.
     /// Returns `None` if none succeeds within `MAX_OUTAGE`.
-    pub(super) async fn outage(&self, lost: usize, since: Instant) -> Option<Duration> {
-        let (mut attempts, mut ticks) = (JoinSet::new(), tokio::time::interval(INTERVAL));
+    pub(super) async fn measure_outage(&self, lost: usize, since: Instant) -> Option<Duration> {
+        let (mut attempts, mut ticks) = (JoinSet::new(), tokio::time::interval(PROBE_INTERVAL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         while since.elapsed() < MAX_OUTAGE {
             tokio::select! {
@@ -66,7 +66,7 @@ impl Probe {
                     for (node, client) in self.clients.iter().enumerate() {
                         let (mut client, message) = (client.clone(), self.message.clone());
                         if node != lost {
-                            attempts.spawn(async move { attempt(&mut client, &message).await });
+                            attempts.spawn(async move { try_mutation(&mut client, &message).await });
                         }
                     }
                 }
@@ -76,6 +76,6 @@ impl Probe {
     }
 }
 
-async fn attempt(client: &mut Client, message: &[u8]) -> bool {
+async fn try_mutation(client: &mut Client, message: &[u8]) -> bool {
     client.call("EnableKey", message, &[]).await.is_ok_and(|answer| answer.code() == "OK")
 }

@@ -19,7 +19,7 @@ const MAX_PAUSE_MS: u64 = 100;
 pub(super) struct RecordingClient {
     number: usize,
     rng: Rng,
-    began: Instant,
+    run_start: Instant,
     nodes: Vec<(usize, KmsClient)>,
     retry_timeout: Duration,
     pub(super) log: ClientLog,
@@ -63,20 +63,20 @@ impl ClientLog {
 }
 
 impl RecordingClient {
-    /// Creates client `number` for `nodes`. All clients measure time from `began`.
+    /// Creates client `number` for `nodes`. All clients measure time from `run_start`.
     pub(super) fn new(
         cluster: &Cluster,
         nodes: impl IntoIterator<Item = usize>,
         number: usize,
         settings: ClientSettings,
-        began: Instant,
+        run_start: Instant,
         rng: Rng,
     ) -> Self {
         let ClientSettings { wire, request_timeout, retry_timeout } = settings;
         let client =
             |node| (node, KmsClient::new(cluster.target(node, wire), wire, request_timeout));
         let nodes = nodes.into_iter().map(client).collect();
-        Self { number, rng, began, nodes, retry_timeout, log: ClientLog::default() }
+        Self { number, rng, run_start, nodes, retry_timeout, log: ClientLog::default() }
     }
 
     pub(super) fn rng(&mut self) -> &mut Rng {
@@ -84,7 +84,7 @@ impl RecordingClient {
     }
 
     /// Creates a key and returns its id.
-    pub(super) async fn create(&mut self, description: &str) -> Option<Arc<str>> {
+    pub(super) async fn create_key(&mut self, description: &str) -> Option<Arc<str>> {
         let input = kms::CreateKeyRequest {
             description: Some(description.to_owned()),
             ..Default::default()
@@ -213,7 +213,7 @@ impl RecordingClient {
     }
 
     /// Lists all keys of the account. Returns `None` if the listing fails.
-    pub(super) async fn list(&mut self) -> Option<Vec<Arc<str>>> {
+    pub(super) async fn list_keys(&mut self) -> Option<Vec<Arc<str>>> {
         let mut keys = Vec::new();
         let mut input = kms::ListKeysRequest { limit: Some(1000), ..Default::default() };
         loop {
@@ -239,7 +239,7 @@ impl RecordingClient {
         key: &Arc<str>,
         input: &I,
     ) -> (Operation, Option<O>) {
-        self.perform(kind, key, input, Duration::ZERO).await
+        self.call_within(kind, key, input, Duration::ZERO).await
     }
 
     /// Retries a call, as SDKs do, until there is a definite response or the retry timeout passes.
@@ -249,10 +249,10 @@ impl RecordingClient {
         key: &Arc<str>,
         input: &I,
     ) -> (Operation, Option<O>) {
-        self.perform(kind, key, input, self.retry_timeout).await
+        self.call_within(kind, key, input, self.retry_timeout).await
     }
 
-    async fn perform<I: Message, O: Message>(
+    async fn call_within<I: Message, O: Message>(
         &mut self,
         kind: Kind,
         key: &Arc<str>,
@@ -306,6 +306,6 @@ impl RecordingClient {
     }
 
     fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.run_start.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 }

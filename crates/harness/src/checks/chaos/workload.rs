@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, NODES};
 /// The number of clients. Half of them use gRPC.
 pub(super) const CLIENTS: usize = 16;
 /// The number of keys in use at a time. New keys replace old ones to keep histories short.
-const KEYS: usize = 32;
+const ACTIVE_KEYS: usize = 32;
 /// The number of ciphertexts kept for decryption, per key.
 const CIPHERTEXTS_PER_KEY: usize = 8;
 /// Most clients time out quickly and try another node. Some wait longer, so that their requests are
@@ -49,7 +49,7 @@ impl Workload {
         cluster: &Cluster,
         seed: u64,
         max_think_time_ms: u64,
-        began: Instant,
+        run_start: Instant,
     ) -> Self {
         let shared =
             Arc::new(Shared { stop: false.into(), max_think_time_ms, keys: Mutex::default() });
@@ -58,7 +58,7 @@ impl Workload {
             let request_timeout = if number % 8 < 2 { LONG_TIMEOUT } else { SHORT_TIMEOUT };
             let settings = ClientSettings { wire, request_timeout, retry_timeout: RETRY_TIMEOUT };
             let rng = worker_rng(seed, number);
-            let caller = RecordingClient::new(cluster, 0..NODES, number, settings, began, rng);
+            let caller = RecordingClient::new(cluster, 0..NODES, number, settings, run_start, rng);
             let client = Client { number, caller, shared: shared.clone(), keys_created: 0 };
             tokio::spawn(client.work())
         };
@@ -90,9 +90,9 @@ struct Client {
 impl Client {
     async fn work(mut self) -> ClientLog {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            match self.shared.choose(self.caller.rng()) {
-                Some(key) => self.step(&key).await,
-                None => self.create().await,
+            match self.shared.choose_key(self.caller.rng()) {
+                Some(key) => self.run_operation(&key).await,
+                None => self.create_key().await,
             }
             let pause = self.caller.rng().u64(..=self.shared.max_think_time_ms);
             tokio::time::sleep(Duration::from_millis(pause)).await;
@@ -100,9 +100,9 @@ impl Client {
         self.caller.log
     }
 
-    async fn step(&mut self, key: &Key) {
+    async fn run_operation(&mut self, key: &Key) {
         match self.caller.rng().u8(..200) {
-            0 => self.create().await,
+            0 => self.create_key().await,
             1..20 => {
                 self.caller.enable(&key.id).await;
             }
@@ -119,10 +119,10 @@ impl Client {
     }
 
     /// Creates a key with a unique description, so that a duplicate creation is detected.
-    async fn create(&mut self) {
+    async fn create_key(&mut self) {
         self.keys_created += 1;
         let description = format!("key {} of client {}", self.keys_created, self.number);
-        if let Some(id) = self.caller.create(&description).await {
+        if let Some(id) = self.caller.create_key(&description).await {
             let key = Arc::new(Key { id, encrypted: Mutex::default() });
             self.encrypt(&key).await;
             self.shared.add(key, self.caller.rng());
@@ -149,15 +149,15 @@ impl Client {
 }
 
 impl Shared {
-    /// Returns a random key, or `None` while there are fewer than `KEYS`.
-    fn choose(&self, rng: &mut Rng) -> Option<Arc<Key>> {
+    /// Returns a random key, or `None` while there are fewer than `ACTIVE_KEYS`.
+    fn choose_key(&self, rng: &mut Rng) -> Option<Arc<Key>> {
         let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
-        if keys.len() < KEYS { None } else { rng.choice(&*keys).cloned() }
+        if keys.len() < ACTIVE_KEYS { None } else { rng.choice(&*keys).cloned() }
     }
 
     fn add(&self, key: Arc<Key>, rng: &mut Rng) {
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
-        push_or_replace(&mut keys, key, KEYS, rng);
+        push_or_replace(&mut keys, key, ACTIVE_KEYS, rng);
     }
 }
 

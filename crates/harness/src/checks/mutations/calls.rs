@@ -7,7 +7,7 @@ use http::{HeaderName, HeaderValue, Request};
 use http_body_util::Full;
 
 use crate::client::Target;
-use crate::grpc::{SERVICE, request};
+use crate::grpc::{SERVICE_PATH, request};
 
 /// Unusual headers. The first two are harmless; the others change the meaning of a call.
 const UNUSUAL_HEADERS: &[(&str, &str)] = &[
@@ -35,12 +35,17 @@ pub(super) struct Call {
 }
 
 /// Builds a request for `operation`, sometimes with a wrong path or an unusual header.
-pub(super) fn call(rng: &mut Rng, target: &Target, operation: &str, body: Vec<u8>) -> Result<Call> {
+pub(super) fn build_call(
+    rng: &mut Rng,
+    target: &Target,
+    operation: &str,
+    body: Vec<u8>,
+) -> Result<Call> {
     let (known_method, path) = match rng.u8(..50) {
-        0 => (false, format!("{SERVICE}{}", operation.to_lowercase())),
-        1 => (false, format!("{SERVICE}{operation}{}", rng.alphanumeric())),
+        0 => (false, format!("{SERVICE_PATH}{}", operation.to_lowercase())),
+        1 => (false, format!("{SERVICE_PATH}{operation}{}", rng.alphanumeric())),
         2 => (false, format!("/keystead.admin.v1.AdminService/{operation}")),
-        _ => (true, format!("{SERVICE}{operation}")),
+        _ => (true, format!("{SERVICE_PATH}{operation}")),
     };
     let token = format!("Bearer {}:{}", target.access_key_id, target.secret_access_key);
     let mut request = request(target, &path, body)?;

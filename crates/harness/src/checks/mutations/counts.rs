@@ -44,17 +44,17 @@ pub(super) struct Counts {
 #[derive(Default)]
 struct MutatedCounts {
     codes: BTreeMap<String, usize>,
-    /// Operations for which decoding failed at least once; `accepted` is the same for success.
-    refused: BTreeSet<String>,
-    accepted: BTreeSet<String>,
+    /// Operations for which decoding failed at least once; `decoded_ops` is the same for success.
+    undecoded_ops: BTreeSet<String>,
+    decoded_ops: BTreeSet<String>,
 }
 
 impl Counts {
-    /// Records the response to a mutated AWS JSON request. `described` formats the request.
-    pub(super) fn json(&mut self, operation: &str, reply: &Reply, described: impl Fn() -> String) {
+    /// Records the response to a mutated AWS JSON request. `describe` formats the request.
+    pub(super) fn json(&mut self, operation: &str, reply: &Reply, describe: impl Fn() -> String) {
         let code = reply.code();
         if reply.status >= 500 || AUTHENTICATION_ERRORS.contains(&code.as_str()) {
-            self.failure(&code, described());
+            self.record_failure(&code, describe());
         }
         self.json.add(operation, code);
     }
@@ -65,12 +65,12 @@ impl Counts {
         operation: &str,
         call: &Call,
         answer: &GrpcResponse,
-        described: impl Fn() -> String,
+        describe: impl Fn() -> String,
     ) {
         let code = answer.code();
         let rejected = call.has_valid_token && AUTHENTICATION_ERRORS.contains(&code.as_str());
-        if answer.is_failure() || rejected {
-            self.failure(&format!("{code} ({}) over gRPC", answer.message()), described());
+        if answer.is_server_error() || rejected {
+            self.record_failure(&format!("{code} ({}) over gRPC", answer.message()), describe());
         }
         if call.known_method
             && code == "SerializationException"
@@ -81,19 +81,19 @@ impl Counts {
             self.grpc.add(operation, code);
         } else {
             if code != "UnknownOperationException" {
-                self.failure(&format!("{code} for an unknown method"), described());
+                self.record_failure(&format!("{code} for an unknown method"), describe());
             }
             self.grpc.count(format!("{code} (unknown method)"));
         }
     }
 
     /// Records the response to a damaged request.
-    pub(super) fn damaged(&mut self, answer: &[u8], described: impl Fn() -> String) {
+    pub(super) fn damaged(&mut self, answer: &[u8], describe: impl Fn() -> String) {
         let kind = damage::classify(answer);
         let status = kind.strip_prefix("HTTP ").or_else(|| kind.strip_prefix("HTTP/2 "));
         if status.is_some_and(|status| status.starts_with('5')) || kind.contains("INTERNAL_ERROR") {
             let text = String::from_utf8_lossy(answer);
-            self.failure(&kind, format!("{}: {}", text.escape_debug(), described()));
+            self.record_failure(&kind, format!("{}: {}", text.escape_debug(), describe()));
         }
         *self.damaged.entry(kind).or_default() += 1;
     }
@@ -108,9 +108,9 @@ impl Counts {
     }
 
     /// Records a failure. Failures whose texts differ only in their digits count as one kind.
-    fn failure(&mut self, text: &str, described: String) {
+    fn record_failure(&mut self, text: &str, describe: String) {
         let kind = text.split(|letter: char| letter.is_ascii_digit()).collect();
-        self.failures.entry(kind).or_insert((0, described)).0 += 1;
+        self.failures.entry(kind).or_insert((0, describe)).0 += 1;
     }
 
     /// Adds a violation for each kind of failure and for each decoder that was not exercised.
@@ -134,8 +134,8 @@ impl Counts {
             "{json} mutated before signing ({json_codes}); {grpc} mutated over gRPC \
              ({grpc_codes}); {damaged} damaged ({kinds}); {} operations reached over AWS JSON, {} \
              over gRPC",
-            self.json.refused.len(),
-            self.grpc.refused.len(),
+            self.json.undecoded_ops.len(),
+            self.grpc.undecoded_ops.len(),
         )
     }
 }
@@ -143,12 +143,12 @@ impl Counts {
 impl MutatedCounts {
     fn add(&mut self, operation: &str, code: String) {
         if DECODER_ERRORS.contains(&code.as_str()) {
-            self.refused.insert(operation.to_owned());
+            self.undecoded_ops.insert(operation.to_owned());
         } else if !ERRORS_BEFORE_DECODING.contains(&code.as_str())
             && !code.starts_with("HTTP")
             && !code.starts_with("gRPC")
         {
-            self.accepted.insert(operation.to_owned());
+            self.decoded_ops.insert(operation.to_owned());
         }
         self.count(code);
     }
@@ -159,16 +159,16 @@ impl MutatedCounts {
 
     fn merge(&mut self, other: Self) {
         merge(&mut self.codes, other.codes);
-        self.refused.extend(other.refused);
-        self.accepted.extend(other.accepted);
+        self.undecoded_ops.extend(other.undecoded_ops);
+        self.decoded_ops.extend(other.decoded_ops);
     }
 
     fn report_violations(&self, wire: &str, operations: &[&str], outcome: &mut Outcome) {
         for name in operations {
-            outcome.require(self.refused.contains(*name), || {
+            outcome.require(self.undecoded_ops.contains(*name), || {
                 format!("no body over {wire} reached the decoder of {name} and was refused there")
             });
-            outcome.require(self.accepted.contains(*name), || {
+            outcome.require(self.decoded_ops.contains(*name), || {
                 format!("no body over {wire} got beyond the decoder of {name}")
             });
         }

@@ -4,13 +4,13 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::owner::Owner;
-use crate::checks::revocation::keys::{ACTIONS, TENANT, create_key, root};
+use crate::checks::revocation::keys::{ACTIONS, TENANT, create_key, root_arn};
 use crate::client::AccessKey;
 use crate::node::ACCOUNT;
-use crate::query::element;
+use crate::query::xml_text;
 
 /// The name of the inline policy that allows a user, a group or a role to use the key.
-pub(super) const POLICY: &str = "racing";
+pub(super) const POLICY_NAME: &str = "racing";
 
 /// A KMS key whose policy delegates to IAM, and the IAM entities that use it.
 pub(super) struct IamFixture {
@@ -20,8 +20,8 @@ pub(super) struct IamFixture {
     pub(super) user: String,
     pub(super) user_key: AccessKey,
     /// A user that may always use the key.
-    pub(super) entitled: String,
-    /// The access key of `entitled` that races activate and deactivate.
+    pub(super) allowed_user: String,
+    /// The access key of `allowed_user` that races activate and deactivate.
     pub(super) toggled_key: AccessKey,
     /// A group whose members may use the key.
     pub(super) group: String,
@@ -32,8 +32,8 @@ pub(super) struct IamFixture {
     pub(super) assumer_key: AccessKey,
     /// A role that `assumer` may assume. It has no permissions except those that a race gives it.
     pub(super) role: String,
-    /// A role that `entitled` may assume. The role may always use the key.
-    pub(super) entitled_role: String,
+    /// A role that `allowed_user` may assume. The role may always use the key.
+    pub(super) allowed_role: String,
 }
 
 impl IamFixture {
@@ -43,45 +43,45 @@ impl IamFixture {
     /// The errors of [`Owner::iam`], or a response lacks a required element.
     pub(super) async fn create(owner: &mut Owner, number: usize) -> Result<Self> {
         let named = |what: &str| format!("{what}-{number}");
-        let [user, entitled, assumer] = ["user", "entitled", "taker"].map(named);
-        let [role, entitled_role] = ["role", "entitled-role"].map(named);
+        let [user, allowed_user, assumer] = ["user", "entitled", "taker"].map(named);
+        let [role, allowed_role] = ["role", "entitled-role"].map(named);
         let [group, policy] = ["group", "policy"].map(named);
-        let document = document();
-        let key = create_key(owner, &root(TENANT), &[]).await?;
+        let document = allow_policy();
+        let key = create_key(owner, &root_arn(TENANT), &[]).await?;
         create_user(owner, &user, false).await?;
-        let user_key = access_key(owner, &user).await?;
+        let user_key = create_access_key(owner, &user).await?;
         create_user(owner, &assumer, false).await?;
-        let assumer_key = access_key(owner, &assumer).await?;
-        create_user(owner, &entitled, true).await?;
-        let written = [("PolicyName", POLICY), ("PolicyDocument", &document)];
-        let toggled_key = access_key(owner, &entitled).await?;
+        let assumer_key = create_access_key(owner, &assumer).await?;
+        create_user(owner, &allowed_user, true).await?;
+        let written = [("PolicyName", POLICY_NAME), ("PolicyDocument", &document)];
+        let toggled_key = create_access_key(owner, &allowed_user).await?;
         owner.iam("CreateGroup", &[("GroupName", &group)]).await?;
         owner.iam("PutGroupPolicy", &[&[("GroupName", &*group)], &written[..]].concat()).await?;
         let parameters = [("PolicyName", &*policy), ("PolicyDocument", &document)];
         let made = owner.iam("CreatePolicy", &parameters).await?.output;
-        let policy = element(&made, "Arn").context("CreatePolicy told no ARN")?.to_owned();
+        let policy = xml_text(&made, "Arn").context("CreatePolicy told no ARN")?.to_owned();
         create_role(owner, &role, &assumer).await?;
-        create_role(owner, &entitled_role, &entitled).await?;
-        let of_role = [("RoleName", &*entitled_role)];
+        create_role(owner, &allowed_role, &allowed_user).await?;
+        let of_role = [("RoleName", &*allowed_role)];
         owner.iam("PutRolePolicy", &[&of_role[..], &written[..]].concat()).await?;
         Ok(Self {
             key,
             user,
             user_key,
-            entitled,
+            allowed_user,
             toggled_key,
             group,
             policy,
             assumer,
             assumer_key,
             role,
-            entitled_role,
+            allowed_role,
         })
     }
 }
 
 /// Returns an identity policy that allows using every key whose policy delegates to IAM.
-pub(super) fn document() -> String {
+pub(super) fn allow_policy() -> String {
     let statement = json!({ "Effect": "Allow", "Action": ACTIONS, "Resource": "*" });
     json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
 }
@@ -93,8 +93,8 @@ pub(super) fn document() -> String {
 pub(super) async fn create_user(owner: &mut Owner, user: &str, with_right: bool) -> Result<()> {
     owner.iam("CreateUser", &[("UserName", user)]).await?;
     if with_right {
-        let document = document();
-        let written = [("PolicyName", POLICY), ("PolicyDocument", &*document)];
+        let document = allow_policy();
+        let written = [("PolicyName", POLICY_NAME), ("PolicyDocument", &*document)];
         owner.iam("PutUserPolicy", &[&[("UserName", user)], &written[..]].concat()).await?;
     }
     Ok(())
@@ -118,14 +118,14 @@ pub(super) async fn create_role(owner: &mut Owner, role: &str, user: &str) -> Re
 ///
 /// # Errors
 /// The errors of [`Owner::iam`], or the response has no access key.
-pub(super) async fn access_key(owner: &mut Owner, user: &str) -> Result<AccessKey> {
+pub(super) async fn create_access_key(owner: &mut Owner, user: &str) -> Result<AccessKey> {
     let made = owner.iam("CreateAccessKey", &[("UserName", user)]).await?.output;
     parse_access_key(&made).context("CreateAccessKey told no access key")
 }
 
 /// Parses the access key in an XML response of IAM or STS.
 pub(super) fn parse_access_key(made: &str) -> Option<AccessKey> {
-    let told = |name| element(made, name).map(str::to_owned);
+    let told = |name| xml_text(made, name).map(str::to_owned);
     let (id, secret) = (told("AccessKeyId")?, told("SecretAccessKey")?);
     Some(AccessKey { id, secret, token: told("SessionToken") })
 }

@@ -18,7 +18,7 @@ pub(super) const ACTIONS: [&str; 5] =
 pub(super) type Statement<'a> = (&'a str, &'a [&'a str]);
 
 /// Returns a key policy that allows the key's account everything, plus `extra_statements`.
-pub(super) fn policy(principal_arn: &str, extra_statements: &[Statement<'_>]) -> String {
+pub(super) fn key_policy(principal_arn: &str, extra_statements: &[Statement<'_>]) -> String {
     let statement = |effect: &str, principal_arn: &str, actions: &[&str]| {
         let principal = json!({ "AWS": principal_arn });
         json!({ "Effect": effect, "Principal": principal, "Action": actions, "Resource": "*" })
@@ -26,21 +26,21 @@ pub(super) fn policy(principal_arn: &str, extra_statements: &[Statement<'_>]) ->
     let more =
         extra_statements.iter().map(|(effect, actions)| statement(effect, principal_arn, actions));
     let statements: Vec<_> =
-        std::iter::once(statement("Allow", &root(ACCOUNT), &["kms:*"])).chain(more).collect();
+        std::iter::once(statement("Allow", &root_arn(ACCOUNT), &["kms:*"])).chain(more).collect();
     json!({ "Version": "2012-10-17", "Statement": statements }).to_string()
 }
 
-pub(super) fn root(account: &str) -> String {
+pub(super) fn root_arn(account: &str) -> String {
     format!("arn:aws:iam::{account}:root")
 }
 
-/// Creates a key with the result of [`policy`] as its policy, and returns its ARN.
+/// Creates a key with the result of [`key_policy`] as its policy, and returns its ARN.
 pub(super) async fn create_key(
     owner: &mut Owner,
     principal_arn: &str,
     extra_statements: &[Statement<'_>],
 ) -> Result<String> {
-    let policy = Some(policy(principal_arn, extra_statements));
+    let policy = Some(key_policy(principal_arn, extra_statements));
     let input = kms::CreateKeyRequest { policy, ..Default::default() };
     let made = owner.kms::<_, kms::CreateKeyResponse>(&input).await?;
     let metadata = made.output.key_metadata.context("CreateKey told nothing")?;
@@ -48,12 +48,12 @@ pub(super) async fn create_key(
 }
 
 /// Creates a grant for the root user of [`TENANT`] and returns the grant id.
-pub(super) async fn grant(owner: &mut Owner, key: &str) -> Result<String> {
+pub(super) async fn create_grant(owner: &mut Owner, key: &str) -> Result<String> {
     use kms::GrantOperation as Op;
     let operations = [Op::Encrypt, Op::Decrypt, Op::GenerateDataKey, Op::CreateGrant];
     let input = kms::CreateGrantRequest {
         key_id: Some(key.to_owned()),
-        grantee_principal: Some(root(TENANT)),
+        grantee_principal: Some(root_arn(TENANT)),
         operations: operations.map(i32::from).into(),
         ..Default::default()
     };

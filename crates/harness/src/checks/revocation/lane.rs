@@ -36,8 +36,8 @@ pub(super) struct Lane {
     number: usize,
     owner: Owner,
     users: Vec<KmsClient>,
-    tenant: AccessKey,
-    left: Arc<AtomicUsize>,
+    tenant_key: AccessKey,
+    races_left: Arc<AtomicUsize>,
     results: Results,
 }
 
@@ -45,23 +45,23 @@ pub(super) struct Lane {
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) races: BTreeMap<RevocationKind, usize>,
-    pub(super) found: Findings,
+    pub(super) findings: Findings,
     pub(super) unexpected: BTreeMap<String, usize>,
     /// The number of retries that found their grant or IAM entity already deleted.
     pub(super) already_deleted: usize,
     /// The errors of the races that did not finish.
-    pub(super) failed: Vec<String>,
+    pub(super) race_errors: Vec<String>,
 }
 
 impl Lane {
-    /// Creates lane `number`, which runs races until the shared counter `left` reaches zero.
+    /// Creates lane `number`, which runs races until the shared counter `races_left` reaches zero.
     pub(super) fn new(
         cluster: &Cluster,
         number: usize,
         seed: u64,
         clock: Clock,
-        tenant: AccessKey,
-        left: Arc<AtomicUsize>,
+        tenant_key: AccessKey,
+        races_left: Arc<AtomicUsize>,
     ) -> Self {
         let mut rng = worker_rng(seed, number);
         let wire = if number.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
@@ -71,31 +71,42 @@ impl Lane {
             KmsClient::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, REQUEST_TIMEOUT)
         };
         let users = (0..NODES).map(user).collect();
-        Self { clock, rng, number, owner, users, tenant, left, results: Results::default() }
+        Self {
+            clock,
+            rng,
+            number,
+            owner,
+            users,
+            tenant_key,
+            races_left,
+            results: Results::default(),
+        }
     }
 
     pub(super) async fn run(mut self) -> Results {
         match IamFixture::create(&mut self.owner, self.number).await {
             Ok(iam_fixture) => {
-                let tenant = self.tenant.clone();
-                self.races(&Principals { tenant, iam_fixture }).await;
+                let tenant_key = self.tenant_key.clone();
+                self.run_races(&Principals { tenant_key, iam_fixture }).await;
             }
-            Err(error) => self.results.failed.push(format!("before the races: {error:#}")),
+            Err(error) => self.results.race_errors.push(format!("before the races: {error:#}")),
         }
         self.results.already_deleted = self.owner.already_deleted;
         self.results
     }
 
-    async fn races(&mut self, principals: &Principals) {
-        let take = |left: usize| left.checked_sub(1);
-        while let Ok(left) = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
-            let kind = KINDS[left % KINDS.len()];
+    async fn run_races(&mut self, principals: &Principals) {
+        let take = |races_left: usize| races_left.checked_sub(1);
+        while let Ok(races_left) =
+            self.races_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+        {
+            let kind = KINDS[races_left % KINDS.len()];
             match self.race(kind, principals).await {
-                Ok(found) => {
+                Ok(findings) => {
                     *self.results.races.entry(kind).or_default() += 1;
-                    self.results.found.add(found);
+                    self.results.findings.add(findings);
                 }
-                Err(error) => self.results.failed.push(format!("{}: {error:#}", kind.name())),
+                Err(error) => self.results.race_errors.push(format!("{}: {error:#}", kind.name())),
             }
         }
     }
@@ -103,7 +114,7 @@ impl Lane {
     async fn race(&mut self, kind: RevocationKind, principals: &Principals) -> Result<Findings> {
         let right = kind.set_up_right(&mut self.owner, principals).await?;
         for user in &mut self.users {
-            user.set_access_key(&right.holder);
+            user.set_access_key(&right.holder_key);
         }
         let first = self.first_use(&right).await?;
         let ciphertext = first.ciphertext;
@@ -192,11 +203,11 @@ impl Results {
         for (kind, times) in other.races {
             *self.races.entry(kind).or_default() += times;
         }
-        self.found.add(other.found);
+        self.findings.add(other.findings);
         for (what, times) in other.unexpected {
             *self.unexpected.entry(what).or_default() += times;
         }
         self.already_deleted += other.already_deleted;
-        self.failed.extend(other.failed);
+        self.race_errors.extend(other.race_errors);
     }
 }

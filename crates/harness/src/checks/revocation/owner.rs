@@ -57,7 +57,7 @@ struct PendingCall<'a> {
     invoked: u64,
     invocation: String,
     /// Whether an earlier attempt ended with an unknown outcome.
-    uncertain: bool,
+    maybe_applied: bool,
     already_deleted: bool,
 }
 
@@ -125,7 +125,7 @@ impl Owner {
     ///
     /// # Errors
     /// The errors of [`Owner::kms`].
-    pub(super) async fn step(
+    pub(super) async fn iam_action(
         &mut self,
         (action, parameters): &IamAction,
     ) -> Result<Acknowledged<()>> {
@@ -192,7 +192,7 @@ impl Owner {
             start,
             invoked,
             invocation,
-            uncertain: false,
+            maybe_applied: false,
             already_deleted: false,
         }
     }
@@ -225,7 +225,7 @@ impl PendingCall<'_> {
             }
             // The target is already deleted, so an earlier attempt took effect.
             Ok(ApiResponse { result: Err(refusal), index })
-                if self.uncertain && NOT_FOUND_CODES.contains(&&*refusal.code) =>
+                if self.maybe_applied && NOT_FOUND_CODES.contains(&&*refusal.code) =>
             {
                 self.already_deleted = true;
                 return acknowledged(O::default(), index);
@@ -239,7 +239,7 @@ impl PendingCall<'_> {
         if self.start.elapsed() > RETRY_TIMEOUT {
             bail!("{name} did not succeed in {RETRY_TIMEOUT:?}: {said}");
         }
-        self.uncertain = true;
+        self.maybe_applied = true;
         Ok(None)
     }
 }
@@ -256,6 +256,6 @@ impl<O> Acknowledged<O> {
 pub(super) type IamAction = (&'static str, Vec<(&'static str, String)>);
 
 /// Builds a [`IamAction`] from borrowed parameters.
-pub(super) fn step(action: &'static str, parameters: &[(&'static str, &str)]) -> IamAction {
+pub(super) fn iam_action(action: &'static str, parameters: &[(&'static str, &str)]) -> IamAction {
     (action, parameters.iter().map(|(name, value)| (*name, (*value).to_owned())).collect())
 }

@@ -15,8 +15,8 @@ pub(super) enum RevocationKind {
     KeyPolicyRemoval,
     /// The new key policy still names the user, but denies it everything.
     KeyPolicyDeny,
-    Grant,
-    Key,
+    RevokedGrant,
+    DisabledKey,
     DeletedAccessKey,
     InactiveAccessKey,
     UserPolicy,
@@ -37,8 +37,8 @@ pub(super) enum RevocationKind {
 pub(super) const KINDS: [RevocationKind; 16] = [
     RevocationKind::KeyPolicyRemoval,
     RevocationKind::KeyPolicyDeny,
-    RevocationKind::Grant,
-    RevocationKind::Key,
+    RevocationKind::RevokedGrant,
+    RevocationKind::DisabledKey,
     RevocationKind::DeletedAccessKey,
     RevocationKind::InactiveAccessKey,
     RevocationKind::UserPolicy,
@@ -59,7 +59,7 @@ pub(super) struct Right {
     pub(super) key: String,
     /// The mutating operation that the holder may call.
     pub(super) mutation: Mutation,
-    pub(super) holder: AccessKey,
+    pub(super) holder_key: AccessKey,
     pub(super) revocation: Revocation,
 }
 
@@ -78,8 +78,8 @@ impl RevocationKind {
         match self {
             Self::KeyPolicyRemoval => "PutKeyPolicy without the user",
             Self::KeyPolicyDeny => "PutKeyPolicy with a denial",
-            Self::Grant => "RevokeGrant",
-            Self::Key => "DisableKey",
+            Self::RevokedGrant => "RevokeGrant",
+            Self::DisabledKey => "DisableKey",
             Self::DeletedAccessKey => "DeleteAccessKey",
             Self::InactiveAccessKey => "UpdateAccessKey",
             Self::UserPolicy => "DeleteUserPolicy",
@@ -120,9 +120,9 @@ impl Right {
             }
             Revocation::Iam(steps) => {
                 let (first, rest) = steps.split_first().context("nothing to revoke")?;
-                let mut done = owner.step(first).await?;
+                let mut done = owner.iam_action(first).await?;
                 for step in rest {
-                    done = Acknowledged { invoked: done.invoked, ..owner.step(step).await? };
+                    done = Acknowledged { invoked: done.invoked, ..owner.iam_action(step).await? };
                 }
                 Ok(done)
             }

@@ -4,20 +4,21 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::iam_fixture::{
-    IamFixture, POLICY, access_key, create_role, create_user, document, parse_access_key,
+    IamFixture, POLICY_NAME, allow_policy, create_access_key, create_role, create_user,
+    parse_access_key,
 };
 use super::owner::Owner;
 use super::right::{Revocation, RevocationKind, Right};
 use super::worker::Mutation;
 use crate::checks::revocation::keys::{ACTIONS, create_key};
-use crate::checks::revocation::owner::{IamAction, step};
+use crate::checks::revocation::owner::{IamAction, iam_action};
 use crate::client::AccessKey;
 use crate::node::ACCOUNT;
 
 /// The name of the policy that denies everything to sessions which were issued before a date.
 const DENY_POLICY_NAME: &str = "older-sessions";
-const LONG_AGO: &str = "1970-01-01T00:00:00Z";
-const FAR_AHEAD: &str = "2099-12-31T00:00:00Z";
+const PAST_DATE: &str = "1970-01-01T00:00:00Z";
+const FUTURE_DATE: &str = "2099-12-31T00:00:00Z";
 
 /// Creates a session with a right that a revocation of this `kind` removes.
 ///
@@ -28,66 +29,70 @@ pub(super) async fn set_up_right(
     owner: &mut Owner,
     iam_fixture: &IamFixture,
 ) -> Result<Right> {
-    let IamFixture { entitled, toggled_key, assumer_key, role, entitled_role, .. } = iam_fixture;
+    let IamFixture { allowed_user, toggled_key, assumer_key, role, allowed_role, .. } = iam_fixture;
     let (mut key, mut revocation_steps) = (iam_fixture.key.clone(), Vec::new());
-    let of_issuer = |id: &str| vec![("UserName", entitled.clone()), ("AccessKeyId", id.into())];
-    let holder = match kind {
+    let of_issuer = |id: &str| vec![("UserName", allowed_user.clone()), ("AccessKeyId", id.into())];
+    let holder_key = match kind {
         RevocationKind::InactiveIssuer => {
             let status = |status: &str| {
                 let of_key = of_issuer(&toggled_key.id);
                 ("UpdateAccessKey", [&of_key[..], &[("Status", status.into())]].concat())
             };
-            owner.step(&status("Active")).await?;
+            owner.iam_action(&status("Active")).await?;
             revocation_steps.push(status("Inactive"));
-            assume(owner, toggled_key, entitled_role).await?
+            assume_role(owner, toggled_key, allowed_role).await?
         }
         RevocationKind::DeletedIssuer => {
-            let issuer = access_key(owner, entitled).await?;
+            let issuer = create_access_key(owner, allowed_user).await?;
             revocation_steps.push(("DeleteAccessKey", of_issuer(&issuer.id)));
-            session_token(owner, &issuer).await?
+            get_session_token(owner, &issuer).await?
         }
         RevocationKind::DeletedUser => {
             let name = unique_name(owner, "mortal");
             create_user(owner, &name, true).await?;
-            let issuer = access_key(owner, &name).await?;
+            let issuer = create_access_key(owner, &name).await?;
             let of_user = ("UserName", &*name);
             // IAM does not delete a user that still has access keys or policies.
-            revocation_steps.push(step("DeleteAccessKey", &[of_user, ("AccessKeyId", &issuer.id)]));
-            revocation_steps.push(step("DeleteUserPolicy", &[of_user, ("PolicyName", POLICY)]));
-            revocation_steps.push(step("DeleteUser", &[of_user]));
-            session_token(owner, &issuer).await?
+            revocation_steps
+                .push(iam_action("DeleteAccessKey", &[of_user, ("AccessKeyId", &issuer.id)]));
+            revocation_steps
+                .push(iam_action("DeleteUserPolicy", &[of_user, ("PolicyName", POLICY_NAME)]));
+            revocation_steps.push(iam_action("DeleteUser", &[of_user]));
+            get_session_token(owner, &issuer).await?
         }
         RevocationKind::DeletedRole => {
             let name = unique_name(owner, "mortal-role");
             create_role(owner, &name, &iam_fixture.assumer).await?;
             // The key policy gives the right, so the role has no policy to delete first.
             key = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
-            revocation_steps.push(step("DeleteRole", &[("RoleName", &name)]));
-            assume(owner, assumer_key, &name).await?
+            revocation_steps.push(iam_action("DeleteRole", &[("RoleName", &name)]));
+            assume_role(owner, assumer_key, &name).await?
         }
         _ => {
-            owner.step(&put_role_policy(role, POLICY, &document())).await?;
-            owner.step(&put_role_policy(role, DENY_POLICY_NAME, &deny_policy(LONG_AGO))).await?;
+            owner.iam_action(&put_role_policy(role, POLICY_NAME, &allow_policy())).await?;
+            owner
+                .iam_action(&put_role_policy(role, DENY_POLICY_NAME, &deny_policy(PAST_DATE)))
+                .await?;
             match kind {
                 RevocationKind::RolePolicy => {
-                    let parameters = [("RoleName", &**role), ("PolicyName", POLICY)];
-                    revocation_steps.push(step("DeleteRolePolicy", &parameters));
+                    let parameters = [("RoleName", &**role), ("PolicyName", POLICY_NAME)];
+                    revocation_steps.push(iam_action("DeleteRolePolicy", &parameters));
                 }
                 RevocationKind::DenyOlderSessions => revocation_steps.push(put_role_policy(
                     role,
                     DENY_POLICY_NAME,
-                    &deny_policy(FAR_AHEAD),
+                    &deny_policy(FUTURE_DATE),
                 )),
                 _ => {}
             }
-            assume(owner, assumer_key, role).await?
+            assume_role(owner, assumer_key, role).await?
         }
     };
     let revocation = match kind {
         RevocationKind::RevokedSessions => Revocation::Sessions(role.clone()),
         _ => Revocation::Iam(revocation_steps),
     };
-    Ok(Right { key, mutation: Mutation::TagResource, holder, revocation })
+    Ok(Right { key, mutation: Mutation::TagResource, holder_key, revocation })
 }
 
 fn unique_name(owner: &mut Owner, what: &str) -> String {
@@ -101,7 +106,7 @@ fn role_arn(name: &str) -> String {
 /// Returns the step that puts an inline policy on a role.
 fn put_role_policy(role: &str, name: &str, document: &str) -> IamAction {
     let parameters = [("RoleName", role), ("PolicyName", name), ("PolicyDocument", document)];
-    step("PutRolePolicy", &parameters)
+    iam_action("PutRolePolicy", &parameters)
 }
 
 /// Returns a policy that denies everything to sessions issued before `date`.
@@ -112,14 +117,14 @@ fn deny_policy(date: &str) -> String {
     json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
 }
 
-async fn assume(owner: &mut Owner, issuer: &AccessKey, role: &str) -> Result<AccessKey> {
+async fn assume_role(owner: &mut Owner, issuer: &AccessKey, role: &str) -> Result<AccessKey> {
     let arn = role_arn(role);
     let parameters = [("RoleArn", &*arn), ("RoleSessionName", "racing")];
     let made = owner.sts(issuer, "AssumeRole", &parameters).await?;
     parse_access_key(&made).context("AssumeRole told no credentials")
 }
 
-async fn session_token(owner: &mut Owner, issuer: &AccessKey) -> Result<AccessKey> {
+async fn get_session_token(owner: &mut Owner, issuer: &AccessKey) -> Result<AccessKey> {
     let made = owner.sts(issuer, "GetSessionToken", &[]).await?;
     parse_access_key(&made).context("GetSessionToken told no credentials")
 }

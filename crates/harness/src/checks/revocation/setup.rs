@@ -2,22 +2,22 @@
 
 use anyhow::Result;
 
-use super::iam_fixture::{self, IamFixture, POLICY};
+use super::iam_fixture::{self, IamFixture, POLICY_NAME};
 use super::owner::Owner;
 use super::right::RevocationKind;
 use super::session;
 use super::worker::Mutation;
 use crate::checks::revocation::keys::{
-    ACTIONS, Statement, TENANT, create_key, grant, policy, root,
+    ACTIONS, Statement, TENANT, create_grant, create_key, key_policy, root_arn,
 };
-use crate::checks::revocation::owner::step;
+use crate::checks::revocation::owner::iam_action;
 use crate::checks::revocation::right::{Revocation, Right};
 use crate::client::AccessKey;
 
 /// The principals that can be given rights.
 pub(super) struct Principals {
     /// The root of the account [`TENANT`].
-    pub(super) tenant: AccessKey,
+    pub(super) tenant_key: AccessKey,
     pub(super) iam_fixture: IamFixture,
 }
 
@@ -34,27 +34,27 @@ impl RevocationKind {
         let foreign = |key, revocation| Right {
             key,
             mutation: Mutation::CreateGrant,
-            holder: principals.tenant.clone(),
+            holder_key: principals.tenant_key.clone(),
             revocation,
         };
         let allowed: [Statement<'_>; 1] = [("Allow", &ACTIONS)];
         let denied: [Statement<'_>; 2] = [("Allow", &ACTIONS), ("Deny", &["kms:*"])];
         match self {
             Self::KeyPolicyRemoval => {
-                let key = create_key(owner, &root(TENANT), &allowed).await?;
-                Ok(foreign(key, Revocation::PutKeyPolicy(policy(&root(TENANT), &[]))))
+                let key = create_key(owner, &root_arn(TENANT), &allowed).await?;
+                Ok(foreign(key, Revocation::PutKeyPolicy(key_policy(&root_arn(TENANT), &[]))))
             }
             Self::KeyPolicyDeny => {
-                let key = create_key(owner, &root(TENANT), &allowed).await?;
-                Ok(foreign(key, Revocation::PutKeyPolicy(policy(&root(TENANT), &denied))))
+                let key = create_key(owner, &root_arn(TENANT), &allowed).await?;
+                Ok(foreign(key, Revocation::PutKeyPolicy(key_policy(&root_arn(TENANT), &denied))))
             }
-            Self::Grant => {
-                let key = create_key(owner, &root(TENANT), &[]).await?;
-                let grant = grant(owner, &key).await?;
+            Self::RevokedGrant => {
+                let key = create_key(owner, &root_arn(TENANT), &[]).await?;
+                let grant = create_grant(owner, &key).await?;
                 Ok(foreign(key, Revocation::RevokeGrant(grant)))
             }
-            Self::Key => {
-                let key = create_key(owner, &root(TENANT), &allowed).await?;
+            Self::DisabledKey => {
+                let key = create_key(owner, &root_arn(TENANT), &allowed).await?;
                 Ok(foreign(key, Revocation::DisableKey))
             }
             Self::DeletedAccessKey
@@ -69,15 +69,16 @@ impl RevocationKind {
     }
 
     async fn set_up_user_right(self, owner: &mut Owner, iam_fixture: &IamFixture) -> Result<Right> {
-        let IamFixture { user, user_key, entitled, toggled_key, group, policy, .. } = iam_fixture;
-        let document = iam_fixture::document();
-        let holder = match self {
-            Self::DeletedAccessKey => &iam_fixture::access_key(owner, entitled).await?,
+        let IamFixture { user, user_key, allowed_user, toggled_key, group, policy, .. } =
+            iam_fixture;
+        let document = iam_fixture::allow_policy();
+        let holder_key = match self {
+            Self::DeletedAccessKey => &iam_fixture::create_access_key(owner, allowed_user).await?,
             Self::InactiveAccessKey => toggled_key,
             _ => user_key,
         };
-        let of_key = vec![("UserName", &**entitled), ("AccessKeyId", &holder.id)];
-        let of_policy = vec![("UserName", &**user), ("PolicyName", POLICY)];
+        let of_key = vec![("UserName", &**allowed_user), ("AccessKeyId", &holder_key.id)];
+        let of_policy = vec![("UserName", &**user), ("PolicyName", POLICY_NAME)];
         let of_group = vec![("GroupName", &**group), ("UserName", user)];
         let of_user = vec![("UserName", &**user), ("PolicyArn", policy)];
         let status = |status| [&of_key[..], &[("Status", status)]].concat();
@@ -108,8 +109,8 @@ impl RevocationKind {
         Ok(Right {
             key: iam_fixture.key.clone(),
             mutation: Mutation::TagResource,
-            holder: holder.clone(),
-            revocation: Revocation::Iam(vec![step(action, &parameters)]),
+            holder_key: holder_key.clone(),
+            revocation: Revocation::Iam(vec![iam_action(action, &parameters)]),
         })
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::clock::Clock;
 use crate::checkers::race::{Use, UseOutcome};
-use crate::checks::revocation::keys::root;
+use crate::checks::revocation::keys::root_arn;
 use crate::kms::{ApiResponse, KmsClient};
 use crate::node::ACCOUNT;
 
@@ -63,7 +63,7 @@ impl Worker<'_> {
         let mut left = USES_AFTER_REVOCATION;
         while left > 0 {
             let after = *revoked.borrow_and_update();
-            self.step().await;
+            self.use_key().await;
             if after {
                 left -= 1;
                 continue;
@@ -75,7 +75,7 @@ impl Worker<'_> {
         self.log
     }
 
-    async fn step(&mut self) {
+    async fn use_key(&mut self) {
         match self.rng.u8(..10) {
             0..3 => self.encrypt().await,
             3..6 => self.decrypt().await,
@@ -91,7 +91,7 @@ impl Worker<'_> {
             plaintext: Some(Bytes::from_static(b"raced for")),
             ..Default::default()
         };
-        let output = self.perform::<_, kms::EncryptResponse>("Encrypt", false, &input).await;
+        let output = self.call_once::<_, kms::EncryptResponse>("Encrypt", false, &input).await;
         self.ciphertext =
             output.and_then(|output| output.ciphertext_blob).or(self.ciphertext.take());
     }
@@ -99,7 +99,7 @@ impl Worker<'_> {
     async fn decrypt(&mut self) {
         let input =
             kms::DecryptRequest { ciphertext_blob: self.ciphertext.clone(), ..Default::default() };
-        self.perform::<_, kms::DecryptResponse>("Decrypt", false, &input).await;
+        self.call_once::<_, kms::DecryptResponse>("Decrypt", false, &input).await;
     }
 
     async fn generate_data_key(&mut self) {
@@ -108,7 +108,7 @@ impl Worker<'_> {
             number_of_bytes: Some(32),
             ..Default::default()
         };
-        self.perform::<_, kms::GenerateDataKeyResponse>("GenerateDataKey", false, &input).await;
+        self.call_once::<_, kms::GenerateDataKeyResponse>("GenerateDataKey", false, &input).await;
     }
 
     async fn mutate(&mut self) {
@@ -117,24 +117,24 @@ impl Worker<'_> {
                 let input = kms::CreateGrantRequest {
                     key_id: Some(self.key.to_owned()),
                     // A grant to the user itself would let it keep the right after the revocation.
-                    grantee_principal: Some(root(ACCOUNT)),
+                    grantee_principal: Some(root_arn(ACCOUNT)),
                     operations: vec![kms::GrantOperation::Encrypt.into()],
                     ..Default::default()
                 };
-                self.perform::<_, kms::CreateGrantResponse>("CreateGrant", true, &input).await;
+                self.call_once::<_, kms::CreateGrantResponse>("CreateGrant", true, &input).await;
             }
             Mutation::TagResource => {
                 let (tag_key, tag_value) = (Some("node".into()), Some(self.node.to_string()));
                 let key_id = Some(self.key.to_owned());
                 let tags = vec![kms::Tag { tag_key, tag_value }];
                 let input = kms::TagResourceRequest { key_id, tags };
-                self.perform::<_, kms::TagResourceResponse>("TagResource", true, &input).await;
+                self.call_once::<_, kms::TagResourceResponse>("TagResource", true, &input).await;
             }
         }
     }
 
     /// Sends a request once and records its outcome.
-    async fn perform<I: Message, O: Message>(
+    async fn call_once<I: Message, O: Message>(
         &mut self,
         operation: &'static str,
         mutation: bool,

@@ -32,27 +32,27 @@ impl Curve {
         let zeros = number.iter().take_while(|&&byte| byte == 0).count();
         let number = &number[zeros..];
         let padded = [&vec![0; self.field_len.saturating_sub(number.len())][..], number].concat();
-        let key = sequence(&[&[0x02, 1, 1][..], &tagged(OCTET_STRING, &padded)].concat());
-        let key = tagged(OCTET_STRING, &key);
-        sequence(&[&[0x02, 1, 0][..], &self.identifier(), &key].concat())
+        let key = sequence(&[&[0x02, 1, 1][..], &encode_tlv(OCTET_STRING, &padded)].concat());
+        let key = encode_tlv(OCTET_STRING, &key);
+        sequence(&[&[0x02, 1, 0][..], &self.algorithm_id(), &key].concat())
     }
 
     /// Encodes a point as a SubjectPublicKeyInfo.
     pub(super) fn public_key(&self, point: &[u8]) -> Vec<u8> {
-        let bits = tagged(BIT_STRING, &[&[0], point].concat());
-        sequence(&[self.identifier(), bits].concat())
+        let bits = encode_tlv(BIT_STRING, &[&[0], point].concat());
+        sequence(&[self.algorithm_id(), bits].concat())
     }
 
-    fn identifier(&self) -> Vec<u8> {
+    fn algorithm_id(&self) -> Vec<u8> {
         sequence(&[ID_EC_PUBLIC_KEY, self.oid].concat())
     }
 }
 
 fn sequence(contents: &[u8]) -> Vec<u8> {
-    tagged(SEQUENCE, contents)
+    encode_tlv(SEQUENCE, contents)
 }
 
-fn tagged(tag: u8, contents: &[u8]) -> Vec<u8> {
+fn encode_tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
     let header = match contents.len().to_be_bytes() {
         [.., 0, len @ 0..=0x7f] => vec![tag, len],
         [.., 0, len] => vec![tag, 0x81, len],

@@ -46,7 +46,7 @@ pub(super) enum Expected {
     /// The result that Wycheproof specifies.
     Result(TestResult),
     /// A rejection, even if the vector is valid, because AWS KMS lacks the named feature.
-    Refusal(&'static str),
+    Unsupported(&'static str),
 }
 
 /// A request without its key id.
@@ -107,7 +107,7 @@ impl Plan {
     }
 
     /// Finds or creates the job of a key, so that it is imported once for all its vectors.
-    fn job(
+    fn job_for_key(
         &mut self,
         suite: &'static str,
         spec: KeySpec,
@@ -141,7 +141,7 @@ impl Plan {
                     self.skip(HMAC, "AWS KMS has no empty messages", 1);
                     continue;
                 }
-                let job = self.job(HMAC, spec, KeyUsage::GenerateVerifyMac, &test.key);
+                let job = self.job_for_key(HMAC, spec, KeyUsage::GenerateVerifyMac, &test.key);
                 job.importable = importable;
                 job.vectors.push(mac_vector(test, algorithm, len));
             }
@@ -175,10 +175,11 @@ impl Plan {
                             calls: vec![Call {
                                 operation: "DeriveSharedSecret",
                                 input,
-                                assertion: success("SharedSecret", &test.shared_secret),
+                                assertion: expect_bytes("SharedSecret", &test.shared_secret),
                             }],
                         };
-                        let job = self.job(ECDH, curve.spec, KeyUsage::KeyAgreement, &material);
+                        let job =
+                            self.job_for_key(ECDH, curve.spec, KeyUsage::KeyAgreement, &material);
                         job.vectors.push(vector);
                     }
                 }
@@ -209,7 +210,7 @@ impl Plan {
                         continue;
                     }
                 };
-                let job = self.job(OAEP, spec, KeyUsage::EncryptDecrypt, &group.pkcs8);
+                let job = self.job_for_key(OAEP, spec, KeyUsage::EncryptDecrypt, &group.pkcs8);
                 job.vectors
                     .extend(group.tests.iter().map(|test| oaep_vector(test, spec, algorithm)));
             }
@@ -255,7 +256,7 @@ fn mac_vector(test: &mac::Test, algorithm: &str, len: usize) -> Vector {
         let generate = Call { operation: "GenerateMac", input: message, assertion };
         (Expected::Result(test.result), vec![generate, verify])
     } else {
-        (Expected::Refusal("part of a MAC"), vec![verify])
+        (Expected::Unsupported("part of a MAC"), vec![verify])
     };
     Vector { name: format!("{algorithm} {} {:?}", test.tc_id, test.flags), expected, calls }
 }
@@ -269,16 +270,16 @@ fn oaep_vector(test: &rsa_oaep::Test, spec: KeySpec, algorithm: &str) -> Vector 
         name: format!("{spec} {algorithm} {} {:?}", test.tc_id, test.flags),
         expected: match test.label.is_empty() {
             true => Expected::Result(test.result),
-            false => Expected::Refusal("with a label"),
+            false => Expected::Unsupported("with a label"),
         },
         calls: vec![Call {
             operation: "Decrypt",
             input,
-            assertion: success("Plaintext", &test.pt),
+            assertion: expect_bytes("Plaintext", &test.pt),
         }],
     }
 }
 
-fn success(member: &'static str, bytes: &[u8]) -> Assertion {
+fn expect_bytes(member: &'static str, bytes: &[u8]) -> Assertion {
     Assertion::Success(Some((member, bytes.to_vec())))
 }

@@ -28,8 +28,8 @@ use prost::Message;
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
 use crate::format::SealedRootForm;
-use crate::seams::Row;
 use crate::snapshot_data::{Reader, SnapshotData};
+use crate::traits::Row;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::wire::{LogIdForm, StoredMembershipForm, Wire};
 
@@ -38,7 +38,7 @@ pub use store::SnapshotStore;
 const MAGIC: [u8; 8] = *b"KSTDSNAP";
 
 /// The size limit of a record or header. A greater length indicates damage.
-const MAX_PART: u32 = 64 << 20;
+const MAX_PART_BYTES: u32 = 64 << 20;
 const DIGEST_BYTES: u64 = 32;
 
 /// The metadata at the start of a snapshot.
@@ -109,7 +109,7 @@ pub(super) fn write(
 ) -> io::Result<Snapshot<SnapshotData>> {
     let header = Header::new(codec.cluster_id(), meta, view);
     crash_point(failpoint::SNAPSHOT_BEFORE_WRITE);
-    let mut draft = snapshots.draft()?;
+    let mut draft = snapshots.new_draft()?;
     write_to(&mut draft, &header, view, codec)?;
     snapshots.finish(draft, header.meta)
 }
@@ -121,17 +121,17 @@ pub(super) fn write_to(
     codec: &Codec,
 ) -> io::Result<()> {
     // The root key may have been rotated since the View was taken.
-    let codec = codec.for_seals(&header.sealed_roots);
+    let codec = codec.for_sealed_roots(&header.sealed_roots);
     let mut writer = DigestWriter::new(output);
     writer.write_part(&MAGIC)?;
     let encoded = header.encode();
-    writer.write_part(&[&length(&encoded)?.to_be_bytes()[..], &encoded].concat())?;
+    writer.write_part(&[&part_len(&encoded)?.to_be_bytes()[..], &encoded].concat())?;
 
     let (mut count, mut plain) = (0u64, Digest::default());
     for (key, value) in view.rows() {
         plain.add_row(&key, &value);
-        let sealed = codec.seal_record(&key, &value)?;
-        writer.write_part(&frame(&key, &sealed)?)?;
+        let sealed = codec.encrypt_record(&key, &value)?;
+        writer.write_part(&frame_record(&key, &sealed)?)?;
         count += 1;
     }
 
@@ -157,7 +157,7 @@ pub(super) fn sealed_roots(data: &SnapshotData, cluster: ClusterId) -> io::Resul
 pub(crate) fn verify_digest(data: &SnapshotData) -> io::Result<()> {
     let (_, mut parts) = PartReader::open(data)?;
     while parts.next_record()?.is_some() {}
-    parts.end().map(|_| ())
+    parts.read_trailer().map(|_| ())
 }
 
 /// Reads a whole snapshot and checks all of it.
@@ -174,14 +174,14 @@ pub(super) fn read(
     if header.meta != *expected {
         return Err(damaged(format!("it covers {} instead of {expected}", header.meta)));
     }
-    let mut records = Records { parts, codec, plain: Digest::default(), failure: None };
+    let mut records = Records { parts, codec, plain_digest: Digest::default(), failure: None };
     let applied = expected.last_log_id.map_or(0, |log_id| log_id.index);
     let view = View::from_rows(&mut records, applied);
     if let Some(error) = records.failure.take() {
         return Err(error);
     }
     let view = view.map_err(|error| damaged(error.to_string()))?;
-    records.check_end()?;
+    records.check_trailer()?;
     Ok(view)
 }
 
@@ -238,7 +238,7 @@ impl<R: Read> PartReader<R> {
     ///
     /// # Errors
     /// The trailer does not match the preceding bytes.
-    fn end(mut self) -> io::Result<[u8; 32]> {
+    fn read_trailer(mut self) -> io::Result<[u8; 32]> {
         let (mut count, mut plain, mut digest) = ([0; 8], [0; 32], [0; 32]);
         self.reader.read_exact(&mut count)?;
         self.reader.read_exact(&mut plain)?;
@@ -256,7 +256,7 @@ impl<R: Read> PartReader<R> {
 struct Records<'a, R> {
     parts: PartReader<R>,
     codec: &'a Codec,
-    plain: Digest,
+    plain_digest: Digest,
     failure: Option<io::Error>,
 }
 
@@ -264,15 +264,15 @@ impl<R: Read> Records<'_, R> {
     fn read_record(&mut self) -> io::Result<Option<Row>> {
         let Some(record) = self.parts.next_record()? else { return Ok(None) };
         let (key, sealed) = split_record(&record)?;
-        let value = self.codec.open_record(key, sealed)?;
-        self.plain.add_row(key, &value);
+        let value = self.codec.decrypt_record(key, sealed)?;
+        self.plain_digest.add_row(key, &value);
         Ok(Some((key.to_vec(), value)))
     }
 
     /// # Errors
     /// The trailer does not match the records.
-    fn check_end(self) -> io::Result<()> {
-        if self.parts.end()? != self.plain.0 {
+    fn check_trailer(self) -> io::Result<()> {
+        if self.parts.read_trailer()? != self.plain_digest.0 {
             return Err(damaged("the digest of its records is wrong".into()));
         }
         Ok(())
@@ -325,11 +325,11 @@ impl<W: Write> DigestWriter<W> {
     }
 }
 
-fn frame(key: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
+fn frame_record(key: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
     let too_long = || damaged("a row key is too long for it".into());
     let key_length = u16::try_from(key.len()).map_err(|_| too_long())?;
     let body = [&key_length.to_be_bytes()[..], key, sealed].concat();
-    Ok([&length(&body)?.to_be_bytes()[..], &body].concat())
+    Ok([&part_len(&body)?.to_be_bytes()[..], &body].concat())
 }
 
 fn split_record(record: &[u8]) -> io::Result<(&[u8], &[u8])> {
@@ -341,16 +341,16 @@ fn split_record(record: &[u8]) -> io::Result<(&[u8], &[u8])> {
     split().ok_or_else(|| damaged("a record is cut short".into()))
 }
 
-fn length(part: &[u8]) -> io::Result<u32> {
+fn part_len(part: &[u8]) -> io::Result<u32> {
     u32::try_from(part.len())
         .ok()
-        .filter(|length| *length <= MAX_PART)
+        .filter(|length| *length <= MAX_PART_BYTES)
         .ok_or_else(|| damaged("a part is too long for it".into()))
 }
 
 /// Reads a part. The length comes from the stream, so no memory is allocated for it in advance.
 fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
-    if length > MAX_PART {
+    if length > MAX_PART_BYTES {
         return Err(damaged("a part is too long".into()));
     }
     let mut part = Vec::new();

@@ -11,8 +11,8 @@ use crate::failpoint::{self, crash_point};
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{LogId, Snapshot, SnapshotMeta};
 
-const SUFFIX: &str = "snapshot";
-const DRAFT: &str = "draft.tmp";
+const EXTENSION: &str = "snapshot";
+const DRAFT_FILE: &str = "draft.tmp";
 
 /// Keeps the current snapshot of a node.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct SnapshotStore {
     folder: Option<PathBuf>,
     current: Mutex<Option<StoredSnapshot>>,
     // Allows one draft at a time, because building and installing use the same file name.
-    drafting: Mutex<()>,
+    draft_lock: Mutex<()>,
 }
 
 #[derive(Debug, Clone)]
@@ -41,11 +41,13 @@ impl SnapshotStore {
         let mut superseded = Vec::new();
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
-            if path.file_name().is_some_and(|name| name == DRAFT) {
+            if path.file_name().is_some_and(|name| name == DRAFT_FILE) {
                 superseded.push(path);
-            } else if path.extension().is_some_and(|suffix| suffix == SUFFIX) {
+            } else if path.extension().is_some_and(|suffix| suffix == EXTENSION) {
                 let Some(kept) = open_file(&path) else { continue };
-                let newer = newest.as_ref().is_none_or(|(_, other)| kept.last() > other.last());
+                let newer = newest
+                    .as_ref()
+                    .is_none_or(|(_, other)| kept.last_log_id() > other.last_log_id());
                 let older = if newer { newest.replace((path, kept)) } else { Some((path, kept)) };
                 superseded.extend(older.map(|(path, _)| path));
             }
@@ -54,19 +56,19 @@ impl SnapshotStore {
             fs::remove_file(path)?;
         }
         let current = Mutex::new(newest.map(|(_, kept)| kept));
-        Ok(Self { folder: Some(folder.to_owned()), current, drafting: Mutex::new(()) })
+        Ok(Self { folder: Some(folder.to_owned()), current, draft_lock: Mutex::new(()) })
     }
 
     /// Creates a store that keeps snapshots in memory.
     pub fn in_memory() -> Self {
-        Self { folder: None, current: Mutex::new(None), drafting: Mutex::new(()) }
+        Self { folder: None, current: Mutex::new(None), draft_lock: Mutex::new(()) }
     }
 
     /// Returns the store as it would be after a power failure.
     #[cfg(any(test, feature = "testkit"))]
     pub fn after_crash(&self) -> Self {
         let current = Mutex::new(self.lock().clone());
-        Self { folder: self.folder.clone(), current, drafting: Mutex::new(()) }
+        Self { folder: self.folder.clone(), current, draft_lock: Mutex::new(()) }
     }
 
     /// Returns the last log index of the current snapshot, and the digest of its plaintext records.
@@ -74,7 +76,7 @@ impl SnapshotStore {
     pub fn current_digest(&self) -> Option<(u64, [u8; 32])> {
         let current = self.lock();
         let kept = current.as_ref()?;
-        Some((kept.last()?.index, kept.digest))
+        Some((kept.last_log_id()?.index, kept.digest))
     }
 
     pub(crate) fn current(&self) -> Option<Snapshot<SnapshotData>> {
@@ -85,7 +87,10 @@ impl SnapshotStore {
     /// belongs to an earlier node that used this directory.
     pub(crate) fn discard_if_before(&self, index: u64) -> io::Result<()> {
         let mut current = self.lock();
-        if current.as_ref().is_none_or(|kept| kept.last().is_some_and(|last| last.index >= index)) {
+        if current
+            .as_ref()
+            .is_none_or(|kept| kept.last_log_id().is_some_and(|last| last.index >= index))
+        {
             return Ok(());
         }
         *current = None;
@@ -93,7 +98,7 @@ impl SnapshotStore {
         self.remove_superseded(None)
     }
 
-    pub(crate) fn blocks(&self) -> bool {
+    pub(crate) fn is_blocking(&self) -> bool {
         self.folder.is_some()
     }
 
@@ -102,14 +107,14 @@ impl SnapshotStore {
         if self.current().is_some_and(|current| current.snapshot.ptr_eq(data)) {
             return Ok(());
         }
-        let mut draft = self.draft()?;
+        let mut draft = self.new_draft()?;
         io::copy(&mut data.reader(), &mut draft)?;
         self.finish(draft, meta).map(|_| ())
     }
 
     /// Creates a buffer for receiving a snapshot. Its file is unnamed, so an incomplete transfer
     /// leaves nothing behind.
-    pub(crate) fn incoming(&self) -> io::Result<IncomingSnapshot> {
+    pub(crate) fn new_incoming(&self) -> io::Result<IncomingSnapshot> {
         let Some(folder) = &self.folder else { return Ok(IncomingSnapshot::Memory(Vec::new())) };
         let number = INCOMING_COUNTER.fetch_add(1, Ordering::Relaxed);
         let path = folder.join(format!("incoming-{}-{number}.tmp", std::process::id()));
@@ -119,11 +124,11 @@ impl SnapshotStore {
     }
 
     /// Starts writing a snapshot. Only one draft exists at a time.
-    pub(super) fn draft(&self) -> io::Result<Draft<'_>> {
-        let turn = self.drafting.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn new_draft(&self) -> io::Result<Draft<'_>> {
+        let turn = self.draft_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let target = match &self.folder {
             Some(folder) => {
-                let path = folder.join(DRAFT);
+                let path = folder.join(DRAFT_FILE);
                 let options = File::options()
                     .read(true)
                     .write(true)
@@ -158,10 +163,10 @@ impl SnapshotStore {
         let kept = StoredSnapshot { snapshot: Snapshot { meta, snapshot: data }, digest };
         let snapshot = kept.snapshot.clone();
         let mut current = self.lock();
-        if current.as_ref().is_none_or(|current| current.last() <= kept.last()) {
+        if current.as_ref().is_none_or(|current| current.last_log_id() <= kept.last_log_id()) {
             *current = Some(kept);
         }
-        let newest = current.as_ref().and_then(StoredSnapshot::last);
+        let newest = current.as_ref().and_then(StoredSnapshot::last_log_id);
         drop(current);
         self.remove_superseded(newest)?;
         Ok(snapshot)
@@ -183,7 +188,7 @@ impl SnapshotStore {
         let keep = file_name(newest);
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
-            let is_snapshot = path.extension().is_some_and(|suffix| suffix == SUFFIX);
+            let is_snapshot = path.extension().is_some_and(|suffix| suffix == EXTENSION);
             if is_snapshot && path.file_name().is_some_and(|name| *name != *keep) {
                 fs::remove_file(path)?;
             }
@@ -197,7 +202,7 @@ impl SnapshotStore {
 }
 
 impl StoredSnapshot {
-    fn last(&self) -> Option<LogId> {
+    fn last_log_id(&self) -> Option<LogId> {
         self.snapshot.meta.last_log_id
     }
 }
@@ -225,9 +230,9 @@ fn open_file(path: &Path) -> Option<StoredSnapshot> {
 
 fn file_name(last: Option<LogId>) -> String {
     match last {
-        None => format!("empty.{SUFFIX}"),
+        None => format!("empty.{EXTENSION}"),
         Some(LogId { leader_id, index }) => {
-            format!("{index:020}-{:020}-{:016x}.{SUFFIX}", leader_id.term, leader_id.node_id)
+            format!("{index:020}-{:020}-{:016x}.{EXTENSION}", leader_id.term, leader_id.node_id)
         }
     }
 }

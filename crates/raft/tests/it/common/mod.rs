@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
-use keystead_raft::seams::{Clock, Store};
+use keystead_raft::traits::{Clock, Store};
 use keystead_raft::{Format, Node, NodeOptions, SnapshotStore, StartError, Timings};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, Tick, outcome};
@@ -124,7 +124,7 @@ pub fn access_key(number: u64) -> String {
 }
 
 /// The log index at which the account was created, if it was.
-pub fn created_at(view: &View, number: u64) -> Option<u64> {
+pub fn creation_index(view: &View, number: u64) -> Option<u64> {
     view.account(AccountId::from_number(number)?)?;
     let id = access_key(number).parse().unwrap();
     view.credential(&id).map(|credential| credential.version)
@@ -145,11 +145,11 @@ pub fn rows(view: &View) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 /// Rebuilds the state by applying the commands found in `view` to an empty View, one by one, at
 /// their original indexes.
-pub fn replayed(cluster: &TestCluster, view: &View) -> View {
+pub fn replay(cluster: &TestCluster, view: &View) -> View {
     let mut commands: Vec<(u64, Command)> = view
         .accounts()
         .map(|account| account.id.number())
-        .map(|number| (created_at(view, number).unwrap(), create_account(number)))
+        .map(|number| (creation_index(view, number).unwrap(), create_account(number)))
         .collect();
     commands.sort_by_key(|(index, _)| *index);
     let mut oracle = View::empty();
@@ -166,8 +166,8 @@ pub fn replayed(cluster: &TestCluster, view: &View) -> View {
 /// Checks that the state has all acknowledged commands, and equals their replay.
 pub fn check_state(cluster: &TestCluster, view: &View, acknowledged: &[(u64, u64)]) {
     for &(number, index) in acknowledged {
-        assert_eq!(created_at(view, number), Some(index), "acknowledged account {number}");
+        assert_eq!(creation_index(view, number), Some(index), "acknowledged account {number}");
         assert!(view.applied() >= index);
     }
-    assert_eq!(rows(view), rows(&replayed(cluster, view)));
+    assert_eq!(rows(view), rows(&replay(cluster, view)));
 }

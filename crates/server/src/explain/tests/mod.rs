@@ -37,13 +37,13 @@ fn simulated_request(world: &TestState, action: &str, dept: Option<&str>) -> pro
 }
 
 /// Computes who is allowed, and why, by calling the policy evaluator for each principal.
-struct Naive<'a> {
+struct NaiveExplainer<'a> {
     world: &'a TestState,
     action: &'static str,
     dept: Option<&'static str>,
 }
 
-impl Naive<'_> {
+impl NaiveExplainer<'_> {
     fn allowed_principals(&self) -> BTreeMap<String, String> {
         let mut able = BTreeMap::new();
         for principal in &self.world.principals {
@@ -128,8 +128,8 @@ async fn who_can_and_explain_match_the_evaluator() {
     for seed in 0..STATES {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
-        let (action, dept) = world::request(&mut rng);
-        let naive = Naive { world: &world, action, dept };
+        let (action, dept) = world::random_request(&mut rng);
+        let naive = NaiveExplainer { world: &world, action, dept };
         let explainer = Explainer { region: &region, view: &world.view };
         let asked = simulated_request(&world, action, dept);
 
@@ -173,7 +173,7 @@ async fn explain_lists_every_key_policy_statement_and_grant() {
     for seed in 0..100 {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
-        let (action, dept) = world::request(&mut rng);
+        let (action, dept) = world::random_request(&mut rng);
         let explainer = Explainer { region: &region, view: &world.view };
         let key = world.view.key(&world.key).unwrap();
         for principal in &world.principals {

@@ -84,16 +84,16 @@ impl TestState {
             }),
         }));
         for account in ACCOUNTS {
-            world.account(rng, account);
+            world.add_account(rng, account);
         }
-        world.key(rng);
+        world.add_key(rng);
         for number in 0..rng.below(4) {
-            world.grant(rng, u8::try_from(number).unwrap());
+            world.add_grant(rng, u8::try_from(number).unwrap());
         }
         world
     }
 
-    fn account(&mut self, rng: &mut Rng, account: u64) {
+    fn add_account(&mut self, rng: &mut Rng, account: u64) {
         let id = AccountId::from_number(account).unwrap();
         self.must_apply(Operation::CreateAccount(proto::CreateAccount {
             account,
@@ -117,11 +117,11 @@ impl TestState {
             let (path, name) = ("/".into(), name.to_owned());
             let group = proto::CreateGroup { group_id, account, path, name: name.clone() };
             self.must_apply(Operation::CreateGroup(group));
-            self.permissions(rng, EntityKind::Group, account, &name);
+            self.add_permissions(rng, EntityKind::Group, account, &name);
         }
         for (at, name) in USERS.into_iter().enumerate() {
             if rng.chance(70) {
-                self.user(rng, account, name, account + at as u64);
+                self.add_user(rng, account, name, account + at as u64);
             }
         }
         if account == ACCOUNTS[2] && rng.chance(30) {
@@ -132,7 +132,7 @@ impl TestState {
         }
     }
 
-    fn user(&mut self, rng: &mut Rng, account: u64, name: &str, number: u64) {
+    fn add_user(&mut self, rng: &mut Rng, account: u64, name: &str, number: u64) {
         let id = format!("AIDA{number:017}");
         let path = rng.pick(&["/", "/team/"]);
         let tags = [("team".to_owned(), rng.pick(&["red", "blue"]).to_owned())];
@@ -149,7 +149,7 @@ impl TestState {
             name: format!("{path}{name}").trim_start_matches('/').into(),
             id: id.into(),
         });
-        self.permissions(rng, EntityKind::User, account, name);
+        self.add_permissions(rng, EntityKind::User, account, name);
         for group in GROUPS {
             if rng.chance(30) {
                 let (user, group) = (name.into(), group.into());
@@ -159,7 +159,7 @@ impl TestState {
         }
     }
 
-    fn permissions(&mut self, rng: &mut Rng, kind: EntityKind, account: u64, name: &str) {
+    fn add_permissions(&mut self, rng: &mut Rng, kind: EntityKind, account: u64, name: &str) {
         let entity = Some(EntityRef { kind: kind.into(), account, name: name.into() });
         if rng.chance(30) {
             let (name, document) = ("mine".into(), identity_policy(rng));
@@ -172,7 +172,7 @@ impl TestState {
         }
     }
 
-    fn key(&mut self, rng: &mut Rng) {
+    fn add_key(&mut self, rng: &mut Rng) {
         let account = ACCOUNTS[0];
         self.must_apply(Operation::CreateKey(proto::CreateKey {
             key: self.key_ref(),
@@ -195,7 +195,7 @@ impl TestState {
         self.must_apply(Operation::CreateAlias(proto::CreateAlias { account, name, target }));
     }
 
-    fn grant(&mut self, rng: &mut Rng, number: u8) {
+    fn add_grant(&mut self, rng: &mut Rng, number: u8) {
         let mut names: Vec<_> = self.principals.iter().map(ToString::to_string).collect();
         names.push(SERVICE.into());
         let subset = rng.chance(30).then(|| {
@@ -270,7 +270,7 @@ impl TestState {
 }
 
 /// Returns a random action and a random value for the encryption context.
-pub(super) fn request(rng: &mut Rng) -> (&'static str, Option<&'static str>) {
+pub(super) fn random_request(rng: &mut Rng) -> (&'static str, Option<&'static str>) {
     (rng.pick(&ACTIONS), rng.pick(&[None, Some("finance"), Some("sales")]))
 }
 

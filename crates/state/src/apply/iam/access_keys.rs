@@ -4,7 +4,7 @@ use keystead_types::{AccessKeyId, AccountId, UserId};
 
 use super::{OpResult, account, done, entity, parse};
 use crate::apply::Refusal;
-use crate::apply::versions::SESSION_END_VERSION;
+use crate::apply::versions::SESSION_CUTOFF_VERSION;
 use crate::limits::ACCESS_KEYS_PER_OWNER;
 use crate::model::Credential;
 use crate::proto::outcome::Result as OutcomeResult;
@@ -41,7 +41,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAcces
         if !op.active {
             key.rights_removed_at = next.index();
             // Sessions contain `version`; changing it keeps them invalid after reactivation.
-            if next.view.cluster_version() >= SESSION_END_VERSION {
+            if next.view.cluster_version() >= SESSION_CUTOFF_VERSION {
                 key.version = next.index();
             }
         }

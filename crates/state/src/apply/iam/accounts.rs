@@ -3,7 +3,7 @@
 use keystead_types::UnixMillis;
 
 use super::{OpResult, account, done};
-use crate::apply::versions::SESSION_END_VERSION;
+use crate::apply::versions::SESSION_CUTOFF_VERSION;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
@@ -19,7 +19,7 @@ pub(crate) fn set_suspended(
             next.advance_clock(account.suspension_cutoff);
         } else {
             account.rights_removed_at = next.index();
-            if next.view.cluster_version() >= SESSION_END_VERSION {
+            if next.view.cluster_version() >= SESSION_CUTOFF_VERSION {
                 // Add 1 so that a session issued in this millisecond also ends.
                 account.suspension_cutoff = UnixMillis(next.view.clock.0.saturating_add(1));
             }

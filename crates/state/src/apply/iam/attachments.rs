@@ -2,7 +2,7 @@
 
 use super::entity::{self, PolicyHolder};
 use super::{OpResult, done};
-use crate::limits::ATTACHED_POLICIES;
+use crate::limits::MAX_ATTACHED_POLICIES;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
@@ -11,7 +11,7 @@ pub(crate) fn attach(next: &mut Transition<'_>, at: u64, op: &proto::AttachPolic
     let policy = entity::attachable_policy(next, at, holder.account().number(), &op.policy)?;
     let attached = &mut holder.permissions().attached;
     if attached.insert(policy) {
-        if attached.len() > ATTACHED_POLICIES {
+        if attached.len() > MAX_ATTACHED_POLICIES {
             return Err(Reason::AttachmentLimit.into());
         }
         holder.put(next);

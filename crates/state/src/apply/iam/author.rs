@@ -23,7 +23,7 @@ pub(in crate::apply) fn check_author(
     let user: Option<UserId> = unique_id(&command.user_id)?;
     let role: Option<RoleId> = unique_id(&command.role_id)?;
     check_credential(next, command, user)?;
-    check_service(next, command)?;
+    check_forwarding_service(next, command)?;
     for id in &command.session_policy_ids {
         check_policy(next, parse(id)?, at)?;
     }
@@ -77,7 +77,7 @@ fn check_credential(
 }
 
 /// Checks that the access key of the service that forwarded the request is still valid.
-fn check_service(next: &Transition<'_>, command: &Command) -> Result<(), Refusal> {
+fn check_forwarding_service(next: &Transition<'_>, command: &Command) -> Result<(), Refusal> {
     if command.via_access_key_id.is_empty() {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use keystead_types::{
 use super::{account, parse, refuse_stale};
 use crate::apply::Refusal;
 use crate::apply::versions::AWS_POLICY_VERSION;
-use crate::limits::{GROUP_INLINE_SIZE, ROLE_INLINE_SIZE, USER_INLINE_SIZE};
+use crate::limits::{MAX_GROUP_INLINE_CHARS, MAX_ROLE_INLINE_CHARS, MAX_USER_INLINE_CHARS};
 use crate::model::{Group, ManagedPolicy, OidcProvider, Permissions, Role, User};
 use crate::proto::{EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
@@ -138,9 +138,9 @@ impl PolicyHolder {
     /// Returns the maximum total size of the entity's inline policies.
     pub(super) fn inline_limit(&self) -> usize {
         match self {
-            Self::User(_) => USER_INLINE_SIZE,
-            Self::Group(_) => GROUP_INLINE_SIZE,
-            Self::Role(_) => ROLE_INLINE_SIZE,
+            Self::User(_) => MAX_USER_INLINE_CHARS,
+            Self::Group(_) => MAX_GROUP_INLINE_CHARS,
+            Self::Role(_) => MAX_ROLE_INLINE_CHARS,
         }
     }
 

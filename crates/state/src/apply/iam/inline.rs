@@ -20,7 +20,7 @@ pub(crate) fn put(next: &mut Transition<'_>, at: u64, op: &proto::PutInlinePolic
     if permissions.inline_size() + policy_size(&op.document) > limit {
         return Err(Reason::InlinePoliciesTooLong.into());
     }
-    permissions.inline.insert(name, next.policy(&op.document));
+    permissions.inline.insert(name, next.intern_text(&op.document));
     holder.put(next);
     Ok(done())
 }

@@ -26,8 +26,8 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
         return Err(Reason::ManagedPolicyLimit.into());
     }
     let (created, tags) =
-        (next.view.clock, tags::initial(next.view, EntityKind::ManagedPolicy, &op.tags)?);
-    let first = PolicyVersion { number: 1, policy: next.policy(&op.document), created };
+        (next.view.clock, tags::initial_tags(next.view, EntityKind::ManagedPolicy, &op.tags)?);
+    let first = PolicyVersion { number: 1, policy: next.intern_text(&op.document), created };
     let policy = ManagedPolicy {
         id,
         account,

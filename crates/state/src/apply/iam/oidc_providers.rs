@@ -23,14 +23,14 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) 
         return Err(Reason::OidcProviderLimit.into());
     }
     let mut client_ids = Vec::new();
-    op.client_ids.iter().try_for_each(|client_id| add(&mut client_ids, client_id))?;
+    op.client_ids.iter().try_for_each(|client_id| add_unique(&mut client_ids, client_id))?;
     let provider = OidcProvider {
         id,
         account,
         issuer,
         client_ids,
         thumbprints: op.thumbprints.clone(),
-        tags: tags::initial(next.view, EntityKind::OidcProvider, &op.tags)?,
+        tags: tags::initial_tags(next.view, EntityKind::OidcProvider, &op.tags)?,
         created: next.view.clock,
         rights_removed_at: 0,
     };
@@ -44,7 +44,7 @@ pub(crate) fn add_client_id(
     op: &proto::AddClientId,
 ) -> OpResult {
     let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
-    add(&mut provider.client_ids, &op.client_id)?;
+    add_unique(&mut provider.client_ids, &op.client_id)?;
     put_oidc_provider(next, provider);
     Ok(done())
 }
@@ -77,7 +77,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> 
     Ok(done())
 }
 
-fn add(client_ids: &mut Vec<String>, client_id: &str) -> Result<(), Reason> {
+fn add_unique(client_ids: &mut Vec<String>, client_id: &str) -> Result<(), Reason> {
     if client_id.is_empty() {
         return Err(Reason::Malformed);
     }

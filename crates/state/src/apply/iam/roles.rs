@@ -29,7 +29,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
     };
     let (max_session_seconds, tags) = (
         check_session_duration(op.max_session_seconds)?,
-        tags::initial(next.view, EntityKind::Role, &op.tags)?,
+        tags::initial_tags(next.view, EntityKind::Role, &op.tags)?,
     );
     let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
     let role = Role {
@@ -39,7 +39,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
         name,
         description: op.description.as_str().into(),
         max_session_seconds,
-        trust_policy: next.share_policy(trust_policy),
+        trust_policy: next.intern_policy(trust_policy),
         created: next.view.clock,
         tags,
         permissions: Permissions::default(),
@@ -70,7 +70,7 @@ pub(crate) fn put_trust_policy(
 ) -> OpResult {
     let mut role = entity::role(next, at, op.account, &op.role)?;
     let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
-    role.trust_policy = next.share_policy(trust_policy);
+    role.trust_policy = next.intern_policy(trust_policy);
     put_role(next, role);
     Ok(done())
 }

@@ -16,11 +16,11 @@ use crate::view::View;
 type Tags = BTreeMap<String, String>;
 
 pub(crate) fn tag(next: &mut Transition<'_>, at: u64, op: &proto::TagEntity) -> OpResult {
-    change(next, at, op.entity.as_ref(), |tags, case| add(tags, &op.tags, case))
+    change_tags(next, at, op.entity.as_ref(), |tags, case| add(tags, &op.tags, case))
 }
 
 pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity) -> OpResult {
-    change(next, at, op.entity.as_ref(), |tags, case| {
+    change_tags(next, at, op.entity.as_ref(), |tags, case| {
         op.tag_keys.iter().for_each(|name| remove(tags, name, case));
         Ok(())
     })
@@ -42,7 +42,7 @@ impl Case {
         }
     }
 
-    fn name(self, name: &str) -> Cow<'_, str> {
+    fn normalise(self, name: &str) -> Cow<'_, str> {
         match self {
             Self::Insensitive => name.to_ascii_lowercase().into(),
             Self::Sensitive => name.into(),
@@ -51,13 +51,13 @@ impl Case {
 }
 
 /// Validates and returns the tags of a new entity.
-pub(super) fn initial(view: &View, kind: EntityKind, tags: &Tags) -> Result<Tags, Reason> {
+pub(super) fn initial_tags(view: &View, kind: EntityKind, tags: &Tags) -> Result<Tags, Reason> {
     let mut all = Tags::new();
     add(&mut all, tags, Case::of(view, kind))?;
     Ok(all)
 }
 
-fn change(
+fn change_tags(
     next: &mut Transition<'_>,
     at: u64,
     entity: Option<&EntityRef>,
@@ -94,15 +94,15 @@ fn change(
 }
 
 fn add(tags: &mut Tags, new: &Tags, case: Case) -> Result<(), Reason> {
-    let names: BTreeSet<_> = new.keys().map(|name| case.name(name)).collect();
+    let names: BTreeSet<_> = new.keys().map(|name| case.normalise(name)).collect();
     if names.len() < new.len() {
         return Err(Reason::DuplicateTagKeys);
     }
-    tags.retain(|name, _| !names.contains(&case.name(name)));
+    tags.retain(|name, _| !names.contains(&case.normalise(name)));
     tags.extend(new.clone());
     if tags.len() > TAGS_PER_ENTITY { Err(Reason::EntityTagLimit) } else { Ok(()) }
 }
 
 fn remove(tags: &mut Tags, name: &str, case: Case) {
-    tags.retain(|other, _| case.name(other) != case.name(name));
+    tags.retain(|other, _| case.normalise(other) != case.normalise(name));
 }

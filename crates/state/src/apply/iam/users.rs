@@ -34,7 +34,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser)
         path,
         name,
         created: next.view.clock,
-        tags: tags::initial(next.view, EntityKind::User, &op.tags)?,
+        tags: tags::initial_tags(next.view, EntityKind::User, &op.tags)?,
         permissions: Permissions::default(),
         boundary,
         groups: BTreeSet::new(),

@@ -2,7 +2,7 @@
 
 use super::entity::{self, put_managed_policy};
 use super::{OpResult, done};
-use crate::limits::POLICY_VERSIONS;
+use crate::limits::MAX_POLICY_VERSIONS;
 use crate::model::PolicyVersion;
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -17,7 +17,7 @@ pub(crate) fn create(
         return Err(Reason::Malformed.into());
     }
     let mut policy = entity::managed_policy(next, at, op.account, &op.policy)?;
-    if policy.versions.len() >= POLICY_VERSIONS {
+    if policy.versions.len() >= MAX_POLICY_VERSIONS {
         return Err(Reason::PolicyVersionLimit.into());
     }
     // Version numbers are never reused, so a policy is limited to about four billion versions.
@@ -25,7 +25,7 @@ pub(crate) fn create(
     let created = next.view.clock;
     policy.latest_version = number;
     policy.updated = created;
-    policy.versions.push(PolicyVersion { number, policy: next.policy(&op.document), created });
+    policy.versions.push(PolicyVersion { number, policy: next.intern_text(&op.document), created });
     if op.set_as_default {
         policy.default_version = number;
         put_managed_policy(next, policy);

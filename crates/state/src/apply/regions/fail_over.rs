@@ -41,20 +41,20 @@ pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOve
 fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) -> bool {
     let mut new = key.clone();
     let tag = next.tag;
-    let Some(relatives) = new.multi_region.as_deref_mut() else { return false };
+    let Some(related) = new.multi_region.as_deref_mut() else { return false };
     // A replica that never received the shared properties has no key material.
-    if relatives.primary != *lost || relatives.revision == Revision::default() {
+    if related.primary != *lost || related.revision == Revision::default() {
         return false;
     }
-    relatives.revision = relatives.revision.after_failover(tag);
-    relatives.primary = own.clone();
-    (relatives.since, relatives.spreads, relatives.successor) = (None, None, None);
-    relatives.replicas.retain(|replica| replica.region != *own && replica.region != *lost);
+    related.revision = related.revision.after_failover(tag);
+    related.primary = own.clone();
+    (related.offer_revision, related.material_revision, related.successor) = (None, None, None);
+    related.replicas.retain(|replica| replica.region != *own && replica.region != *lost);
     // Reset the known revisions: the other replicas will report theirs.
     let holds = Some(Revision::default());
-    relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
-    relatives.replicas.push(Replica::offered(lost.clone(), relatives.revision));
-    let spreads = new.is_spreading();
+    related.replicas.iter_mut().for_each(|replica| replica.known_revision = holds);
+    related.replicas.push(Replica::offered(lost.clone(), related.revision));
+    let spreads = new.is_propagating();
     next.bump_revision(&mut new, spreads);
     new.update_deletion_state(next.view.clock);
     next.put_key(new);
@@ -65,22 +65,23 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
 /// Stops a primary from waiting for its replica in the lost Region.
 fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     let mut new = key.clone();
-    let Some(relatives) = new.multi_region.as_deref_mut() else { return };
-    let moves = relatives.successor.as_ref() == Some(lost);
+    let Some(related) = new.multi_region.as_deref_mut() else { return };
+    let moves = related.successor.as_ref() == Some(lost);
     // Nothing to do if the lost Region has not accepted the replica offer yet.
-    let Some(replica) = relatives.replica_mut(lost).filter(|replica| replica.holds.is_some())
+    let Some(replica) =
+        related.replica_mut(lost).filter(|replica| replica.known_revision.is_some())
     else {
         return;
     };
-    replica.holds = None;
+    replica.known_revision = None;
     if moves {
         cancel_take_over(&mut new, next.tag);
         next.notify_replicas(&new);
-    } else if !new.has_successor() {
+    } else if !new.awaits_take_over() {
         // After a takeover, stop waiting for the old primary, which may be in the lost Region.
-        new.end_update();
+        new.leave_updating();
     }
-    next.update_spreading(&mut new);
+    next.update_propagation(&mut new);
     next.put_key(new);
     enqueue_change(next, key.id, lost);
 }
@@ -88,7 +89,7 @@ fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
 /// Queues the key's shared properties, to be sent when the Region is reachable again.
 fn enqueue_change(next: &mut Transition<'_>, id: KeyId, region: &Region) {
     let key = next.key(&id);
-    if let Some(relatives) = key.as_deref().and_then(|key| key.multi_region.as_deref()) {
-        next.enqueue(region, id, transition::change_message(relatives));
+    if let Some(related) = key.as_deref().and_then(|key| key.multi_region.as_deref()) {
+        next.enqueue(region, id, transition::change_message(related));
     }
 }

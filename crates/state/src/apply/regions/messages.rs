@@ -39,12 +39,12 @@ pub(in crate::apply) fn receive(
             (stream.received, stream.received_tag) = (sequence, message.tag);
         }
         match &message.kind {
-            // Skip duplicates, except `Change`: it is filled in when sent, so a rolled-back peer
-            // may resend it with other contents. The greater revision then wins.
+            // Skip duplicates, except `Change`: it has the key's state when sent, so a rolled-back
+            // peer may resend it with other contents. The greater revision then wins.
             Some(kind) if is_known && !matches!(kind, Kind::Change(_)) => {}
             Some(Kind::AllTold(sync)) => {
-                stream.wanted = stream.wanted.filter(|wanted| sync.wanted != *wanted);
-                stream.joining &= stream.wanted.is_some();
+                stream.sync_request = stream.sync_request.filter(|wanted| sync.wanted != *wanted);
+                stream.joining &= stream.sync_request.is_some();
             }
             Some(kind) => {
                 apply_message(next, command, &region, &message.key_id, kind, &mut received)
@@ -85,7 +85,7 @@ fn apply_message(
                 received.synchronised.push(name.clone());
             }
             let replica = next.key(&id).filter(|key| was_primary && key.as_replica().is_some());
-            if replica.is_some_and(|key| key.multi_region.iter().any(|own| own.given_up.is_some()))
+            if replica.is_some_and(|key| key.multi_region.iter().any(|own| own.discarded.is_some()))
             {
                 received.given_up.push(name);
             }
@@ -96,9 +96,9 @@ fn apply_message(
                 received.refused.push(proto::RefusedReplica { key: Some(name), reason });
             }
         }
-        Kind::End(end) => replicas::handle_replica_end(next, from, id, end),
+        Kind::End(end) => replicas::handle_replica_deleted(next, from, id, end),
         Kind::Inquiry(inquiry) => shared::handle_inquiry(next, from, id, inquiry),
-        Kind::PrimaryEnd(end) => orphans::handle_primary_end(next, from, id, end),
+        Kind::PrimaryEnd(end) => orphans::handle_primary_missing(next, from, id, end),
         Kind::TakeOver(question) => {
             if take_over::handle_take_over(next, from, id, question) {
                 received.primaries.push(name);
@@ -153,17 +153,18 @@ pub(super) fn record_replica_revision(
 ) {
     let Some(key) = next.key(&id) else { return };
     let mut key = Key::clone(&key);
-    let Some(relatives) = key.multi_region.as_deref_mut() else { return };
-    let newest = relatives.revision;
-    let Some(replica) = relatives.replica_mut(region) else { return };
+    let Some(related) = key.multi_region.as_deref_mut() else { return };
+    let newest = related.revision;
+    let Some(replica) = related.replica_mut(region) else { return };
     // While its Region was declared lost, the replica was sent no changes.
-    let is_back = replica.holds.is_none() && next.view.cluster_version() >= FAILOVER_VERSION;
-    replica.holds = replica.holds.max(Some(revision));
+    let is_back =
+        replica.known_revision.is_none() && next.view.cluster_version() >= FAILOVER_VERSION;
+    replica.known_revision = replica.known_revision.max(Some(revision));
     if is_back && revision < newest {
-        let change = transition::change_message(relatives);
+        let change = transition::change_message(related);
         next.enqueue(region, id, change);
     }
-    next.update_spreading(&mut key);
+    next.update_propagation(&mut key);
     key.finish_take_over();
     next.put_key(key);
 }

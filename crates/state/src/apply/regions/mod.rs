@@ -54,12 +54,12 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
         return Ok(done());
     }
     next.put_region_peer(peer);
-    let first = RegionStream::first(stream);
+    let first = RegionStream::for_new_peer(stream);
     let joining = next.view.cluster_version() >= FAILOVER_VERSION;
     next.put_region_stream(
         &region,
         match joining {
-            true => RegionStream { wanted: Some(stream), joining, ..first },
+            true => RegionStream { sync_request: Some(stream), joining, ..first },
             false => first,
         },
     );
@@ -74,7 +74,9 @@ pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPee
     if next.view.region_peer(&region).is_none() {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    if next.view.cluster_version() < FAILOVER_VERSION && replicas::is_successor(next, &region) {
+    if next.view.cluster_version() < FAILOVER_VERSION
+        && replicas::is_take_over_target(next, &region)
+    {
         return Err(Reason::PrimaryMoving.into());
     }
     next.remove_region_peer(&region);

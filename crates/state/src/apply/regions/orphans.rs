@@ -10,7 +10,7 @@ use crate::transition::{self, Transition};
 
 /// Handles the report that the primary's Region has no such key. The key in the alphabetically
 /// first remaining Region becomes the primary. If that key is missing too, the step repeats.
-pub(super) fn handle_primary_end(
+pub(super) fn handle_primary_missing(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -33,21 +33,21 @@ pub(super) fn handle_primary_end(
 
     let mut new = Key::clone(&key);
     let tag = next.tag;
-    let Some(relatives) = new.multi_region.as_deref_mut() else { return };
-    relatives.revision = relatives.revision.first_after(1, tag);
-    relatives.primary = heir.clone();
-    relatives.replicas.retain(|replica| replica.region != *from && replica.region != heir);
+    let Some(related) = new.multi_region.as_deref_mut() else { return };
+    related.revision = related.revision.after_epochs(1, tag);
+    related.primary = heir.clone();
+    related.replicas.retain(|replica| replica.region != *from && replica.region != heir);
     if heir == own {
-        relatives.since = None;
+        related.offer_revision = None;
         // Reset the known revisions: the replicas will report theirs.
         let holds = Some(Revision::default());
-        relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
-        let spreads = new.is_spreading();
+        related.replicas.iter_mut().for_each(|replica| replica.known_revision = holds);
+        let spreads = new.is_propagating();
         next.bump_revision(&mut new, spreads);
         new.update_deletion_state(next.view.clock);
         next.put_key(new);
     } else {
-        let nomination = transition::change_message(relatives);
+        let nomination = transition::change_message(related);
         next.put_key(new);
         next.enqueue(&heir, id, nomination);
     }

@@ -8,7 +8,7 @@ use super::take_over::cancel_take_over;
 use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::apply::{OpResult, customer_key_unless_stale, done, policies};
-use crate::model::{FamilySecret, Key, MultiRegion, RefusedOffer, Replica, Revision};
+use crate::model::{Key, MultiRegion, RefusedOffer, RelatedSecret, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
@@ -26,9 +26,9 @@ pub(in crate::apply) fn replicate(
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     refuse_unusable(&key)?;
     let own = next.view.region().ok_or(Reason::NotInitialised)?;
-    let relatives = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
+    let related = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
     refuse_until_resynced(next, &key)?;
-    if region == *own || relatives.replica(&region).is_some() {
+    if region == *own || related.replica(&region).is_some() {
         return Err(Reason::ReplicaExists.into());
     }
     if next.view.region_peer(&region).is_none() {
@@ -39,11 +39,11 @@ pub(in crate::apply) fn replicate(
         let resource = KeyArn { region: region.clone(), account: key.account, id: key.id };
         policies::refuse_lockout(next.view, command, check, &resource, &policy)?;
     }
-    let since = relatives.revision.next(next.tag);
+    let since = related.revision.next(next.tag);
     let replica = Replica::offered(region.clone(), since);
-    key.multi_region.iter_mut().for_each(|relatives| {
-        relatives.refused.retain(|refused| refused.region != region);
-        relatives.replicas.push(replica.clone());
+    key.multi_region.iter_mut().for_each(|related| {
+        related.refused.retain(|refused| refused.region != region);
+        related.replicas.push(replica.clone());
     });
     let offer = proto::ReplicaOffer {
         since: Some(revision(since)),
@@ -70,7 +70,7 @@ pub(super) fn handle_offer(
 ) -> bool {
     let known = next.key(&id).filter(|key| matches_offer(key, from, offer));
     let new = match &known {
-        // The key exists, so one Region was rolled back. The revision in the reply shows which.
+        // A repeated offer means that a Region was rolled back. Our revision tells the sender which.
         Some(known) => Ok(Key::clone(known)),
         None => new_replica_key(next, Quotas::of(command), from, id, offer),
     };
@@ -93,11 +93,11 @@ pub(super) fn handle_offer(
 
 /// Returns whether `key` is the offered replica, or is related to the key that makes the offer.
 fn matches_offer(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
-    let Some(relatives) = key.multi_region.as_deref() else { return false };
+    let Some(related) = key.multi_region.as_deref() else { return false };
     let since = offer.since.map(read_revision);
-    let family = offer.shared.as_ref().and_then(|shared| FamilySecret::read(&shared.family));
-    (relatives.family.is_known() && family == Some(relatives.family))
-        || (relatives.primary == *from && relatives.since == since)
+    let family = offer.shared.as_ref().and_then(|shared| RelatedSecret::read(&shared.family));
+    (related.secret.is_set() && family == Some(related.secret))
+        || (related.primary == *from && related.offer_revision == since)
 }
 
 /// Builds a replica in the state `Creating`, which lasts until the shared properties arrive.
@@ -136,20 +136,20 @@ fn new_replica_key(
         created: next.view.clock,
         materials: Box::default(),
         current_material: None,
-        policy: next.share_policy(policy),
+        policy: next.intern_policy(policy),
         tags: offer.tags.clone(),
-        deletion: None,
+        deletion_at: None,
         pending_window_days: 0,
-        stored: None,
+        backing_key: None,
         multi_region: Some(Box::new(MultiRegion {
             primary: from.clone(),
             replicas: Vec::new(),
             revision: Revision::default(),
-            since: Some(offer.since.map(read_revision).unwrap_or_default()),
-            spreads: None,
+            offer_revision: Some(offer.since.map(read_revision).unwrap_or_default()),
+            material_revision: None,
             successor: None,
-            family: FamilySecret::read(&shared.family).ok_or(Reason::Malformed)?,
-            given_up: None,
+            secret: RelatedSecret::read(&shared.family).ok_or(Reason::Malformed)?,
+            discarded: None,
             refused: Vec::new(),
         })),
         rotation: None,
@@ -168,18 +168,18 @@ pub(super) fn handle_refusal(
     let Some(mut key) = primary_with_replica(next, from, id, since) else { return false };
     let at = next.view.clock;
     if next.view.cluster_version() >= FAILOVER_VERSION
-        && let Some(relatives) = key.multi_region.as_deref_mut()
+        && let Some(related) = key.multi_region.as_deref_mut()
     {
         // Store the refusal, because the caller may not have waited for the answer.
         let reason = Reason::try_from(reason).unwrap_or(Reason::Unspecified);
-        relatives.refused.push(RefusedOffer { region: from.clone(), reason, at });
+        related.refused.push(RefusedOffer { region: from.clone(), reason, at });
     }
     drop_replica(next, key, from);
     true
 }
 
 /// Handles the message that a peer's replica was deleted.
-pub(super) fn handle_replica_end(
+pub(super) fn handle_replica_deleted(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -200,25 +200,25 @@ fn primary_with_replica(
     let since = since.map(read_revision)?;
     let key = next.key(&id)?;
     let replica = key.as_primary()?.replica(from)?;
-    (replica.since == since).then(|| Key::clone(&key))
+    (replica.offer_revision == since).then(|| Key::clone(&key))
 }
 
 fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
-    let Some(relatives) = key.multi_region.as_deref_mut() else { return };
-    relatives.replicas.retain(|replica| replica.region != *region);
-    if relatives.successor.as_ref() == Some(region) {
+    let Some(related) = key.multi_region.as_deref_mut() else { return };
+    related.replicas.retain(|replica| replica.region != *region);
+    if related.successor.as_ref() == Some(region) {
         // The replica that was to become the primary is gone, and cannot answer the takeover.
         cancel_take_over(&mut key, next.tag);
         next.notify_replicas(&key);
     }
     key.update_deletion_state(next.view.clock);
-    next.update_spreading(&mut key);
+    next.update_propagation(&mut key);
     key.finish_take_over();
     next.put_key(key);
 }
 
 /// Returns whether any primary here is waiting for `region` to take over.
-pub(super) fn is_successor(next: &Transition<'_>, region: &Region) -> bool {
+pub(super) fn is_take_over_target(next: &Transition<'_>, region: &Region) -> bool {
     next.view.multi_region_keys().filter_map(|id| next.view.key(&id)).any(|key| {
         key.as_primary().is_some_and(|primary| primary.successor.as_ref() == Some(region))
     })
@@ -229,11 +229,11 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let Some(key) = next.key(&id) else { continue };
-        let Some(replica) = key.as_primary().and_then(|relatives| relatives.replica(region)) else {
+        let Some(replica) = key.as_primary().and_then(|related| related.replica(region)) else {
             continue;
         };
         let mut new = Key::clone(&key);
-        if replica.holds.is_none() {
+        if replica.known_revision.is_none() {
             drop_replica(next, new, region);
             continue;
         }
@@ -241,10 +241,10 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
             cancel_take_over(&mut new, next.tag);
             next.notify_replicas(&new);
         }
-        next.update_spreading(&mut new);
-        if !new.has_successor() {
+        next.update_propagation(&mut new);
+        if !new.awaits_take_over() {
             // After a takeover, stop waiting for the old primary, which may be in this peer.
-            new.end_update();
+            new.leave_updating();
         }
         if new != *key {
             next.put_key(new);
@@ -254,7 +254,7 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
 
 /// Notifies the primary that this replica was deleted.
 pub(in crate::apply) fn notify_replica_deleted(next: &mut Transition<'_>, key: &Key) {
-    let Some(relatives) = key.as_replica() else { return };
-    let since = relatives.since.map(revision);
-    next.enqueue(&relatives.primary.clone(), key.id, Kind::End(proto::ReplicaEnd { since }));
+    let Some(related) = key.as_replica() else { return };
+    let since = related.offer_revision.map(revision);
+    next.enqueue(&related.primary.clone(), key.id, Kind::End(proto::ReplicaEnd { since }));
 }

@@ -27,7 +27,7 @@ pub(in crate::apply) fn resynchronise(
         // Not a rollback: the peer was reconnected, and still has streams from the old connection.
         restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
-            next.put_region_stream(&region, RegionStream { wanted: Some(wanted), ..stream });
+            next.put_region_stream(&region, RegionStream { sync_request: Some(wanted), ..stream });
         }
         enqueue_inquiries(next, &region);
     } else if next.view.is_rolled_back(&region, &peer) {
@@ -36,16 +36,16 @@ pub(in crate::apply) fn resynchronise(
         let all: Vec<Region> = next.view.region_peers().map(|peer| peer.region.clone()).collect();
         for region in &all {
             let Some(stream) = next.view.region_stream(region).copied() else { continue };
-            let asks = RegionStream { wanted: Some(wanted), joining: false, ..stream };
+            let asks = RegionStream { sync_request: Some(wanted), joining: false, ..stream };
             next.put_region_stream(region, asks);
             enqueue_inquiries(next, region);
         }
     }
     let Some(stream) = next.view.region_stream(&region).copied() else { return Ok(done()) };
     if peer.needs_full_sync(&stream) {
-        next.put_region_stream(&region, RegionStream { answered: peer.wanted, ..stream });
+        next.put_region_stream(&region, RegionStream { answered: peer.sync_request, ..stream });
         enqueue_full_sync(next, &region);
-        let wanted = peer.wanted.map(Vec::from).unwrap_or_default();
+        let wanted = peer.sync_request.map(Vec::from).unwrap_or_default();
         next.enqueue_control(&region, Kind::AllTold(proto::AllTold { wanted }));
     }
     Ok(done())
@@ -81,9 +81,9 @@ fn enqueue_inquiries(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let key = next.key(&id);
-        let relatives = key.as_deref().and_then(|key| key.multi_region.as_deref());
-        let unrelated = relatives.filter(|relatives| !relatives.is_related(region));
-        if let Some(proof) = unrelated.and_then(|relatives| relatives.family.proof(id, &own)) {
+        let related = key.as_deref().and_then(|key| key.multi_region.as_deref());
+        let unrelated = related.filter(|related| !related.is_related(region));
+        if let Some(proof) = unrelated.and_then(|related| related.secret.proof(id, &own)) {
             next.enqueue(region, id, Kind::Inquiry(proto::RelativeInquiry { proof: proof.into() }));
         }
     }
@@ -109,9 +109,9 @@ pub(super) fn enqueue_full_sync(next: &mut Transition<'_>, region: &Region) {
 
 /// Returns the message that brings the related key in `region` up to date, if there is such a key.
 fn sync_message(next: &Transition<'_>, key: &Key, region: &Region) -> Option<Kind> {
-    let relatives = key.multi_region.as_deref().filter(|relatives| relatives.is_related(region))?;
-    Some(match relatives.successor.as_ref() == Some(region) {
-        true => take_over_request(relatives, region, next.tag),
-        false => transition::change_message(relatives),
+    let related = key.multi_region.as_deref().filter(|related| related.is_related(region))?;
+    Some(match related.successor.as_ref() == Some(region) {
+        true => take_over_request(related, region, next.tag),
+        false => transition::change_message(related),
     })
 }

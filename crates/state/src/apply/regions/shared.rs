@@ -5,7 +5,7 @@ use keystead_types::{KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin, Reg
 
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::model::{
-    FamilySecret, GivenUp, Key, Material, MaterialState, MultiRegion, Replica, Revision,
+    DiscardedChanges, Key, Material, MaterialState, MultiRegion, RelatedSecret, Replica, Revision,
 };
 use crate::proto::region_message::Kind;
 use crate::proto::{self, SharedKeyRecord};
@@ -26,28 +26,28 @@ pub(super) fn handle_change(
     else {
         return;
     };
-    let Some(relatives) = key.multi_region.as_deref() else { return };
+    let Some(related) = key.multi_region.as_deref() else { return };
     // The sender's description of itself, if it is a replica.
     let replica = change.since.map(|since| Replica {
         region: from.clone(),
-        since: read_revision(since),
-        holds: Some(received.revision),
+        offer_revision: read_revision(since),
+        known_revision: Some(received.revision),
         imported: records::read_material_id(&change.imported),
     });
-    if received.revision > relatives.revision && received.is_complete(&key) {
+    if received.revision > related.revision && received.includes_material(&key) {
         match received.primary == own {
             true => become_primary(next, &key, replica, &received),
-            false => become_replica(next, &own, &key, relatives, &received),
+            false => become_replica(next, &own, &key, related, &received),
         }
     } else if key.as_primary().is_some() {
         answer_as_primary(next, from, &key, replica, &received);
-    } else if received.revision != relatives.revision {
-        next.enqueue(from, id, transition::change_message(relatives));
-    } else if relatives.revision == Revision::default() {
+    } else if received.revision != related.revision {
+        next.enqueue(from, id, transition::change_message(related));
+    } else if related.revision == Revision::default() {
         // Neither key has a revision. The local key may be a rolled-back primary: note the sender.
         let mut new = Key::clone(&key);
-        if let Some(relatives) = new.multi_region.as_deref_mut() {
-            record_replica(relatives, replica);
+        if let Some(related) = new.multi_region.as_deref_mut() {
+            record_replica(related, replica);
         }
         next.put_key(new);
     }
@@ -61,9 +61,9 @@ pub(super) fn handle_inquiry(
     inquiry: &proto::RelativeInquiry,
 ) {
     let Some(key) = next.key(&id) else { return };
-    let Some(relatives) = key.multi_region.as_deref() else { return };
-    if relatives.family.proof(id, from).is_some_and(|proof| proof[..] == inquiry.proof[..]) {
-        next.enqueue(from, id, transition::change_message(relatives));
+    let Some(related) = key.multi_region.as_deref() else { return };
+    if related.secret.proof(id, from).is_some_and(|proof| proof[..] == inquiry.proof[..]) {
+        next.enqueue(from, id, transition::change_message(related));
     }
 }
 
@@ -97,21 +97,21 @@ fn become_primary(
 ) {
     let mut new = key.clone();
     received.apply_to(&mut new);
-    let Some(relatives) = new.multi_region.as_deref_mut() else { return };
+    let Some(related) = new.multi_region.as_deref_mut() else { return };
     // Keep the replicas that are known here; a deleted one will be reported by its Region.
-    let follows = |own: &&Replica| key.as_primary().is_some() || own.holds.is_some();
+    let follows = |own: &&Replica| key.as_primary().is_some() || own.known_revision.is_some();
     let is_received = |own: &&Replica| received.replicas.iter().any(|one| one.region == own.region);
-    let others = relatives.replicas.iter().filter(follows).filter(|own| !is_received(own));
+    let others = related.replicas.iter().filter(follows).filter(|own| !is_received(own));
     let all = received.replicas.iter().chain(others);
     let holds = Some(Revision::default());
-    relatives.replicas = all.map(|one| Replica { holds, ..one.clone() }).collect();
-    relatives.primary.clone_from(&received.primary);
-    relatives.revision = received.revision;
-    (relatives.since, relatives.spreads, relatives.successor) = (None, None, None);
-    record_replica(relatives, replica);
-    new.end_update();
+    related.replicas = all.map(|one| Replica { known_revision: holds, ..one.clone() }).collect();
+    related.primary.clone_from(&received.primary);
+    related.revision = received.revision;
+    (related.offer_revision, related.material_revision, related.successor) = (None, None, None);
+    record_replica(related, replica);
+    new.leave_updating();
     update_key_state(next, &mut new);
-    let spreads = new.is_spreading();
+    let spreads = new.is_propagating();
     next.bump_revision(&mut new, spreads);
     next.put_key(new);
 }
@@ -127,22 +127,25 @@ fn become_replica(
     let mut new = key.clone();
     let lacks = received.apply_to(&mut new);
     let known = received.replicas.iter().find(|replica| replica.region == *own);
-    let since = known.map(|known| known.since).or(before.since).unwrap_or(received.revision);
-    let relatives = MultiRegion {
+    let since = known
+        .map(|known| known.offer_revision)
+        .or(before.offer_revision)
+        .unwrap_or(received.revision);
+    let related = MultiRegion {
         primary: received.primary.clone(),
         replicas: received.replicas.clone(),
         revision: received.revision,
-        since: Some(since),
-        spreads: None,
+        offer_revision: Some(since),
+        material_revision: None,
         successor: None,
-        family: before.family,
-        given_up: discarded_changes(next, key, before, received)
-            .or_else(|| before.given_up.clone()),
+        secret: before.secret,
+        discarded: discarded_changes(next, key, before, received)
+            .or_else(|| before.discarded.clone()),
         refused: Vec::new(),
     };
-    let change = transition::change_message(&relatives);
-    new.multi_region = Some(Box::new(relatives));
-    new.end_update();
+    let change = transition::change_message(&related);
+    new.multi_region = Some(Box::new(related));
+    new.leave_updating();
     update_key_state(next, &mut new);
     next.put_key(new);
     // After a failover, the new primary may not know that this replica exists.
@@ -151,7 +154,7 @@ fn become_replica(
     if lacks || known.is_none() || primary_changed {
         next.enqueue(&received.primary, key.id, change.clone());
     }
-    if before.since.is_none() {
+    if before.offer_revision.is_none() {
         // This key was the primary, and its replicas may not know the new one.
         for replica in before.replicas.iter().filter(|replica| replica.region != received.primary) {
             next.enqueue(&replica.region, key.id, change.clone());
@@ -165,12 +168,12 @@ fn discarded_changes(
     key: &Key,
     before: &MultiRegion,
     received: &ReceivedProperties<'_>,
-) -> Option<Box<GivenUp>> {
+) -> Option<Box<DiscardedChanges>> {
     // The other Region may fail over while members here still run a release without failover.
     if next.view.cluster_version() < FAILOVER_VERSION {
         return None;
     }
-    if before.since.is_some() || !received.revision.has_failed_over_from(before.revision) {
+    if before.offer_revision.is_some() || !received.revision.has_failed_over_from(before.revision) {
         return None;
     }
     let is_received = |own: &&Material| received.materials.iter().any(|one| one.id == own.id);
@@ -182,8 +185,8 @@ fn discarded_changes(
     let is_relative = |region: &&Region| {
         received.primary == **region || received.replicas.iter().any(|one| one.region == **region)
     };
-    let nothing = GivenUp::empty(received.primary.clone(), next.view.clock);
-    let given_up = GivenUp {
+    let nothing = DiscardedChanges::empty(received.primary.clone(), next.view.clock);
+    let given_up = DiscardedChanges {
         materials: permanent.filter(|own| !is_received(own)).map(|own| own.id).collect(),
         period_days: (own != new).then_some(own),
         replicas: replicas.filter(|region| !is_relative(region)).cloned().collect(),
@@ -202,16 +205,16 @@ fn answer_as_primary(
     received: &ReceivedProperties<'_>,
 ) {
     let mut new = key.clone();
-    let added = received.add_missing_to(&mut new);
-    let Some(relatives) = new.multi_region.as_deref_mut() else { return };
+    let added = received.add_missing_material(&mut new);
+    let Some(related) = new.multi_region.as_deref_mut() else { return };
     if !added.is_empty() && next.view.cluster_version() >= FAILOVER_VERSION {
         // A former or unknown primary rotated to this key material. Record the conflict.
-        let nothing = || Box::new(GivenUp::empty(from.clone(), next.view.clock));
-        relatives.given_up.get_or_insert_with(nothing).materials.extend(added);
+        let nothing = || Box::new(DiscardedChanges::empty(from.clone(), next.view.clock));
+        related.discarded.get_or_insert_with(nothing).materials.extend(added);
     }
-    record_replica(relatives, replica);
-    let (before, change) = (relatives.revision, transition::change_message(relatives));
-    next.update_spreading(&mut new);
+    record_replica(related, replica);
+    let (before, change) = (related.revision, transition::change_message(related));
+    next.update_propagation(&mut new);
     new.finish_take_over();
     update_key_state(next, &mut new);
     next.put_key(new);
@@ -223,13 +226,18 @@ fn answer_as_primary(
 }
 
 /// Records the sender's replica, if it has one, and the revision that it holds.
-fn record_replica(relatives: &mut MultiRegion, replica: Option<Replica>) {
+fn record_replica(related: &mut MultiRegion, replica: Option<Replica>) {
     let Some(replica) = replica else { return };
-    let (region, since) = (&replica.region, replica.since);
-    relatives.replicas.retain(|known| known.region != *region || known.since == since);
-    match relatives.replica_mut(region) {
-        Some(known) => *known = Replica { holds: known.holds.max(replica.holds), ..replica },
-        None => relatives.replicas.push(replica),
+    let (region, since) = (&replica.region, replica.offer_revision);
+    related.replicas.retain(|known| known.region != *region || known.offer_revision == since);
+    match related.replica_mut(region) {
+        Some(known) => {
+            *known = Replica {
+                known_revision: known.known_revision.max(replica.known_revision),
+                ..replica
+            }
+        }
+        None => related.replicas.push(replica),
     }
 }
 
@@ -277,8 +285,8 @@ impl<'a> ReceivedProperties<'a> {
     /// Returns whether these properties can belong to `key`: spec, usage, origin and family secret
     /// must match. Without a secret, the sender must also be known to have a related key.
     pub(super) fn matches_key(&self, key: &Key, from: &Region) -> bool {
-        let Some(relatives) = key.multi_region.as_deref() else { return false };
-        let is_trusted = relatives.family.is_known() || relatives.is_related(from);
+        let Some(related) = key.multi_region.as_deref() else { return false };
+        let is_trusted = related.secret.is_set() || related.is_related(from);
         let kind = (
             code(self.shared.spec, KeySpec::from_code),
             code(self.shared.usage, KeyUsage::from_code),
@@ -286,13 +294,13 @@ impl<'a> ReceivedProperties<'a> {
         );
         let current = self.shared.current_material.and_then(|at| usize::try_from(at).ok());
         is_trusted
-            && FamilySecret::read(&self.shared.family) == Some(relatives.family)
+            && RelatedSecret::read(&self.shared.family) == Some(related.secret)
             && kind == (Some(key.spec), Some(key.usage), Some(key.origin))
             && current.is_none_or(|at| at < self.materials.len())
     }
 
     /// Returns whether the message includes all key material. Imported key material is never sent.
-    pub(super) fn is_complete(&self, key: &Key) -> bool {
+    pub(super) fn includes_material(&self, key: &Key) -> bool {
         key.origin == Origin::External || self.materials.iter().all(Material::is_present)
     }
 
@@ -322,17 +330,17 @@ impl<'a> ReceivedProperties<'a> {
             Some(own) => {
                 Material { state: received.state, rotation: received.rotation, ..own.clone() }
             }
-            None => placeholder(received.clone()),
+            None => unimported_material(received.clone()),
         }
     }
 
     /// Adds received key material that `key` lacks, as ciphertexts may need it. Returns the ids.
-    fn add_missing_to(&self, key: &mut Key) -> Vec<MaterialId> {
+    fn add_missing_material(&self, key: &mut Key) -> Vec<MaterialId> {
         let is_known = |received: &Material| key.materials.iter().any(|own| own.id == received.id);
         let missing =
             self.materials.iter().filter(|received| received.is_permanent() && !is_known(received));
         let missing: Vec<_> = match key.origin {
-            Origin::External => missing.cloned().map(placeholder).collect(),
+            Origin::External => missing.cloned().map(unimported_material).collect(),
             _ => missing.filter(|received| received.is_present()).cloned().collect(),
         };
         let added = missing.iter().map(|material| material.id).collect();
@@ -349,7 +357,7 @@ fn into_non_current(material: Material) -> Material {
 }
 
 /// Returns the entry for key material that was imported in another Region, but not in this one.
-fn placeholder(material: Material) -> Material {
+fn unimported_material(material: Material) -> Material {
     let (wrapped, expires, description) = Default::default();
     Material { wrapped, expires, description, ..material }
 }

@@ -21,23 +21,23 @@ pub(in crate::apply) fn update_primary(
 ) -> OpResult {
     let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
-    let relatives = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
-    if relatives.successor.as_ref() == Some(&region) {
+    let related = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
+    if related.successor.as_ref() == Some(&region) {
         return Ok(done());
     }
     refuse_unusable(&key)?;
     refuse_until_resynced(next, &key)?;
-    relatives.replica(&region).ok_or(Reason::ReplicaNotFound)?;
+    related.replica(&region).ok_or(Reason::ReplicaNotFound)?;
     // A replica that is still being created would not accept a new primary.
-    if relatives.replicas.iter().any(Replica::is_creating) {
+    if related.replicas.iter().any(Replica::is_creating) {
         return Err(Reason::KeyCreating.into());
     }
     if next.view.region_peer(&region).is_none() {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    let question = take_over_request(relatives, &region, next.tag);
+    let question = take_over_request(related, &region, next.tag);
     key.state = KeyState::Updating;
-    key.multi_region.iter_mut().for_each(|relatives| relatives.successor = Some(region.clone()));
+    key.multi_region.iter_mut().for_each(|related| related.successor = Some(region.clone()));
     let id = key.id;
     next.put_key(key);
     next.enqueue(&region, id, question);
@@ -45,14 +45,14 @@ pub(in crate::apply) fn update_primary(
 }
 
 /// Builds the takeover request that a primary sends to the replica that is to succeed it.
-pub(super) fn take_over_request(relatives: &MultiRegion, successor: &Region, tag: u64) -> Kind {
-    let since = relatives.revision.first_after(1, tag);
+pub(super) fn take_over_request(related: &MultiRegion, successor: &Region, tag: u64) -> Kind {
+    let since = related.revision.after_epochs(1, tag);
     let holds = Some(revision(Revision::default()));
-    let old = Replica::offered(relatives.primary.clone(), since);
+    let old = Replica::offered(related.primary.clone(), since);
     let old = proto::ReplicaRecord { holds, ..shared_replica_record(&old) };
-    let others = relatives.replicas.iter().filter(|replica| replica.region != *successor);
+    let others = related.replicas.iter().filter(|replica| replica.region != *successor);
     let others = others.map(|replica| proto::ReplicaRecord {
-        holds: replica.holds.map(revision),
+        holds: replica.known_revision.map(revision),
         ..shared_replica_record(replica)
     });
     let replicas = others.chain([old]).collect();
@@ -68,16 +68,16 @@ pub(super) fn handle_take_over(
 ) -> bool {
     let Some(first) = op.revision.map(read_revision) else { return false };
     let key = next.key(&id);
-    let relatives = key.as_deref().and_then(|key| key.multi_region.as_deref());
-    if let Some(relatives) = relatives.filter(|own| own.revision.epoch >= first.epoch) {
+    let related = key.as_deref().and_then(|key| key.multi_region.as_deref());
+    if let Some(related) = related.filter(|own| own.revision.epoch >= first.epoch) {
         // A duplicate request: the sender missed the answer, so send the current revision.
-        if relatives.is_related(from) {
-            next.enqueue(from, id, transition::change_message(relatives));
+        if related.is_related(from) {
+            next.enqueue(from, id, transition::change_message(related));
         }
         return false;
     }
     if let Some(mut key) = key.and_then(|key| promoted_key(next, from, &key, first, op)) {
-        let spreads = key.is_spreading();
+        let spreads = key.is_propagating();
         next.bump_revision(&mut key, spreads);
         next.put_key(key);
         return true;
@@ -95,12 +95,12 @@ fn promoted_key(
     first: Revision,
     op: &proto::TakeOver,
 ) -> Option<Key> {
-    let relatives = key.as_replica()?;
-    if relatives.primary != *from || key.state != KeyState::Enabled {
+    let related = key.as_replica()?;
+    if related.primary != *from || key.state != KeyState::Enabled {
         return None;
     }
     let received = ReceivedProperties::read(op.shared.as_ref()?)?;
-    if !received.matches_key(key, from) || !received.is_complete(key) {
+    if !received.matches_key(key, from) || !received.includes_material(key) {
         return None;
     }
     let replicas: Vec<_> = op.replicas.iter().map(read_replica).collect::<Option<_>>()?;
@@ -115,11 +115,11 @@ fn promoted_key(
         primary: next.view.region()?.clone(),
         replicas,
         revision: first,
-        since: None,
-        spreads: None,
+        offer_revision: None,
+        material_revision: None,
         successor: None,
-        family: relatives.family,
-        given_up: None,
+        secret: related.secret,
+        discarded: None,
         refused: Vec::new(),
     }));
     Some(new)
@@ -137,23 +137,23 @@ pub(super) fn handle_refusal(
     let Some(key) = next.key(&id) else { return };
     let mut key = Key::clone(&key);
     let tag = next.tag;
-    let Some(relatives) = key.multi_region.as_deref_mut() else { return };
-    let asked = relatives.revision.first_after(1, refused.tag);
-    if relatives.successor.as_ref() != Some(from) || refused != asked {
+    let Some(related) = key.multi_region.as_deref_mut() else { return };
+    let asked = related.revision.after_epochs(1, refused.tag);
+    if related.successor.as_ref() != Some(from) || refused != asked {
         return;
     }
-    relatives.successor = None;
-    relatives.revision = asked.first_after(1, tag);
-    key.end_update();
+    related.successor = None;
+    related.revision = asked.after_epochs(1, tag);
+    key.leave_updating();
     next.notify_replicas(&key);
     next.put_key(key);
 }
 
 /// Cancels a takeover: the key stays the primary, whatever its successor answers.
 pub(super) fn cancel_take_over(key: &mut Key, tag: u64) {
-    if let Some(relatives) = key.multi_region.as_deref_mut() {
-        relatives.successor = None;
-        relatives.revision = relatives.revision.first_after(2, tag);
+    if let Some(related) = key.multi_region.as_deref_mut() {
+        related.successor = None;
+        related.revision = related.revision.after_epochs(2, tag);
     }
-    key.end_update();
+    key.leave_updating();
 }

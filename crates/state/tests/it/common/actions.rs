@@ -40,9 +40,9 @@ pub enum Action {
     CreateManagedKey(u64, &'static str, u8),
     Enable(u8),
     Disable(u8),
-    Describe(u8, String),
-    Schedule(u8, u32),
-    Cancel(u8),
+    SetDescription(u8, String),
+    ScheduleDeletion(u8, u32),
+    CancelDeletion(u8),
     DeleteDue(Vec<u8>),
     CreateAlias(u64, &'static str, u8),
     UpdateAlias(u64, &'static str, u8),
@@ -54,7 +54,7 @@ pub enum Action {
     Rotate(u8, u8),
     RotateDue(Vec<(u8, u8)>),
     /// The key, time and operation of each use.
-    Uses(Vec<(u8, u64, u32)>),
+    RecordUses(Vec<(u8, u64, u32)>),
     /// An IAM operation. IAM has a separate model.
     Iam(Box<Operation>),
     Tick,
@@ -111,9 +111,9 @@ impl Action {
             }
             Self::Enable(key) => enable(*key),
             Self::Disable(key) => disable(*key),
-            Self::Describe(key, text) => describe(*key, text),
-            Self::Schedule(key, days) => schedule(*key, *days),
-            Self::Cancel(key) => cancel(*key),
+            Self::SetDescription(key, text) => set_description(*key, text),
+            Self::ScheduleDeletion(key, days) => schedule_deletion(*key, *days),
+            Self::CancelDeletion(key) => cancel_deletion(*key),
             Self::DeleteDue(keys) => delete_due(keys),
             Self::CreateAlias(account, name, key) => create_alias(*account, name, *key),
             Self::UpdateAlias(account, name, key) => update_alias(*account, name, *key),
@@ -129,7 +129,7 @@ impl Action {
             Self::DisableRotation(key) => disable_rotation(*key),
             Self::Rotate(key, number) => rotate(*key, *number),
             Self::RotateDue(keys) => rotate_due(keys),
-            Self::Uses(uses) => {
+            Self::RecordUses(uses) => {
                 let uses =
                     uses.iter().map(|&(key, at, operation)| key_use_record(key, at, operation));
                 record_uses(uses.collect())
@@ -217,9 +217,9 @@ fn action() -> impl Strategy<Value = Action> {
             .prop_map(|(a, n, k)| Action::CreateManagedKey(a, n, k)),
         2 => key().prop_map(Action::Enable),
         2 => key().prop_map(Action::Disable),
-        1 => (key(), "[a-c]{0,2}").prop_map(|(key, text)| Action::Describe(key, text)),
-        3 => (key(), days).prop_map(|(key, days)| Action::Schedule(key, days)),
-        2 => key().prop_map(Action::Cancel),
+        1 => (key(), "[a-c]{0,2}").prop_map(|(key, text)| Action::SetDescription(key, text)),
+        3 => (key(), days).prop_map(|(key, days)| Action::ScheduleDeletion(key, days)),
+        2 => key().prop_map(Action::CancelDeletion),
         3 => proptest::collection::vec(key(), 0..6).prop_map(Action::DeleteDue),
         5 => (owner(), name(), key()).prop_map(|(a, n, k)| Action::CreateAlias(a, n, k)),
         4 => (owner(), name(), key()).prop_map(|(a, n, k)| Action::UpdateAlias(a, n, k)),
@@ -232,14 +232,14 @@ fn action() -> impl Strategy<Value = Action> {
         1 => key().prop_map(Action::DisableRotation),
         3 => (key(), 0..MATERIAL_COUNT).prop_map(|(key, number)| Action::Rotate(key, number)),
         3 => proptest::collection::vec((key(), 0..MATERIAL_COUNT), 0..6).prop_map(Action::RotateDue),
-        2 => proptest::collection::vec(key_use(), 0..4).prop_map(Action::Uses),
+        2 => proptest::collection::vec(key_use(), 0..4).prop_map(Action::RecordUses),
         1 => Just(Action::Tick),
     ]
 }
 
 /// Generates a key use, whose time may be in the future.
 fn key_use() -> impl Strategy<Value = (u8, u64, u32)> {
-    (0..KEY_COUNT, START..START + 10 * DAY, 1..15_u32)
+    (0..KEY_COUNT, START_MS..START_MS + 10 * DAY, 1..15_u32)
 }
 
 fn new_key() -> impl Strategy<Value = NewKey> {

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{self, Reason};
-use keystead_state::{Command, ROW_KEYS, RowChange, View, apply};
+use keystead_state::{Command, ROW_TAGS, RowChange, View, apply};
 use keystead_types::{AccountId, AliasName, KeyId, KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 
 /// The time when the Region was initialised.
-pub const START: u64 = 1_700_000_000_000;
+pub const START_MS: u64 = 1_700_000_000_000;
 pub const MINUTE: u64 = 60 * 1000;
 pub const DAY: u64 = 24 * 60 * MINUTE;
 /// The two accounts that every initialised replica has, each with one access key.
@@ -21,9 +21,9 @@ pub const ACCOUNTS: [u64; 2] = [111_122_223_333, 444_455_556_666];
 pub const ACCESS_KEYS: [&str; 2] = ["ACCESS0", "ACCESS1"];
 
 /// The row tag of request chunks, each of which covers 64 log entries.
-pub const REQUEST_CHUNK: u8 = 0x19;
+pub const REQUEST_CHUNK_TAG: u8 = 0x19;
 /// The row tag of the records of lost key material.
-pub const LOST_MATERIAL: u8 = 0x25;
+pub const LOST_MATERIAL_TAG: u8 = 0x25;
 
 /// Builds a command of version 1 that was authorised at log index 0.
 pub fn command(time_ms: u64, operation: Operation) -> Command {
@@ -98,7 +98,7 @@ pub fn initialise() -> Operation {
         domain_key: Some(proto::DomainKeyRecord {
             epoch: 1,
             wrapped: vec![3; 64],
-            created_ms: START,
+            created_ms: START_MS,
             index: 0,
         }),
     })
@@ -162,16 +162,16 @@ pub fn disable(key: u8) -> Operation {
     Operation::DisableKey(proto::DisableKey { key: key_ref(key) })
 }
 
-pub fn describe(key: u8, description: &str) -> Operation {
+pub fn set_description(key: u8, description: &str) -> Operation {
     let description = description.into();
     Operation::UpdateKeyDescription(proto::UpdateKeyDescription { key: key_ref(key), description })
 }
 
-pub fn schedule(key: u8, window_days: u32) -> Operation {
+pub fn schedule_deletion(key: u8, window_days: u32) -> Operation {
     Operation::ScheduleKeyDeletion(proto::ScheduleKeyDeletion { key: key_ref(key), window_days })
 }
 
-pub fn cancel(key: u8) -> Operation {
+pub fn cancel_deletion(key: u8) -> Operation {
     Operation::CancelKeyDeletion(proto::CancelKeyDeletion { key: key_ref(key) })
 }
 
@@ -281,7 +281,7 @@ pub fn requests_in(value: &[u8]) -> Vec<proto::RequestRecord> {
 /// Applies a command's row changes to `rows`, as a store would.
 pub fn write(rows: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &[RowChange]) {
     for change in changes {
-        assert!(change.key.first().is_some_and(|tag| ROW_KEYS.contains(tag)));
+        assert!(change.key.first().is_some_and(|tag| ROW_TAGS.contains(tag)));
         match &change.value {
             Some(value) => rows.insert(change.key.clone(), value.clone()),
             None => rows.remove(&change.key),
@@ -291,16 +291,16 @@ pub fn write(rows: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &[RowChange]) {
 
 /// One copy of the state, and the row changes of its last command.
 #[derive(Default)]
-pub struct Replica {
+pub struct TestNode {
     pub view: View,
     pub changes: Vec<RowChange>,
 }
 
-impl Replica {
-    /// Returns a Region with the two accounts, at time `START`.
+impl TestNode {
+    /// Returns a Region with the two accounts, at time `START_MS`.
     pub fn initialised() -> Self {
         let mut replica = Self::default();
-        assert_eq!(replica.send(&command(START, initialise())), done());
+        assert_eq!(replica.send(&command(START_MS, initialise())), done());
         for (account, access_key) in ACCOUNTS.into_iter().zip(ACCESS_KEYS) {
             assert_eq!(replica.run(create_account(account, access_key)), done());
         }
@@ -332,7 +332,7 @@ impl Replica {
     }
 
     /// Moves the replicated clock.
-    pub fn wait(&mut self, millis: u64) {
+    pub fn advance_clock(&mut self, millis: u64) {
         let time = self.view.clock().plus(millis).0;
         assert_eq!(self.send(&command(time, tick())), done());
     }
@@ -343,7 +343,7 @@ impl Replica {
 
     /// Returns the stored request results, in order.
     pub fn stored_requests(&self) -> Vec<proto::RequestRecord> {
-        let chunks = self.view.rows().filter(|(key, _)| key[0] == REQUEST_CHUNK);
+        let chunks = self.view.rows().filter(|(key, _)| key[0] == REQUEST_CHUNK_TAG);
         chunks.flat_map(|(_, value)| requests_in(&value)).collect()
     }
 

@@ -69,7 +69,7 @@ pub fn role(name: &str) -> Option<EntityRef> {
 }
 
 /// A managed policy of the first account.
-pub fn managed(name: &str) -> Option<EntityRef> {
+pub fn managed_policy(name: &str) -> Option<EntityRef> {
     entity(EntityKind::ManagedPolicy, OWNER, name)
 }
 
@@ -121,7 +121,7 @@ pub fn update_role(role: &str, description: Option<&str>, seconds: Option<u32>) 
     })
 }
 
-pub fn put_trust(role: &str, trust_policy: &str) -> Operation {
+pub fn put_trust_policy(role: &str, trust_policy: &str) -> Operation {
     let (account, role, trust_policy) = (OWNER, role.into(), trust_policy.into());
     Operation::UpdateAssumeRolePolicy(proto::UpdateAssumeRolePolicy { account, role, trust_policy })
 }
@@ -254,7 +254,7 @@ pub fn join(user: &str, group: &str) -> Operation {
     Operation::AddUserToGroup(proto::AddUserToGroup { account, user, group })
 }
 
-pub fn leave(user: &str, group: &str) -> Operation {
+pub fn leave_group(user: &str, group: &str) -> Operation {
     let (account, user, group) = (OWNER, user.into(), group.into());
     Operation::RemoveUserFromGroup(proto::RemoveUserFromGroup { account, user, group })
 }

@@ -88,7 +88,7 @@ pub fn initial_operations() -> Vec<Operation> {
 
 pub fn operation() -> BoxedStrategy<Operation> {
     prop_oneof![
-        3 => creation(),
+        3 => create_operation(),
         6 => entity_operation(),
         3 => user_operation(),
         3 => role_operation(),
@@ -99,7 +99,7 @@ pub fn operation() -> BoxedStrategy<Operation> {
     .boxed()
 }
 
-fn creation() -> BoxedStrategy<Operation> {
+fn create_operation() -> BoxedStrategy<Operation> {
     let boundary = prop_oneof![3 => Just(String::new()), 1 => name(&POLICIES)];
     prop_oneof![
         (0..=ENTITY_COUNT, owner(), path(), name(&USERS), tags(), boundary).prop_map(

@@ -41,7 +41,7 @@ impl Model {
         match operation {
             Operation::PutInlinePolicy(op) => {
                 ensure(is_valid_name(&op.name) && !op.document.is_empty(), Reason::Malformed)?;
-                let (id, limit, permissions) = self.holder(at, op.entity.as_ref())?;
+                let (id, limit, permissions) = self.policy_holder(at, op.entity.as_ref())?;
                 let mut inline = permissions.inline.clone();
                 inline.insert(op.name.clone(), op.document.clone());
                 let all: String = inline.values().cloned().collect();
@@ -52,24 +52,24 @@ impl Model {
             }
             Operation::DeleteInlinePolicy(op) => {
                 ensure(is_valid_name(&op.name), Reason::Malformed)?;
-                let (id, _, permissions) = self.holder(at, op.entity.as_ref())?;
+                let (id, _, permissions) = self.policy_holder(at, op.entity.as_ref())?;
                 let there = permissions.inline.remove(&op.name).is_some();
                 ensure(there, Reason::InlinePolicyNotFound)?;
                 self.remove_rights(&id);
             }
             Operation::AttachPolicy(op) => {
-                let (id, ..) = self.holder(at, op.entity.as_ref())?;
+                let (id, ..) = self.policy_holder(at, op.entity.as_ref())?;
                 let account = op.entity.as_ref().unwrap().account;
                 let policy = self.policy(at, account, &op.policy)?.id.clone();
-                if self.holder(at, op.entity.as_ref())?.2.attached.insert(policy) {
+                if self.policy_holder(at, op.entity.as_ref())?.2.attached.insert(policy) {
                     self.remove_rights(&id);
                 }
             }
             Operation::DetachPolicy(op) => {
-                let (id, ..) = self.holder(at, op.entity.as_ref())?;
+                let (id, ..) = self.policy_holder(at, op.entity.as_ref())?;
                 let account = op.entity.as_ref().unwrap().account;
                 let policy = self.policy(at, account, &op.policy)?.id.clone();
-                let there = self.holder(at, op.entity.as_ref())?.2.attached.remove(&policy);
+                let there = self.policy_holder(at, op.entity.as_ref())?.2.attached.remove(&policy);
                 ensure(there, Reason::PolicyNotAttached)?;
                 self.remove_rights(&id);
             }
@@ -220,11 +220,17 @@ impl Model {
                 let user = self.key_owner(at, op.account, &op.user)?;
                 let exists = self.keys.contains_key(&op.access_key_id);
                 ensure(!exists, Reason::AccessKeyExists)?;
-                let of_owner = |key: &&ModelKey| key.account == op.account && key.user == user;
+                let of_owner =
+                    |key: &&ModelAccessKey| key.account == op.account && key.user == user;
                 ensure(self.keys.values().filter(of_owner).count() < 2, Reason::AccessKeyLimit)?;
                 let (account, active) = (op.account, true);
-                let key =
-                    ModelKey { account, user, active, created_at_index: index, deactivated_at: 0 };
+                let key = ModelAccessKey {
+                    account,
+                    user,
+                    active,
+                    created_at_index: index,
+                    deactivated_at: 0,
+                };
                 let access_key_id = op.access_key_id.clone();
                 self.keys.insert(access_key_id.clone(), key);
                 let created = proto::AccessKeyCreated { access_key_id };
@@ -296,7 +302,7 @@ impl Model {
         match kind {
             EntityKind::User => {
                 let user = self.user(at, account, name)?.clone();
-                let owns = |key: &ModelKey| key.user.as_ref() == Some(&user.id);
+                let owns = |key: &ModelAccessKey| key.user.as_ref() == Some(&user.id);
                 ensure(!self.keys.values().any(owns), Reason::UserHasAccessKeys)?;
                 check_no_policies(&user.permissions)?;
                 ensure(user.groups.is_empty(), Reason::UserInGroups)?;

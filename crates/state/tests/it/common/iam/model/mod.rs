@@ -10,7 +10,7 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{EntityKind, EntityRef, Reason};
 
-use super::super::{ACCESS_KEYS, ACCOUNTS, START, done, rejected, stale};
+use super::super::{ACCESS_KEYS, ACCOUNTS, START_MS, done, rejected, stale};
 use super::{Author, role_id, user_id};
 
 pub type Tags = BTreeMap<String, String>;
@@ -78,7 +78,7 @@ pub struct ModelPolicy {
 }
 
 #[derive(Debug, Clone)]
-pub struct ModelKey {
+pub struct ModelAccessKey {
     pub account: u64,
     pub user: Option<String>,
     pub active: bool,
@@ -88,7 +88,7 @@ pub struct ModelKey {
 
 /// Returns the time of the command at a log index.
 pub fn time_at(index: u64) -> u64 {
-    START + 1000 * index
+    START_MS + 1000 * index
 }
 
 pub struct Model {
@@ -100,7 +100,7 @@ pub struct Model {
     /// The earliest valid issue time of sessions, by user id, role id or account.
     pub valid_after: BTreeMap<String, u64>,
     pub policies: BTreeMap<String, ModelPolicy>,
-    pub keys: BTreeMap<String, ModelKey>,
+    pub keys: BTreeMap<String, ModelAccessKey>,
     /// The log index at which each entity or account last lost a permission, by id.
     rights_removed: BTreeMap<String, u64>,
 }
@@ -113,9 +113,9 @@ impl ModelPolicy {
 }
 
 impl Model {
-    /// Returns the model state that matches `Replica::initialised`.
+    /// Returns the model state that matches `TestNode::initialised`.
     pub fn initialised() -> Self {
-        let root = |(account, created_at_index)| ModelKey {
+        let root = |(account, created_at_index)| ModelAccessKey {
             account,
             user: None,
             active: true,
@@ -297,7 +297,7 @@ impl Model {
     }
 
     /// Returns the id, inline policy size limit and policies of a user, group or role.
-    fn holder(
+    fn policy_holder(
         &mut self,
         at: u64,
         entity: Option<&EntityRef>,
@@ -327,7 +327,13 @@ impl Model {
         self.user(at, account, user).map(|user| Some(user.id.clone()))
     }
 
-    fn key(&mut self, at: u64, account: u64, user: &str, id: &str) -> ModelResult<&mut ModelKey> {
+    fn key(
+        &mut self,
+        at: u64,
+        account: u64,
+        user: &str,
+        id: &str,
+    ) -> ModelResult<&mut ModelAccessKey> {
         ensure(is_valid_name(id), Reason::Malformed)?;
         let owner = self.key_owner(at, account, user)?;
         let key = self.keys.get_mut(id).filter(|key| key.account == account && key.user == owner);

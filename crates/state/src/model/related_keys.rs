@@ -32,7 +32,7 @@ impl Revision {
 
     /// Returns the first revision of the epoch that is `epochs` later.
     #[must_use]
-    pub(crate) fn first_after(self, epochs: u64, tag: u64) -> Self {
+    pub(crate) fn after_epochs(self, epochs: u64, tag: u64) -> Self {
         Self { epoch: self.epoch.saturating_add(epochs), number: 1, tag }
     }
 }
@@ -45,7 +45,7 @@ impl Revision {
     /// Returns the first revision of the new primary after a failover.
     #[must_use]
     pub(crate) fn after_failover(self, tag: u64) -> Self {
-        self.first_after(FAILOVER_EPOCHS, tag)
+        self.after_epochs(FAILOVER_EPOCHS, tag)
     }
 
     /// Returns whether this revision is far enough after `before` to result from a failover.
@@ -57,9 +57,9 @@ impl Revision {
 /// A secret that only related keys share; a Region uses it to prove that it has such a key. The
 /// seeded keys of a development node have no secret.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub struct FamilySecret(Option<[u8; 16]>);
+pub struct RelatedSecret(Option<[u8; 16]>);
 
-impl FamilySecret {
+impl RelatedSecret {
     /// Parses 16 bytes, or an empty slice for no secret. Returns `None` for any other length.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         read_optional_id(bytes).map(Self)
@@ -72,17 +72,17 @@ impl FamilySecret {
     /// Returns the proof that the Region `requester` has a related key. The proof reveals nothing
     /// to other parties, and is invalid if another Region presents it.
     pub(crate) fn proof(self, id: KeyId, requester: &Region) -> Option<[u8; 32]> {
-        let (family, requester) = (self.0?, requester.as_str().as_bytes());
-        Some(sha256(&[&b"keystead.v1.family"[..], &family, &id.bytes()[..], requester].concat()))
+        let (secret, requester) = (self.0?, requester.as_str().as_bytes());
+        Some(sha256(&[&b"keystead.v1.family"[..], &secret, &id.bytes()[..], requester].concat()))
     }
 
     /// Returns whether there is a secret. Two keys without a secret are not provably related.
-    pub(crate) fn is_known(self) -> bool {
+    pub(crate) fn is_set(self) -> bool {
         self.0.is_some()
     }
 }
 
-impl fmt::Debug for FamilySecret {
+impl fmt::Debug for RelatedSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Family(..)")
     }
@@ -94,22 +94,22 @@ pub struct Replica {
     /// The replica's Region.
     pub region: Region,
     /// The revision that created the replica. It distinguishes successive replicas in one Region.
-    pub since: Revision,
+    pub offer_revision: Revision,
     /// The newest revision that the replica is known to have; `None` until it is known to exist.
-    pub holds: Option<Revision>,
+    pub known_revision: Option<Revision>,
     /// The key material that is pending rotation, if the replica has imported it.
     pub imported: Option<MaterialId>,
 }
 
 impl Replica {
     /// Returns a replica that was offered but is not yet known to exist.
-    pub fn offered(region: Region, since: Revision) -> Self {
-        Self { region, since, holds: None, imported: None }
+    pub fn offered(region: Region, offer_revision: Revision) -> Self {
+        Self { region, offer_revision, known_revision: None, imported: None }
     }
 
     /// Returns whether the replica has yet to confirm any shared properties.
     pub fn is_creating(&self) -> bool {
-        self.holds.is_none_or(|holds| holds == Revision::default())
+        self.known_revision.is_none_or(|holds| holds == Revision::default())
     }
 }
 
@@ -123,23 +123,23 @@ pub struct MultiRegion {
     /// The revision of the key's shared properties.
     pub revision: Revision,
     /// On a replica: the revision that created it. `None` on the primary.
-    pub since: Option<Revision>,
+    pub offer_revision: Option<Revision>,
     /// On a primary: the revision that added the newest key material, while that material is not
     /// current because some replica lacks it.
-    pub spreads: Option<Revision>,
+    pub material_revision: Option<Revision>,
     /// On a primary: the Region that was asked to take over, until it answers.
     pub successor: Option<Region>,
     /// The secret that only the related keys know.
-    pub family: FamilySecret,
+    pub secret: RelatedSecret,
     /// The changes that were discarded because a failover left the key with two primaries.
-    pub given_up: Option<Box<GivenUp>>,
+    pub discarded: Option<Box<DiscardedChanges>>,
     /// The last refused replica offer for each Region.
     pub refused: Vec<RefusedOffer>,
 }
 
 /// The changes discarded in a conflict between two primaries, as far as this Region saw them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GivenUp {
+pub struct DiscardedChanges {
     /// The Region that had the other primary.
     pub region: Region,
     /// The time when this Region learnt of the conflict.
@@ -152,7 +152,7 @@ pub struct GivenUp {
     pub replicas: Vec<Region>,
 }
 
-impl GivenUp {
+impl DiscardedChanges {
     pub(crate) fn empty(region: Region, at: UnixMillis) -> Self {
         Self { region, at, materials: Vec::new(), period_days: None, replicas: Vec::new() }
     }
@@ -171,16 +171,16 @@ pub struct RefusedOffer {
 
 impl MultiRegion {
     /// Returns the configuration of a new primary without replicas.
-    pub(crate) fn new_primary(region: Region, family: FamilySecret) -> Self {
+    pub(crate) fn new_primary(region: Region, secret: RelatedSecret) -> Self {
         Self {
             primary: region,
             replicas: Vec::new(),
             revision: Revision::FIRST,
-            since: None,
-            spreads: None,
+            offer_revision: None,
+            material_revision: None,
             successor: None,
-            family,
-            given_up: None,
+            secret,
+            discarded: None,
             refused: Vec::new(),
         }
     }

@@ -42,7 +42,7 @@ impl RequestNames {
 }
 
 /// Returns the error for a request that the state machine rejected.
-pub(super) fn fault(reason: Reason, request: &impl Serialize) -> Fault {
+pub(super) fn to_fault(reason: Reason, request: &impl Serialize) -> Fault {
     let names = RequestNames(serde_json::to_value(request).unwrap_or_default());
     match reason {
         Reason::UserExists => messages::user_exists(names.get(&["NewUserName", "UserName"])),
@@ -105,14 +105,14 @@ fn quota_error(reason: Reason, names: &RequestNames) -> Fault {
         Reason::ManagedPolicyLimit => {
             messages::quota_exceeded("PoliciesPerAccount", limits::POLICIES_PER_ACCOUNT)
         }
-        Reason::PolicyVersionLimit => messages::too_many_versions(limits::POLICY_VERSIONS),
+        Reason::PolicyVersionLimit => messages::too_many_versions(limits::MAX_POLICY_VERSIONS),
         Reason::AttachmentLimit => {
             let quota = match (names.is_about_group(), names.is_about_role()) {
                 (true, _) => "PoliciesPerGroup",
                 (_, true) => "PoliciesPerRole",
                 _ => "PoliciesPerUser",
             };
-            messages::quota_exceeded(quota, limits::ATTACHED_POLICIES)
+            messages::quota_exceeded(quota, limits::MAX_ATTACHED_POLICIES)
         }
         Reason::AccessKeyLimit => {
             messages::quota_exceeded("AccessKeysPerUser", limits::ACCESS_KEYS_PER_OWNER)
@@ -120,15 +120,15 @@ fn quota_error(reason: Reason, names: &RequestNames) -> Fault {
         Reason::EntityTagLimit => messages::too_many_tags(),
         Reason::InlinePoliciesTooLong if names.is_about_group() => {
             let entity = format_args!("group {}", names.group());
-            messages::inline_policies_too_large(entity, limits::GROUP_INLINE_SIZE)
+            messages::inline_policies_too_large(entity, limits::MAX_GROUP_INLINE_CHARS)
         }
         Reason::InlinePoliciesTooLong if names.is_about_role() => {
             let entity = format_args!("role {}", names.role());
-            messages::inline_policies_too_large(entity, limits::ROLE_INLINE_SIZE)
+            messages::inline_policies_too_large(entity, limits::MAX_ROLE_INLINE_CHARS)
         }
         Reason::InlinePoliciesTooLong => {
             let entity = format_args!("user {}", names.user());
-            messages::inline_policies_too_large(entity, limits::USER_INLINE_SIZE)
+            messages::inline_policies_too_large(entity, limits::MAX_USER_INLINE_CHARS)
         }
         // IAM operations never cause the other reasons.
         _ => messages::internal(),

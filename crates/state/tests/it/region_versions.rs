@@ -2,14 +2,14 @@
 //! messages exactly as the first release does.
 
 use crate::common::*;
-use crate::regions::{HERE, KEY, Regions, THERE, replicate};
+use crate::regions::{KEY, REGION_A, REGION_B, Regions, replicate};
 use keystead_state::Command;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{FailOver, RaiseVersion, ReplicateKey};
 
-fn raise_version(replica: &mut Replica, version: u32) {
+fn raise_version(replica: &mut TestNode, version: u32) {
     let operation = Operation::RaiseVersion(RaiseVersion { version });
-    assert_eq!(replica.send(&Command { version, ..command(START, operation) }), done());
+    assert_eq!(replica.send(&Command { version, ..command(START_MS, operation) }), done());
 }
 
 #[test]
@@ -19,11 +19,13 @@ fn changes_discarded_by_failover_are_recorded_from_version_9() {
         raise_version(&mut regions.here, version);
         raise_version(&mut regions.there, 9);
         regions.here.run(enable_rotation(KEY, 100));
-        regions.there.run(Operation::FailOver(FailOver { region: HERE.into(), keys: Vec::new() }));
+        regions
+            .there
+            .run(Operation::FailOver(FailOver { region: REGION_A.into(), keys: Vec::new() }));
         regions.deliver_all();
-        let relatives = regions.primary().multi_region.as_deref().unwrap();
-        assert_eq!(relatives.primary.as_str(), THERE);
-        assert_eq!(relatives.given_up.is_some(), is_recorded, "version {version}");
+        let related = regions.primary().multi_region.as_deref().unwrap();
+        assert_eq!(related.primary.as_str(), REGION_B);
+        assert_eq!(related.discarded.is_some(), is_recorded, "version {version}");
     }
 }
 
@@ -35,7 +37,7 @@ fn a_replica_with_newer_policy_syntax_is_accepted_from_version_9() {
         let mut regions = Regions::connected();
         raise_version(&mut regions.here, 9);
         raise_version(&mut regions.there, version);
-        let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
+        let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
         let rest = r#""Effect":"Allow","Action":"kms:*","Resource":"*""#;
         let policy = format!(r#"{{"Statement":{{{rest},{part}}}}}"#);
         let offer = Operation::ReplicateKey(ReplicateKey { policy, ..offer });

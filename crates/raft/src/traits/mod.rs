@@ -13,8 +13,8 @@ pub use clock::{Clock, SystemClock};
 pub use entropy::{Entropy, EntropyError, SystemEntropy};
 pub use store::{Batch, Column, KeyRange, Operation, Order, Row, Store, SyncCallback};
 pub use transport::{
-    AppendRequest, AppendRequests, AppendResponse, AppendResponses, Cancel, Confirmation, Link,
+    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal, Confirmation,
     NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed, RpcError,
-    SnapshotResponse, StreamAppendResponse, StreamingError, TransferRequest, TransferResponse,
-    Transport, Vote, VoteRequest, VoteResponse,
+    SnapshotResponse, StreamAppendResponse, StreamingError, Traffic, TransferRequest,
+    TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
 };

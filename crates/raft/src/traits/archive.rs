@@ -12,5 +12,5 @@ pub trait Archive: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// The file cannot be written.
-    fn keep(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf>;
+    fn save(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf>;
 }

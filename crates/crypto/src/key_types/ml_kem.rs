@@ -17,7 +17,7 @@ pub(crate) use crate::ml_kem::SEED_LEN;
 pub struct MlKemKey {
     parameters: Parameters,
     seed: LockedBytes,
-    decapsulating: DecapsulationKey,
+    private_key: DecapsulationKey,
     public: PublicKey,
 }
 
@@ -36,11 +36,11 @@ impl MlKemKey {
         let expanded = Pkey::from_pkcs8(&parameters.pkcs8(seed_bytes))?;
         let private = expanded.raw_private(parameters.decapsulation_key_len)?;
         let public = expanded.raw_public(parameters.encapsulation_key_len)?;
-        let decapsulating =
+        let private_key =
             DecapsulationKey::new(algorithm, &private).map_err(|_| CryptoError::Library)?;
         let public =
             PublicKey::parse(spec, &parameters.spki(&public)).map_err(|_| CryptoError::Library)?;
-        Ok(Self { parameters, seed, decapsulating, public })
+        Ok(Self { parameters, seed, private_key, public })
     }
 
     pub(crate) fn public(&self) -> &PublicKey {
@@ -68,7 +68,7 @@ impl MlKemKey {
             return Err(OperationError::InvalidCiphertext);
         }
         let secret = self
-            .decapsulating
+            .private_key
             .decapsulate(Ciphertext::from(ciphertext))
             .map_err(|_| CryptoError::Library)?;
         Ok(Zeroizing::new(secret.as_ref().to_vec()))

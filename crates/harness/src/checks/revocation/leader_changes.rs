@@ -20,7 +20,7 @@ const DOWNTIME_MS: (u64, u64) = (0, 1000);
 const PAUSE_MS: (u64, u64) = (600, 1500);
 /// How long to wait for a new term after a disruption.
 const NEW_TERM_TIMEOUT: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A way to make the leader lose its leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,11 +36,11 @@ const DISRUPTIONS: [Disruption; 3] = [Disruption::Kill, Disruption::Transfer, Di
 #[derive(Debug, Default)]
 pub(super) struct LeaderChanges {
     /// The number of disruptions of each kind that led to a new term.
-    pub(super) done: BTreeMap<Disruption, usize>,
+    pub(super) by_disruption: BTreeMap<Disruption, usize>,
     /// The number of elections without a disruption.
-    pub(super) spontaneous: u64,
+    pub(super) unforced_elections: u64,
     /// The time intervals in which the leader may have changed.
-    spans: Vec<(u64, u64)>,
+    intervals: Vec<(u64, u64)>,
     /// Why the cluster did not recover, if it did not.
     pub(super) failure: Option<String>,
 }
@@ -62,7 +62,7 @@ impl LeaderDisruptor<'_> {
         changes.failure = result.err().map(|error| format!("{error:#}"));
         if changes.failure.is_some() {
             // After a failure, the leader may have changed at any time.
-            changes.spans.push((0, u64::MAX));
+            changes.intervals.push((0, u64::MAX));
         }
         changes
     }
@@ -79,8 +79,8 @@ impl LeaderDisruptor<'_> {
             let ended = tokio::time::timeout(rest, over.wait_for(|over| *over)).await.is_ok();
             let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
             if before.term != leadership.term {
-                changes.spontaneous += before.term - leadership.term;
-                changes.spans.push((began, self.clock.now()));
+                changes.unforced_elections += before.term - leadership.term;
+                changes.intervals.push((began, self.clock.now()));
             }
             if ended {
                 break;
@@ -88,9 +88,9 @@ impl LeaderDisruptor<'_> {
             let began = self.clock.now();
             self.disrupt(*disruption, before).await?;
             leadership = self.wait_for_new_term(before).await?;
-            changes.spans.push((began, self.clock.now()));
+            changes.intervals.push((began, self.clock.now()));
             if leadership.term != before.term {
-                *changes.done.entry(*disruption).or_default() += 1;
+                *changes.by_disruption.entry(*disruption).or_default() += 1;
             }
         }
         Ok(())
@@ -104,7 +104,7 @@ impl LeaderDisruptor<'_> {
             if leadership.term != before.term || start.elapsed() > NEW_TERM_TIMEOUT {
                 return Ok(leadership);
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -136,12 +136,12 @@ impl LeaderDisruptor<'_> {
 impl LeaderChanges {
     /// Returns the number of leader changes that disruptions caused.
     pub(super) fn count(&self) -> usize {
-        self.done.values().sum()
+        self.by_disruption.values().sum()
     }
 
     /// Returns whether the leader may have changed between `from` and `to`.
     pub(super) fn overlaps(&self, from: u64, to: u64) -> bool {
-        self.spans.iter().any(|(began, ended)| *began <= to && from <= *ended)
+        self.intervals.iter().any(|(began, ended)| *began <= to && from <= *ended)
     }
 }
 
@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn overlap_with_leader_changes_includes_the_endpoints() {
-        let changes = LeaderChanges { spans: vec![(10, 20), (30, 40)], ..LeaderChanges::default() };
+        let changes =
+            LeaderChanges { intervals: vec![(10, 20), (30, 40)], ..LeaderChanges::default() };
         let touched = [(0, 9), (0, 10), (15, 16), (20, 29), (21, 29), (5, 50), (41, 50)];
         let touched = touched.map(|(from, to)| changes.overlaps(from, to));
         assert_eq!(touched, [false, true, true, true, false, true, false]);

@@ -20,7 +20,7 @@ use super::identity::{IdentityFileError, ensure_authority};
 pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileError> {
     ensure_authority(region).await?;
     let boot = |error| IdentityFileError::Boot(Box::new(error));
-    let new = Authority::generate(region.node().status().realm)?;
+    let new = Authority::generate(region.node().status().cluster_identity)?;
     let sealed_key =
         super::authority::seal_key(region, &new).map_err(|error| boot(error.into()))?;
     let certificate = new.certificate().to_vec();
@@ -28,31 +28,34 @@ pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileE
     region.apply_system(command::Operation::RotateAuthority(operation)).await.map_err(boot)
 }
 
-pub struct Progress {
+pub struct CaRotationProgress {
     /// Whether the last step has been reached.
-    pub is_last: bool,
+    pub is_last_step: bool,
     /// The names of the members that have not applied the current step yet.
-    pub behind: Vec<String>,
+    pub lagging: Vec<String>,
 }
 
 /// # Errors
 /// The cluster has no CA.
-pub async fn authority_progress(region: &RegionServer) -> Result<Progress, AuthorityError> {
+pub async fn ca_rotation_progress(
+    region: &RegionServer,
+) -> Result<CaRotationProgress, AuthorityError> {
     let view = region.view();
     let authority = view.authority().ok_or(AuthorityError::Missing)?;
     let said = region.node().member_infos().await.into_iter();
-    let behind = said.filter(|(_, said)| said.is_none_or(|said| said.authority < authority.step));
-    let behind = behind.map(|(member, _)| member.name).collect();
-    Ok(Progress { is_last: !authority.is_changing(), behind })
+    let lagging =
+        said.filter(|(_, said)| said.is_none_or(|said| said.authority_step < authority.step));
+    let lagging = lagging.map(|(member, _)| member.name).collect();
+    Ok(CaRotationProgress { is_last_step: !authority.is_rotating(), lagging })
 }
 
 /// Advances a CA rotation to its next step, if all members are ready.
-pub(crate) async fn advance_authority(region: &RegionServer) {
+pub(crate) async fn advance_ca_rotation(region: &RegionServer) {
     let view = region.view();
-    let Some(authority) = view.authority().filter(|authority| authority.is_changing()) else {
+    let Some(authority) = view.authority().filter(|authority| authority.is_rotating()) else {
         return;
     };
-    if !authority_progress(region).await.is_ok_and(|progress| progress.behind.is_empty()) {
+    if !ca_rotation_progress(region).await.is_ok_and(|progress| progress.lagging.is_empty()) {
         return;
     }
     let step = authority.step;

@@ -110,14 +110,14 @@ async fn measure(
     modest.run().await?;
     let (mut alone, mut beside, mut answered) = (Vec::new(), Vec::new(), 0);
     for _ in 0..options.rounds {
-        alone.push(modest.run().await?.p99);
+        alone.push(modest.run().await?.p99_ms);
         let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let pressing = flood(&greedy, &load, &stop, &count);
         let measured = modest.run().await;
         stop.store(true, Ordering::Relaxed);
         let pressed = tokio::task::spawn_blocking(|| pressing.join()).await?;
         pressed.map_err(|_| anyhow!("the greedy account's thread panicked"))??;
-        beside.push(measured?.p99);
+        beside.push(measured?.p99_ms);
         answered += count.load(Ordering::Relaxed);
     }
     let middle = |of: &[f64]| median(of.iter().copied());

@@ -18,8 +18,8 @@ use crate::public::{PublicKey, import_digest, oaep};
 /// An RSA private key. The secret is PKCS#8 in locked memory.
 pub struct RsaKey {
     pkcs8: LockedBytes,
-    signing: KeyPair,
-    decrypting: OnceLock<OaepPrivateDecryptingKey>,
+    key_pair: KeyPair,
+    oaep_key: OnceLock<OaepPrivateDecryptingKey>,
     public: PublicKey,
 }
 
@@ -58,13 +58,13 @@ impl RsaKey {
         Self::new(spec, pair, pkcs8.as_ref())
     }
 
-    fn new(spec: KeySpec, signing: KeyPair, pkcs8: &[u8]) -> Result<Self, MaterialError> {
-        let public = signing.public_key().as_der().map_err(|_| CryptoError::Library)?;
+    fn new(spec: KeySpec, key_pair: KeyPair, pkcs8: &[u8]) -> Result<Self, MaterialError> {
+        let public = key_pair.public_key().as_der().map_err(|_| CryptoError::Library)?;
         // This checks the bit length: a 2,047-bit modulus has as many bytes as a 2,048-bit one.
         let public =
             PublicKey::parse(spec, public.as_ref()).map_err(|_| MaterialError::Malformed)?;
         let pkcs8 = LockedBytes::copy_of(pkcs8)?;
-        Ok(Self { pkcs8, signing, decrypting: OnceLock::new(), public })
+        Ok(Self { pkcs8, key_pair, oaep_key: OnceLock::new(), public })
     }
 
     pub(crate) fn public(&self) -> &PublicKey {
@@ -82,14 +82,14 @@ impl RsaKey {
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
         let encoding = encoding(algorithm).ok_or(OperationError::Unsupported)?;
-        let mut signature = vec![0; self.signing.public_modulus_len()];
+        let mut signature = vec![0; self.key_pair.public_modulus_len()];
         let signed = match message_type {
             MessageType::Raw => {
-                self.signing.sign(encoding, &SystemRandom::new(), message, &mut signature)
+                self.key_pair.sign(encoding, &SystemRandom::new(), message, &mut signature)
             }
             MessageType::Digest => {
                 let digest = import_digest(algorithm, message)?;
-                self.signing.sign_digest(encoding, &digest, &mut signature)
+                self.key_pair.sign_digest(encoding, &digest, &mut signature)
             }
             MessageType::ExternalMu => return Err(OperationError::Unsupported),
         };
@@ -104,7 +104,7 @@ impl RsaKey {
         ciphertext: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, OperationError> {
         let oaep = oaep(algorithm).ok_or(OperationError::Unsupported)?;
-        let key = get_or_try_init(&self.decrypting, || {
+        let key = get_or_try_init(&self.oaep_key, || {
             PrivateDecryptingKey::from_pkcs8(self.pkcs8.expose())
                 .ok()
                 .and_then(|key| OaepPrivateDecryptingKey::new(key).ok())

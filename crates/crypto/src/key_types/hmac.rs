@@ -6,7 +6,7 @@ use keystead_types::{KeySpec, MacAlgorithm};
 use crate::error::{MaterialError, OperationError};
 use crate::memory::LockedBytes;
 use crate::random;
-use crate::spec::{self, MAX_HMAC_KEY, Use};
+use crate::spec::{self, MAX_HMAC_KEY_LEN, Usage};
 
 /// The secret of an HMAC key, in locked memory.
 pub struct HmacKey {
@@ -23,10 +23,10 @@ impl HmacKey {
         Ok(Self { spec, key })
     }
 
-    /// Copies a key, which must be at least as long as the hash and at most [`MAX_HMAC_KEY`].
+    /// Copies a key, which must be at least as long as the hash and at most [`MAX_HMAC_KEY_LEN`].
     pub(crate) fn from_bytes(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         let least = key_len(spec).ok_or(MaterialError::Unsupported(spec))?;
-        if !(least..=MAX_HMAC_KEY).contains(&bytes.len()) {
+        if !(least..=MAX_HMAC_KEY_LEN).contains(&bytes.len()) {
             return Err(MaterialError::Malformed);
         }
         Ok(Self { spec, key: LockedBytes::copy_of(bytes)? })
@@ -67,8 +67,8 @@ impl HmacKey {
 
 /// Returns the length of a generated key, or `None` if `spec` is not an HMAC spec.
 fn key_len(spec: KeySpec) -> Option<usize> {
-    match spec::of(spec).uses {
-        [Use::GenerateVerifyMac([mac])] => Some(mac.key),
+    match spec::of(spec).usages {
+        [Usage::GenerateVerifyMac([mac])] => Some(mac.key_len),
         _ => None,
     }
 }

@@ -15,7 +15,7 @@ use opentelemetry::metrics::Meter;
 
 use crate::buckets;
 
-pub(crate) struct Bridge {
+pub(crate) struct OtelRecorder {
     meter: Meter,
     descriptions: Mutex<HashMap<KeyName, (Option<Unit>, SharedString)>>,
     /// The values of counters and gauges, which the exporter reads at each export.
@@ -31,7 +31,7 @@ struct Series {
     labels: Vec<KeyValue>,
 }
 
-impl Bridge {
+impl OtelRecorder {
     pub(crate) fn new(meter: Meter) -> Self {
         let (descriptions, values, histograms) = Default::default();
         Self { meter, descriptions, values, histograms }
@@ -66,7 +66,7 @@ impl Bridge {
     }
 }
 
-impl Recorder for Bridge {
+impl Recorder for OtelRecorder {
     fn describe_counter(&self, name: KeyName, unit: Option<Unit>, description: SharedString) {
         self.describe(name, unit, description);
     }
@@ -108,17 +108,17 @@ impl Recorder for Bridge {
             let mut builder =
                 self.meter.f64_histogram(name).with_unit(unit).with_description(description);
             if unit == "s" {
-                builder = builder.with_boundaries(buckets::SECONDS.into());
+                builder = builder.with_boundaries(buckets::BOUNDS.into());
             }
-            Histogram::from_arc(Arc::new(Labelled(builder.build(), labels)))
+            Histogram::from_arc(Arc::new(LabelledHistogram(builder.build(), labels)))
         };
         lock(&self.histograms).entry(key.clone()).or_insert_with(new).clone()
     }
 }
 
-struct Labelled(opentelemetry::metrics::Histogram<f64>, Vec<KeyValue>);
+struct LabelledHistogram(opentelemetry::metrics::Histogram<f64>, Vec<KeyValue>);
 
-impl HistogramFn for Labelled {
+impl HistogramFn for LabelledHistogram {
     fn record(&self, value: f64) {
         self.0.record(value, &self.1);
     }

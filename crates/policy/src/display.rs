@@ -55,8 +55,10 @@ impl fmt::Display for Missing {
 impl fmt::Display for Verdict<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Allow { by, and: None } => write!(f, "allowed by {by}"),
-            Self::Allow { by, and: Some(and) } => write!(f, "allowed by {by} and {and}"),
+            Self::Allow { by, also_by: None } => write!(f, "allowed by {by}"),
+            Self::Allow { by, also_by: Some(also_by) } => {
+                write!(f, "allowed by {by} and {also_by}")
+            }
             Self::ExplicitDeny(statement) => write!(f, "denied by {statement}"),
             Self::ImplicitDeny(missing) => write!(f, "denied: {missing}"),
         }
@@ -66,7 +68,7 @@ impl fmt::Display for Verdict<'_> {
 impl fmt::Display for Mismatch<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Inert => f.write_str("it has no actions or no resources"),
+            Self::Incomplete => f.write_str("it has no actions or no resources"),
             Self::Principal => f.write_str("it is about other principals"),
             Self::Action => f.write_str("it is about other actions"),
             Self::Resource => f.write_str("it is about other resources"),

@@ -4,20 +4,20 @@ use keystead_types::{ClusterId, Incarnation, NodeId};
 use rustls::pki_types::CertificateDer;
 
 /// A reserved domain, for which no public CA issues certificates.
-const SUFFIX: &str = "keystead.internal";
+const DNS_SUFFIX: &str = "keystead.internal";
 
 /// One incarnation of a cluster. Only nodes of the same realm accept each other as members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Realm {
+pub struct ClusterIdentity {
     /// The cluster.
     pub cluster: ClusterId,
     /// The incarnation of the cluster.
     pub incarnation: Incarnation,
 }
 
-impl Realm {
+impl ClusterIdentity {
     /// The DNS names in the certificate of a node.
-    pub fn names(self, node: NodeId) -> Vec<String> {
+    pub fn dns_names(self, node: NodeId) -> Vec<String> {
         let mut names = vec![self.node_name(node), self.member_name()];
         if self.incarnation != Incarnation::FIRST {
             names.push(member_name(self.cluster));
@@ -44,7 +44,7 @@ impl Realm {
     pub(crate) fn node_of(self, certificate: &CertificateDer<'_>) -> Option<NodeId> {
         let names = node_labels(certificate, &self.suffix())?;
         match names.as_slice() {
-            [id] => node_id(id),
+            [id] => parse_node_id(id),
             _ => None,
         }
     }
@@ -56,7 +56,7 @@ pub fn member_name(cluster: ClusterId) -> String {
 }
 
 pub(crate) fn cluster_suffix(cluster: ClusterId) -> String {
-    format!("{cluster}.{SUFFIX}")
+    format!("{cluster}.{DNS_SUFFIX}")
 }
 
 /// Returns the text between `n-` and `suffix` in each node name of a certificate.
@@ -68,11 +68,11 @@ pub(crate) fn node_labels(certificate: &CertificateDer<'_>, suffix: &str) -> Opt
     Some(nodes.map(str::to_owned).collect())
 }
 
-pub(crate) fn node_id(digits: &str) -> Option<NodeId> {
+pub(crate) fn parse_node_id(digits: &str) -> Option<NodeId> {
     u64::from_str_radix(digits, 16).ok().map(NodeId)
 }
 
 /// Returns the associated data (AAD) that binds an encrypted root key to its receiving node.
-pub fn root_message_binding(cluster: ClusterId, node: NodeId) -> Vec<u8> {
+pub fn root_key_aad(cluster: ClusterId, node: NodeId) -> Vec<u8> {
     [cluster.bytes(), &node.0.to_be_bytes()[..]].concat()
 }

@@ -3,7 +3,7 @@
 use keystead_types::{MaterialId, Origin, UnixMillis};
 
 use crate::model::{
-    FamilySecret, GivenUp, Key, Material, MultiRegion, RefusedOffer, Replica, Revision,
+    DiscardedChanges, Key, Material, MultiRegion, RefusedOffer, RelatedSecret, Replica, Revision,
 };
 use crate::proto::{self, Reason};
 use crate::records;
@@ -11,8 +11,8 @@ use crate::records;
 impl Key {
     /// Returns the shared properties, with key material as wrapped in this Region, or `None` for a
     /// single-Region key. Imported key material is left empty: each Region imports it separately.
-    pub fn shared(&self) -> Option<proto::SharedKeyRecord> {
-        let relatives = self.multi_region.as_deref()?;
+    pub fn shared_properties(&self) -> Option<proto::SharedKeyRecord> {
+        let related = self.multi_region.as_deref()?;
         let material = |material: &Material| {
             let record = records::material(material);
             match self.origin {
@@ -26,13 +26,13 @@ impl Key {
             spec: self.spec.code().into(),
             usage: self.usage.code().into(),
             origin: self.origin.code().into(),
-            revision: Some(revision(relatives.revision)),
-            primary_region: relatives.primary.to_string(),
-            replicas: relatives.replicas.iter().map(shared_replica_record).collect(),
+            revision: Some(revision(related.revision)),
+            primary_region: related.primary.to_string(),
+            replicas: related.replicas.iter().map(shared_replica_record).collect(),
             materials: self.materials.iter().map(material).collect(),
             current_material: self.current_material,
             rotation: self.rotation.as_deref().map(records::rotation),
-            family: relatives.family.bytes(),
+            family: related.secret.bytes(),
         })
     }
 }
@@ -51,40 +51,40 @@ pub(crate) fn read_revision(record: proto::RevisionRecord) -> Revision {
 
 /// Returns the replica's record for messages to peers, without `holds` and `imported`.
 pub(crate) fn shared_replica_record(replica: &Replica) -> proto::ReplicaRecord {
-    let (region, since) = (replica.region.to_string(), Some(revision(replica.since)));
+    let (region, since) = (replica.region.to_string(), Some(revision(replica.offer_revision)));
     proto::ReplicaRecord { region, since, holds: None, imported: Vec::new() }
 }
 
 pub(crate) fn read_replica(record: &proto::ReplicaRecord) -> Option<Replica> {
     Some(Replica {
         region: record.region.parse().ok()?,
-        since: record.since.map(read_revision).unwrap_or_default(),
-        holds: record.holds.map(read_revision),
+        offer_revision: record.since.map(read_revision).unwrap_or_default(),
+        known_revision: record.holds.map(read_revision),
         imported: read_material_id(&record.imported),
     })
 }
 
-pub(crate) fn multi_region(relatives: &MultiRegion) -> proto::MultiRegionRecord {
+pub(crate) fn multi_region(related: &MultiRegion) -> proto::MultiRegionRecord {
     let replica = |replica: &Replica| proto::ReplicaRecord {
-        holds: replica.holds.map(revision),
+        holds: replica.known_revision.map(revision),
         imported: replica.imported.map(|id| id.bytes().to_vec()).unwrap_or_default(),
         ..shared_replica_record(replica)
     };
-    let is_first = relatives.revision == Revision::FIRST;
+    let is_first = related.revision == Revision::FIRST;
     proto::MultiRegionRecord {
-        replicas: relatives.replicas.iter().map(replica).collect(),
-        revision: (!is_first).then(|| revision(relatives.revision)),
-        primary_region: relatives.primary.to_string(),
-        since: relatives.since.map(revision),
-        spreads: relatives.spreads.map(revision),
-        successor: relatives.successor.as_ref().map(ToString::to_string).unwrap_or_default(),
-        family: relatives.family.bytes(),
-        given_up: relatives.given_up.as_deref().map(given_up),
-        refused: relatives.refused.iter().map(refused).collect(),
+        replicas: related.replicas.iter().map(replica).collect(),
+        revision: (!is_first).then(|| revision(related.revision)),
+        primary_region: related.primary.to_string(),
+        since: related.offer_revision.map(revision),
+        spreads: related.material_revision.map(revision),
+        successor: related.successor.as_ref().map(ToString::to_string).unwrap_or_default(),
+        family: related.secret.bytes(),
+        given_up: related.discarded.as_deref().map(discarded_record),
+        refused: related.refused.iter().map(refused).collect(),
     }
 }
 
-fn given_up(given_up: &GivenUp) -> proto::GivenUpRecord {
+fn discarded_record(given_up: &DiscardedChanges) -> proto::GivenUpRecord {
     proto::GivenUpRecord {
         region: given_up.region.to_string(),
         at_ms: given_up.at.0,
@@ -95,9 +95,9 @@ fn given_up(given_up: &GivenUp) -> proto::GivenUpRecord {
     }
 }
 
-fn read_given_up(record: &proto::GivenUpRecord) -> Option<GivenUp> {
+fn read_discarded(record: &proto::GivenUpRecord) -> Option<DiscardedChanges> {
     let materials = record.material_ids.iter().map(|id| read_material_id(id));
-    Some(GivenUp {
+    Some(DiscardedChanges {
         region: record.region.parse().ok()?,
         at: UnixMillis(record.at_ms),
         materials: materials.collect::<Option<_>>()?,
@@ -116,7 +116,7 @@ fn refused(offer: &RefusedOffer) -> proto::RefusedOfferRecord {
     proto::RefusedOfferRecord { region, reason, at_ms: offer.at.0 }
 }
 
-fn read_refused(record: &proto::RefusedOfferRecord) -> Option<RefusedOffer> {
+fn read_refused_offer(record: &proto::RefusedOfferRecord) -> Option<RefusedOffer> {
     let (region, at) = (record.region.parse().ok()?, UnixMillis(record.at_ms));
     let reason = i32::try_from(record.reason).ok().and_then(|code| Reason::try_from(code).ok());
     Some(RefusedOffer { region, reason: reason.unwrap_or(Reason::Unspecified), at })
@@ -127,17 +127,17 @@ pub(crate) fn read_multi_region(record: proto::MultiRegionRecord) -> Option<Mult
         primary: record.primary_region.parse().ok()?,
         replicas: record.replicas.iter().map(read_replica).collect::<Option<_>>()?,
         revision: record.revision.map_or(Revision::FIRST, read_revision),
-        since: record.since.map(read_revision),
-        spreads: record.spreads.map(read_revision),
+        offer_revision: record.since.map(read_revision),
+        material_revision: record.spreads.map(read_revision),
         successor: match record.successor.as_str() {
             "" => None,
             region => Some(region.parse().ok()?),
         },
-        family: FamilySecret::read(&record.family)?,
-        given_up: match &record.given_up {
-            Some(given_up) => Some(Box::new(read_given_up(given_up)?)),
+        secret: RelatedSecret::read(&record.family)?,
+        discarded: match &record.given_up {
+            Some(given_up) => Some(Box::new(read_discarded(given_up)?)),
             None => None,
         },
-        refused: record.refused.iter().map(read_refused).collect::<Option<_>>()?,
+        refused: record.refused.iter().map(read_refused_offer).collect::<Option<_>>()?,
     })
 }

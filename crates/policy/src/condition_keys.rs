@@ -38,7 +38,7 @@ const fn multi_valued(name: &'static str) -> ConditionKey {
 }
 
 /// The KMS, STS and global condition keys that a version 8 cluster knows.
-const CONDITION_KEYS: &[ConditionKey] = &[
+const VERSION8_KEYS: &[ConditionKey] = &[
     single_valued("kms:BypassPolicyLockoutSafetyCheck", Bool),
     single_valued("kms:CallerAccount", String),
     single_valued("kms:CustomerMasterKeySpec", String),
@@ -130,7 +130,7 @@ const CONDITION_KEYS: &[ConditionKey] = &[
 ];
 
 /// The condition keys that a version 8 cluster does not know.
-const LATER_CONDITION_KEYS: &[ConditionKey] = &[
+const POST_VERSION8_KEYS: &[ConditionKey] = &[
     single_valued("kms:EncapsulationAlgorithm", String),
     single_valued("aws:AssumedRoot", Bool),
     single_valued("aws:CalledViaAWSMCP", String),
@@ -152,7 +152,7 @@ const LATER_CONDITION_KEYS: &[ConditionKey] = &[
 
 /// Looks up a known KMS, STS or global condition key.
 pub fn condition_key(name: &str) -> Option<&'static ConditionKey> {
-    CONDITION_KEYS.iter().chain(LATER_CONDITION_KEYS).find(|key| key.matches_name(name))
+    VERSION8_KEYS.iter().chain(POST_VERSION8_KEYS).find(|key| key.matches_name(name))
 }
 
 impl ConditionKey {
@@ -168,7 +168,7 @@ impl ConditionKey {
 /// Validates the name of a condition key. Keys of other services are accepted, but are never set.
 /// Unknown KMS and global keys (and STS keys in a trust policy) are rejected, because a typo would
 /// make a negated condition always true. An OIDC issuer used as the prefix may contain a path.
-pub(crate) fn check(language: Language, name: &str) -> Result<(), Reason> {
+pub(crate) fn check_name(language: Language, name: &str) -> Result<(), Reason> {
     let Language { kind, rules, .. } = language;
     let bad = || Reason::text("a condition key", name);
     let (service, rest) = name.split_once(':').ok_or_else(bad)?;
@@ -183,7 +183,7 @@ pub(crate) fn check(language: Language, name: &str) -> Result<(), Reason> {
     let ours = services.iter().any(|ours| service.eq_ignore_ascii_case(ours));
     let known = || match rules {
         Rules::Current => condition_key(name).is_some(),
-        Rules::Version8 => CONDITION_KEYS.iter().any(|key| key.matches_name(name)),
+        Rules::Version8 => VERSION8_KEYS.iter().any(|key| key.matches_name(name)),
     };
     if well_formed && (!ours || known()) { Ok(()) } else { Err(bad()) }
 }

@@ -13,11 +13,11 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// The file holds the length of the contents, a prefix of their SHA-256, and the contents.
 #[derive(Debug)]
-pub(super) struct MarkerFile {
+pub(super) struct WatermarkFile {
     file: File,
 }
 
-impl MarkerFile {
+impl WatermarkFile {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;

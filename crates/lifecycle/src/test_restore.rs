@@ -25,7 +25,7 @@ use crate::seals::AutomaticSeals;
 
 /// Why a test restore failed.
 #[derive(Debug, thiserror::Error)]
-pub enum RehearsalError {
+pub enum TestRestoreError {
     /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] BackupError),
@@ -47,7 +47,7 @@ pub enum RehearsalError {
 }
 
 /// Encodes test samples for one key of each key spec, made with the key's newest material.
-pub(super) fn samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Error> {
+pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Error> {
     let mut chosen = BTreeMap::<KeySpec, (&Key, &Material)>::new();
     for key in view.all_keys(None) {
         if let Some(material) = key.materials.iter().rfind(|one| one.is_present()) {
@@ -73,13 +73,13 @@ pub(super) fn samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Err
 /// number of keys checked, which is 0 if the samples file does not exist.
 ///
 /// # Errors
-/// See [`RehearsalError`].
+/// See [`TestRestoreError`].
 pub fn rehearse<'a>(
     backup: &'a Path,
     samples: &'a Path,
     scratch: &'a Path,
     seals: &'a AutomaticSeals,
-) -> BoxFuture<'a, Result<usize, RehearsalError>> {
+) -> BoxFuture<'a, Result<usize, TestRestoreError>> {
     Box::pin(async move {
         let stored = match fs::read(samples) {
             // A samples file exists only on the node that wrote the backup, until its test passes.
@@ -102,7 +102,7 @@ pub fn rehearse<'a>(
     })
 }
 
-fn verify_sample(server: &RegionServer, sample: &Sample) -> Result<(), RehearsalError> {
+fn verify_sample(server: &RegionServer, sample: &Sample) -> Result<(), TestRestoreError> {
     let malformed = || io::Error::from(io::ErrorKind::InvalidData);
     let id = sample.key_id[..].try_into().map_err(|_| malformed())?;
     let id = KeyId::new(id, sample.multi_region);
@@ -114,7 +114,7 @@ fn verify_sample(server: &RegionServer, sample: &Sample) -> Result<(), Rehearsal
         let material = server.material(&view, key, stored).ok()?;
         material.matches_sample(&sample.sample).ok()
     };
-    if used() == Some(true) { Ok(()) } else { Err(RehearsalError::Key(id)) }
+    if used() == Some(true) { Ok(()) } else { Err(TestRestoreError::Key(id)) }
 }
 
 fn unusable_key_error(error: &OperationError) -> Error {

@@ -178,7 +178,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Whether calls may wait for a device. Such calls are kept off the async runtime's threads.
-    fn blocks(&self) -> bool;
+    fn is_blocking(&self) -> bool;
 
     /// Syncs and closes the files. Every later call fails.
     ///

@@ -125,7 +125,7 @@ impl XksService {
 }
 
 async fn read(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
-    body::read(request, xks::MAX_BODY, BODY_TIMEOUT).await.map_err(|error| match error {
+    body::read(request, xks::MAX_BODY_BYTES, BODY_TIMEOUT).await.map_err(|error| match error {
         BodyError::NoMemory => ThrottlingException.into(),
         _ => ValidationException.with_message("the body is incomplete, or longer than 64 KiB"),
     })

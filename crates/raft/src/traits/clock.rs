@@ -13,8 +13,8 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
     /// The wall clock. It may jump in both directions.
     fn unix_millis(&self) -> UnixMillis;
 
-    /// An offset in milliseconds that is added to every proposed time after the clock checks. It is
-    /// zero except in tests, which use it to skip days.
+    /// An offset in milliseconds that is added to the time of each command, after the check for
+    /// clock skew. It is zero except in tests, which use it to skip days.
     fn shift_ms(&self) -> u64 {
         0
     }

@@ -18,12 +18,12 @@ use crate::format::{Format, FormatError};
 use crate::health::Health;
 use crate::log;
 use crate::member::Member;
-use crate::seams::{Batch, Store};
+use crate::traits::{Batch, Store};
 use crate::types::{LeaderId, LogId, Membership, StoredMembership, Vote};
 
 /// The state on the disk of a stopped node.
 #[derive(Debug)]
-pub struct AtRest {
+pub struct StoredState {
     /// The state after all log entries. It includes entries that the node did not know to be
     /// committed, because any of them may have been acknowledged.
     pub view: View,
@@ -32,7 +32,7 @@ pub struct AtRest {
     /// Raft's term of the last entry.
     pub term: u64,
     /// The addresses of the other members.
-    pub others: Vec<String>,
+    pub addresses: Vec<String>,
 }
 
 /// Reads the newest state on a disk. First installs the snapshot if it is newer than the state.
@@ -44,14 +44,14 @@ pub fn read(
     store: &Arc<dyn Store>,
     snapshots: SnapshotStore,
     keyring: Arc<Keyring>,
-) -> io::Result<AtRest> {
+) -> io::Result<StoredState> {
     let codec = Codec::new(keyring, format.cluster_id);
     install::install_if_needed(store, &codec, &Health::new(), &Arc::new(snapshots))?;
     let (position, mut view) = rows::load(&**store, &codec)?;
     let mut membership = position.membership.membership().clone();
     let mut last = position.applied;
     let next = last.map_or(0, |log_id| log_id.index.saturating_add(1));
-    log::for_each(&**store, next..=u64::MAX, |entry| {
+    log::for_each_entry(&**store, next..=u64::MAX, |entry| {
         let index = entry.log_id.index;
         match &entry.payload {
             EntryPayload::Normal(proposal) => {
@@ -68,9 +68,14 @@ pub fn read(
         Ok(())
     })?;
     let applied = position.applied.map_or(0, |log_id| log_id.index);
-    let others = membership.nodes().filter(|(id, _)| **id != format.node_id.0);
-    let others = others.map(|(_, member)| member.address.clone()).collect();
-    Ok(AtRest { view, applied, term: last.map_or(0, |log_id| log_id.leader_id.term), others })
+    let addresses = membership.nodes().filter(|(id, _)| **id != format.node_id.0);
+    let addresses = addresses.map(|(_, member)| member.address.clone()).collect();
+    Ok(StoredState {
+        view,
+        applied,
+        term: last.map_or(0, |log_id| log_id.leader_id.term),
+        addresses,
+    })
 }
 
 /// Initialises an empty store with this state, for a node that is the only member of its cluster.

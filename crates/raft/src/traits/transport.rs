@@ -12,7 +12,7 @@ use keystead_state::{Outcome, StateDigest};
 use keystead_types::{NodeId, UnixMillis};
 
 use crate::requests::{
-    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
+    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader, ProposeError,
 };
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{Snapshot, TypeConfig};
@@ -28,7 +28,7 @@ pub use crate::types::{
 pub type PeerSnapshot = Snapshot<SnapshotData>;
 
 /// A future that resolves when a snapshot transfer is no longer needed.
-pub type Cancel = Pin<Box<dyn Future<Output = ReplicationClosed> + Send>>;
+pub type CancelSignal = Pin<Box<dyn Future<Output = ReplicationClosed> + Send>>;
 
 /// An ordered stream of append requests.
 pub type AppendRequests = BoxStream<'static, AppendRequest>;
@@ -39,7 +39,7 @@ pub type AppendResponses = BoxStream<'static, Result<StreamAppendResponse, RpcEr
 /// The purpose of a connection. Each purpose has its own connection, so that a large transfer never
 /// delays the small messages that keep a leader in office.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Link {
+pub enum Traffic {
     /// Log entries and votes.
     Replication,
     /// Heartbeats and the confirmation of reads.
@@ -54,7 +54,7 @@ pub enum Link {
 pub trait Transport: Send + Sync + fmt::Debug + 'static {
     /// Returns a handle to the node with this id and address or, without an id, to any member at
     /// the address. The handle connects on first use.
-    fn peer(&self, node_id: Option<NodeId>, address: &str, link: Link) -> Box<dyn Peer>;
+    fn peer(&self, node_id: Option<NodeId>, address: &str, link: Traffic) -> Box<dyn Peer>;
 }
 
 /// A node did not respond. It may or may not have received the request.
@@ -101,7 +101,7 @@ pub trait Peer: Send + Sync + 'static {
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
-        cancel: Cancel,
+        cancel: CancelSignal,
         limit: Duration,
     ) -> Result<SnapshotResponse, StreamingError>;
 
@@ -116,7 +116,7 @@ pub trait Peer: Send + Sync + 'static {
     async fn confirm(&self, vote: Vote, limit: Duration) -> Result<Confirmation, NoAnswer>;
 
     /// Asks the leader for an index that includes everything acknowledged before the call.
-    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer>;
+    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer>;
 
     /// Asks a member which cluster version it supports, and whether it can lead.
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer>;
@@ -168,7 +168,7 @@ pub trait Peer: Send + Sync + 'static {
         &self,
         change: Change,
         limit: Duration,
-    ) -> Result<Result<Standing, ChangeError>, NoAnswer>;
+    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer>;
 }
 
 /// Pipelined replication: sends append requests without waiting for each response.
@@ -187,7 +187,7 @@ pub trait Pipeline: Send + Sync {
 pub struct NoPeers;
 
 impl Transport for NoPeers {
-    fn peer(&self, _node_id: Option<NodeId>, address: &str, _link: Link) -> Box<dyn Peer> {
+    fn peer(&self, _node_id: Option<NodeId>, address: &str, _link: Traffic) -> Box<dyn Peer> {
         Box::new(UnreachablePeer { address: address.to_owned() })
     }
 }
@@ -197,12 +197,12 @@ struct UnreachablePeer {
 }
 
 impl UnreachablePeer {
-    fn why(&self) -> String {
+    fn error_text(&self) -> String {
         format!("{:?} cannot be reached: this node has no transport", self.address)
     }
 
     fn unreachable(&self) -> openraft::errors::Unreachable<TypeConfig> {
-        openraft::errors::Unreachable::from_string(self.why())
+        openraft::errors::Unreachable::from_string(self.error_text())
     }
 }
 
@@ -233,7 +233,7 @@ impl Peer for UnreachablePeer {
         &self,
         _vote: Vote,
         _snapshot: PeerSnapshot,
-        _cancel: Cancel,
+        _cancel: CancelSignal,
         _limit: Duration,
     ) -> Result<SnapshotResponse, StreamingError> {
         Err(self.unreachable().into())
@@ -248,19 +248,19 @@ impl Peer for UnreachablePeer {
     }
 
     async fn confirm(&self, _vote: Vote, _limit: Duration) -> Result<Confirmation, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
-    async fn read_index(&self, _limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer> {
-        Err(NoAnswer(self.why()))
+    async fn read_index(&self, _limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn member_info(&self, _limit: Duration) -> Result<MemberInfo, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn digest(&self, _index: u64, _limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn fetch_snapshot(
@@ -269,11 +269,11 @@ impl Peer for UnreachablePeer {
         _incoming: IncomingSnapshot,
         _limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn ack_report(&self, _limit: Duration) -> Result<AckReport, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn record_acks(
@@ -282,11 +282,11 @@ impl Peer for UnreachablePeer {
         _term: u64,
         _limit: Duration,
     ) -> Result<(), NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn new_receiver_keys(&self, _limit: Duration) -> Result<Vec<u8>, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn add_pending_root(
@@ -294,7 +294,7 @@ impl Peer for UnreachablePeer {
         _next: NextRoot,
         _limit: Duration,
     ) -> Result<Vec<SealedRoot>, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn propose(
@@ -302,14 +302,14 @@ impl Peer for UnreachablePeer {
         _command: Proposal,
         _limit: Duration,
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer> {
-        Err(NoAnswer(self.why()))
+        Err(NoAnswer(self.error_text()))
     }
 
     async fn change(
         &self,
         _change: Change,
         _limit: Duration,
-    ) -> Result<Result<Standing, ChangeError>, NoAnswer> {
-        Err(NoAnswer(self.why()))
+    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer> {
+        Err(NoAnswer(self.error_text()))
     }
 }

@@ -5,30 +5,30 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keystead_raft::peer::join::{Secret, WeakSecret};
 use zeroize::Zeroizing;
 
-pub(crate) const PREFIX: &str = "kjt-";
+pub(crate) const TOKEN_PREFIX: &str = "kjt-";
 
 /// A join secret or a join token.
 #[derive(Clone)]
-pub struct Ticket {
+pub struct JoinCredential {
     /// The secret. The node proves to a member that it knows this value.
     pub secret: Secret,
     /// The SHA-256 of the cluster's CA certificate. Only a token has it.
     pub(super) authority: Option<[u8; 32]>,
 }
 
-impl Ticket {
+impl JoinCredential {
     /// Reads a join secret or a token.
     ///
     /// # Errors
     /// The input is neither a join secret nor a token.
     pub fn read(bytes: &[u8]) -> Result<Self, WeakSecret> {
-        let Some(token) = bytes.trim_ascii().strip_prefix(PREFIX.as_bytes()) else {
+        let Some(token) = bytes.trim_ascii().strip_prefix(TOKEN_PREFIX.as_bytes()) else {
             return Ok(Self { secret: Secret::new(bytes)?, authority: None });
         };
         let token = Zeroizing::new(URL_SAFE_NO_PAD.decode(token).map_err(|_| WeakSecret)?);
         let (rest, authority) = token.split_last_chunk().ok_or(WeakSecret)?;
-        let (about, secret) = rest.split_last_chunk().ok_or(WeakSecret)?;
-        let secret = Secret::from_token(about.to_vec(), secret);
+        let (header, secret) = rest.split_last_chunk().ok_or(WeakSecret)?;
+        let secret = Secret::from_token(header.to_vec(), secret);
         Ok(Self { secret, authority: Some(*authority) })
     }
 }

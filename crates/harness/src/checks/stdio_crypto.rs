@@ -36,7 +36,7 @@ pub fn run() -> Result<()> {
     for line in io::stdin().lock().lines() {
         let request = serde_json::from_str(&line?)?;
         let answer = match keys.get_or_parse(&request)? {
-            Ok(key) => key.answer(&request)?,
+            Ok(key) => key.handle_request(&request)?,
             Err(reason) => json!({ "refused": reason }),
         };
         writeln!(output, "{answer}")?;
@@ -75,33 +75,33 @@ impl Key {
     fn parse(request: &Value) -> Result<Result<Self, String>> {
         let spec: KeySpec = parse_member(request, "spec")?;
         if request.get("public").is_some() {
-            let parsed = PublicKey::parse(spec, &bytes(request, "public")?);
+            let parsed = PublicKey::parse(spec, &hex_member(request, "public")?);
             return Ok(parsed.map(|key| Self::Public(key.into())).map_err(|e| e.to_string()));
         }
-        let imported = KeyMaterial::import(spec, &bytes(request, "imported")?);
+        let imported = KeyMaterial::import(spec, &hex_member(request, "imported")?);
         Ok(imported.map(|key| Self::Material(key.into())).map_err(|e| e.to_string()))
     }
 
-    fn answer(&self, request: &Value) -> Result<Value> {
-        let done = match text(request, "do")? {
+    fn handle_request(&self, request: &Value) -> Result<Value> {
+        let done = match text_member(request, "do")? {
             "public_key" => {
                 Ok(bytes_response(self.public().context("it has no public key")?.der()))
             }
             "mac" => self
                 .material()?
-                .mac(parse_member(request, "algorithm")?, &bytes(request, "message")?)
+                .mac(parse_member(request, "algorithm")?, &hex_member(request, "message")?)
                 .map(|mac| bytes_response(&mac)),
             "verify_mac" => verify_response(self.material()?.verify_mac(
                 parse_member(request, "algorithm")?,
-                &bytes(request, "message")?,
-                &bytes(request, "proof")?,
+                &hex_member(request, "message")?,
+                &hex_member(request, "proof")?,
             )),
             "sign" => self
                 .material()?
                 .sign(
                     parse_member(request, "algorithm")?,
                     message_type(request)?,
-                    &bytes(request, "message")?,
+                    &hex_member(request, "message")?,
                 )
                 .map(|signature| bytes_response(&signature)),
             "verify" => verify_response(self.verify(request)?),
@@ -127,7 +127,7 @@ impl Key {
     fn verify(&self, request: &Value) -> Result<Result<(), OperationError>> {
         let (algorithm, message_type) =
             (parse_member(request, "algorithm")?, message_type(request)?);
-        let (message, signature) = (bytes(request, "message")?, bytes(request, "proof")?);
+        let (message, signature) = (hex_member(request, "message")?, hex_member(request, "proof")?);
         Ok(match self {
             Self::Material(key) => key.verify(algorithm, message_type, &message, &signature),
             Self::Public(key) => key.verify(algorithm, message_type, &message, &signature),
@@ -155,14 +155,14 @@ fn message_type(request: &Value) -> Result<MessageType> {
 }
 
 fn parse_member<T: FromStr>(request: &Value, member: &str) -> Result<T> {
-    let text = text(request, member)?;
+    let text = text_member(request, member)?;
     text.parse().ok().with_context(|| format!("`{text}` is no {member}"))
 }
 
-fn bytes(request: &Value, member: &str) -> Result<Vec<u8>> {
-    hex::decode(text(request, member)?).with_context(|| format!("`{member}` is not in hex"))
+fn hex_member(request: &Value, member: &str) -> Result<Vec<u8>> {
+    hex::decode(text_member(request, member)?).with_context(|| format!("`{member}` is not in hex"))
 }
 
-fn text<'a>(request: &'a Value, member: &str) -> Result<&'a str> {
+fn text_member<'a>(request: &'a Value, member: &str) -> Result<&'a str> {
     request[member].as_str().with_context(|| format!("there is no text `{member}`"))
 }

@@ -16,10 +16,10 @@ use crate::client::{Client, Target};
 /// The number of connections, which limits the number of calls in flight.
 const CONNECTIONS: usize = 64;
 
-/// Encrypt calls at a fixed rate per second.
+/// A load of `Encrypt` calls at a fixed rate.
 pub(super) struct PacedLoad {
-    clients: Arc<Mutex<mpsc::Receiver<Client>>>,
-    free: mpsc::Sender<Client>,
+    idle_rx: Arc<Mutex<mpsc::Receiver<Client>>>,
+    idle_tx: mpsc::Sender<Client>,
     input: Value,
     rate: u32,
 }
@@ -29,12 +29,12 @@ impl PacedLoad {
     pub(super) async fn prepare(targets: &[Target], rate: u32) -> Result<Self> {
         let first = targets.first().context("no node to call")?;
         let key = Client::new(first.clone()).create_key(&json!({})).await?;
-        let (free, clients) = mpsc::channel(CONNECTIONS);
+        let (idle_tx, idle_rx) = mpsc::channel(CONNECTIONS);
         for target in targets.iter().cycle().take(CONNECTIONS) {
-            free.send(Client::new(target.clone())).await?;
+            idle_tx.send(Client::new(target.clone())).await?;
         }
         let input = json!({ "KeyId": key, "Plaintext": STANDARD.encode([7; 32]) });
-        Ok(Self { clients: Arc::new(Mutex::new(clients)), free, input, rate })
+        Ok(Self { idle_rx: Arc::new(Mutex::new(idle_rx)), idle_tx, input, rate })
     }
 
     /// Runs the load and returns the latencies, measured from each call's scheduled time.
@@ -44,19 +44,19 @@ impl PacedLoad {
         let mut calls = JoinSet::new();
         for _ in 0..u64::from(self.rate) * seconds {
             let due = due.tick().await;
-            let (clients, free) = (Arc::clone(&self.clients), self.free.clone());
+            let (idle_rx, idle_tx) = (Arc::clone(&self.idle_rx), self.idle_tx.clone());
             let input = self.input.clone();
             calls.spawn(async move {
-                let client = clients.lock().await.recv().await;
+                let client = idle_rx.lock().await.recv().await;
                 let mut client = client.context("no connection is left")?;
                 client.ok("Encrypt", &input).await?;
                 let took = due.elapsed();
-                free.send(client).await?;
+                idle_tx.send(client).await?;
                 Ok(took.as_secs_f64() * 1000.0)
             });
         }
         let times: Result<_> = calls.join_all().await.into_iter().collect();
-        Ok(Latencies::of(times?))
+        Ok(Latencies::from_times(times?))
     }
 }
 
@@ -67,7 +67,7 @@ pub(super) struct Latencies {
 }
 
 impl Latencies {
-    fn of(mut times: Vec<f64>) -> Self {
+    fn from_times(mut times: Vec<f64>) -> Self {
         times.sort_by(f64::total_cmp);
         let at = |percent: usize| times.get(times.len() * percent / 100).copied();
         Self { p50: at(50).unwrap_or(f64::NAN), p99: at(99).unwrap_or(f64::NAN) }
