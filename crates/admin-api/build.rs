@@ -1,6 +1,6 @@
 //! Generates the messages, the server and the client of the admin API.
 
-const INCLUDE: &str = "../../proto";
+const PROTO_DIR: &str = "../../proto";
 
 /// Messages that contain secrets. `src/secret.rs` implements `Debug` for them.
 const SECRET_MESSAGES: [&str; 14] = [
@@ -21,11 +21,11 @@ const SECRET_MESSAGES: [&str; 14] = [
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/admin");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/admin");
     println!("cargo:rerun-if-changed=build.rs");
     let descriptors = protox::compile(
         ["keystead/admin/v1/admin.proto", "keystead/admin/v1/root_of_trust.proto"],
-        [INCLUDE],
+        [PROTO_DIR],
     )?;
     tonic_prost_build::configure()
         .build_transport(false)

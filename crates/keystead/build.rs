@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-const ROOT: &str = "../..";
+const REPO_ROOT: &str = "../..";
 /// The length of the abbreviated commit. Fixed, because Git's default varies between clones.
-const DIGITS: usize = 12;
+const COMMIT_DIGITS: usize = 12;
 
 fn main() {
     println!("cargo:rerun-if-env-changed=KEYSTEAD_COMMIT");
@@ -16,7 +16,7 @@ fn main() {
     let commit = match given {
         Some(given) => Some(abbreviate(&given).unwrap_or_else(|| {
             panic!(
-                "KEYSTEAD_COMMIT is {given:?}; it must have at least {DIGITS} hexadecimal digits"
+                "KEYSTEAD_COMMIT is {given:?}; it must have at least {COMMIT_DIGITS} hexadecimal digits"
             )
         })),
         None => commit_from_archive().or_else(commit_from_checkout),
@@ -31,32 +31,32 @@ fn commit_from_archive() -> Option<String> {
 
 fn commit_from_checkout() -> Option<String> {
     // Without this check, Git could find an unrelated repository in a parent directory.
-    if !Path::new(ROOT).join(".git").exists() {
+    if !Path::new(REPO_ROOT).join(".git").exists() {
         return None;
     }
     let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
-    watch("HEAD");
-    watch("reftable");
+    watch_git_file("HEAD");
+    watch_git_file("reftable");
     // A branch in `packed-refs` has no file until its next commit, so watch the directory.
-    if branch.is_some_and(|branch| !watch(&branch)) {
-        watch("refs/heads");
+    if branch.is_some_and(|branch| !watch_git_file(&branch)) {
+        watch_git_file("refs/heads");
     }
     abbreviate(&git(&["rev-parse", "HEAD"])?)
 }
 
 /// Makes Cargo watch a Git file if it exists. Watching a missing file would rebuild every time.
-fn watch(name: &str) -> bool {
-    let path = git(&["rev-parse", "--git-path", name]).map(|path| Path::new(ROOT).join(path));
+fn watch_git_file(name: &str) -> bool {
+    let path = git(&["rev-parse", "--git-path", name]).map(|path| Path::new(REPO_ROOT).join(path));
     let path = path.filter(|path| path.exists());
     path.inspect(|path| println!("cargo:rerun-if-changed={}", path.display())).is_some()
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").current_dir(ROOT).args(arguments).output().ok()?;
+    let output = Command::new("git").current_dir(REPO_ROOT).args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 fn abbreviate(commit: &str) -> Option<String> {
     let is_hexadecimal = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
-    commit.get(..DIGITS).filter(|_| is_hexadecimal).map(str::to_ascii_lowercase)
+    commit.get(..COMMIT_DIGITS).filter(|_| is_hexadecimal).map(str::to_ascii_lowercase)
 }

@@ -1,12 +1,12 @@
 //! Generates the protobuf types of the backup format.
 
-const INCLUDE: &str = "../../proto";
+const PROTO_DIR: &str = "../../proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/backup");
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/state");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/backup");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/state");
     println!("cargo:rerun-if-changed=build.rs");
-    let descriptors = protox::compile(["keystead/backup/v1/backup.proto"], [INCLUDE])?;
+    let descriptors = protox::compile(["keystead/backup/v1/backup.proto"], [PROTO_DIR])?;
     tonic_prost_build::configure()
         .build_transport(false)
         .btree_map(".")

@@ -1,12 +1,12 @@
 //! Generates the messages, the server and the client of the protocol between Regions.
 
-const INCLUDE: &str = "../../proto";
+const PROTO_DIR: &str = "../../proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/region");
-    println!("cargo:rerun-if-changed={INCLUDE}/keystead/state");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/region");
+    println!("cargo:rerun-if-changed={PROTO_DIR}/keystead/state");
     println!("cargo:rerun-if-changed=build.rs");
-    let descriptors = protox::compile(["keystead/region/v1/region.proto"], [INCLUDE])?;
+    let descriptors = protox::compile(["keystead/region/v1/region.proto"], [PROTO_DIR])?;
     tonic_prost_build::configure()
         .build_transport(false)
         .btree_map(".")

@@ -1,7 +1,8 @@
 //! Generates the records and commands from `proto/keystead/state/v1`.
 
 /// Messages that contain key material or the secret of related keys; `redacted` implements `Debug`.
-const SECRET: [&str; 4] = ["MaterialRecord", "SharedKeyRecord", "MultiRegionRecord", "CreateKey"];
+const SECRET_MESSAGES: [&str; 4] =
+    ["MaterialRecord", "SharedKeyRecord", "MultiRegionRecord", "CreateKey"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let include = "../../proto";
@@ -9,7 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .map(|name| format!("keystead/state/v1/{name}.proto"));
     println!("cargo:rerun-if-changed={include}/keystead/state");
     let descriptors = protox::compile(files, [include])?;
-    let secret = SECRET.map(|name| format!(".keystead.state.v1.{name}"));
+    let secret = SECRET_MESSAGES.map(|name| format!(".keystead.state.v1.{name}"));
     prost_build::Config::new()
         .btree_map(["."])
         .skip_debug(secret)

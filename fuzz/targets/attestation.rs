@@ -15,7 +15,7 @@ use std::sync::LazyLock;
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair};
 use document::Document;
-use keystead_nitro::{Rejection, Roots};
+use keystead_nitro::{Rejection, TrustedCas};
 use keystead_types::UnixMillis;
 use libfuzzer_sys::fuzz_target;
 use minicbor::Encoder;
@@ -31,20 +31,20 @@ static KEY: LazyLock<EcdsaKeyPair> = LazyLock::new(|| {
 fuzz_target!(|data: &[u8]| {
     let Some((now, payload)) = data.split_first_chunk() else { return };
     let now = UnixMillis(u64::from_be_bytes(*now));
-    assert!(Roots(Vec::new()).verify(payload, now).is_err(), "no CA is trusted");
+    assert!(TrustedCas(Vec::new()).verify(payload, now).is_err(), "no CA is trusted");
 
     let unsigned = sign1(payload, &[1; 96]);
     let Ok(document) = Document::parse(&unsigned) else { return };
     let root = CertificateDer::from(document.cabundle[0]);
     let Ok(root) = webpki::anchor_from_trusted_cert(&root) else { return };
-    let roots = Roots(vec![root.to_owned()]);
+    let roots = TrustedCas(vec![root.to_owned()]);
     // Signing is slow, and changes nothing where an earlier check fails.
     match roots.verify(&unsigned, now) {
         Ok(_) => panic!("a wrong signature is accepted"),
         Err(Rejection::Signature) => {}
         Err(_) => return,
     }
-    let signature = KEY.sign(&SystemRandom::new(), &document.signed).unwrap();
+    let signature = KEY.sign(&SystemRandom::new(), &document.signed_bytes).unwrap();
     let Ok(attested) = roots.verify(&sign1(payload, signature.as_ref()), now) else { return };
 
     assert!(document.timestamp.abs_diff(now.0) <= 5 * 60 * 1000);
@@ -53,7 +53,7 @@ fuzz_target!(|data: &[u8]| {
     for (name, _) in &attested.conditions {
         assert_eq!(name.contains("NitroTPM"), attested.is_tpm, "{name}");
     }
-    attested.key.envelop(b"a data key").expect("an accepted key encrypts");
+    attested.recipient_key.encrypt(b"a data key").expect("an accepted key encrypts");
 });
 
 /// COSE_Sign1 with ES384.

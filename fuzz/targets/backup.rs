@@ -15,7 +15,7 @@ use std::slice;
 use std::sync::LazyLock;
 
 use format::{Backup, proto};
-use keystead_crypto::chunked::{OpeningReader, SealingWriter, StreamContext};
+use keystead_crypto::chunked::{DecryptingReader, EncryptingWriter, StreamContext};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_crypto::seal::{Kind, Seal};
@@ -40,7 +40,7 @@ static KEYS: LazyLock<Keys> = LazyLock::new(|| {
 
 fuzz_target!(|data: &[u8]| {
     let Ok(backup) = Backup::open(data) else { return };
-    let cluster = backup.about().cluster;
+    let cluster = backup.info().cluster;
     assert!(backup.read(slice::from_ref(&KEYS.seal)).is_err(), "it is not sealed");
 
     let (head, records) = split(data);
@@ -76,18 +76,18 @@ fn split(file: &[u8]) -> (&[u8], &[u8]) {
 }
 
 fn whole(binding: &[u8]) -> StreamContext<'_> {
-    StreamContext { keyring: &KEYS.keyring, purpose: Purpose::Backup, binding }
+    StreamContext { keyring: &KEYS.keyring, purpose: Purpose::Backup, aad: binding }
 }
 
 fn encrypt(head: &[u8], records: &[u8]) -> Vec<u8> {
     let binding = sha256(head);
-    let mut writer = SealingWriter::new(whole(&binding), head.to_vec());
+    let mut writer = EncryptingWriter::new(whole(&binding), head.to_vec());
     writer.write_all(records).unwrap();
     writer.finish().unwrap()
 }
 
 fn decrypt(file: &[u8]) -> Vec<u8> {
     let ((head, pieces), mut records) = (split(file), Vec::new());
-    OpeningReader::new(whole(&sha256(head)), pieces).read_to_end(&mut records).unwrap();
+    DecryptingReader::new(whole(&sha256(head)), pieces).read_to_end(&mut records).unwrap();
     records
 }

@@ -41,7 +41,7 @@ fuzz_target!(|data: &[u8]| {
     assert!(verify(&String::from_utf8_lossy(data), &keys).is_none(), "it has no valid signature");
 
     let signed = [header, payload].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
-    if Token::read(&format!("{signed}.")).is_err() {
+    if Token::parse(&format!("{signed}.")).is_err() {
         return;
     }
     let signature = KEY.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
@@ -55,8 +55,10 @@ fuzz_target!(|data: &[u8]| {
     assert!(header["alg"] == "ES256" && header.get("crit").is_none());
     check_claims(&claims, &serde_json::from_slice(payload).unwrap());
     check_conditions(&claims);
-    if let Ok(session) = claims.session() {
-        assert!(session.seconds.is_none_or(|seconds| (900..=43_200).contains(&seconds)));
+    if let Ok(session) = claims.session_claims() {
+        assert!(
+            session.max_session_seconds.is_none_or(|seconds| (900..=43_200).contains(&seconds))
+        );
     }
 });
 
@@ -65,12 +67,12 @@ fn key_set(text: &[u8]) -> KeySet {
     let filled = str::from_utf8(text).map(|text| {
         text.replace("$X", &URL_SAFE_NO_PAD.encode(x)).replace("$Y", &URL_SAFE_NO_PAD.encode(y))
     });
-    KeySet::read(filled.as_ref().map_or(text, String::as_bytes)).unwrap_or_default()
+    KeySet::parse(filled.as_ref().map_or(text, String::as_bytes)).unwrap_or_default()
 }
 
 fn verify(token: &str, keys: &KeySet) -> Option<Claims> {
     let now = UnixMillis(u64::from(NOW) * 1000);
-    Token::read(token).ok()?.verify(keys, now, now).ok()
+    Token::parse(token).ok()?.verify(keys, now, now).ok()
 }
 
 fn check_claims(claims: &Claims, payload: &Value) {
@@ -88,8 +90,8 @@ fn check_claims(claims: &Claims, payload: &Value) {
 
 /// Condition keys ignore case, so no other claim may add a value to `aud` or `sub`.
 fn check_conditions(claims: &Claims) {
-    let Some(audience) = claims.audience(&claims.audiences) else { return };
-    let conditions = claims.conditions(audience);
+    let Some(audience) = claims.matching_audience(&claims.audiences) else { return };
+    let conditions = claims.condition_values(audience);
     for (name, expected) in [("aud", audience), ("sub", &claims.subject)] {
         let key = format!("{}:{name}", claims.issuer).to_lowercase();
         let found = conditions.iter().filter(|(other, _)| other.to_lowercase() == key);

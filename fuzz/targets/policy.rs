@@ -6,7 +6,7 @@
 #![no_main]
 
 use keystead_policy::{
-    Attached, Caller, Context, Document, Kind, Policies, PolicyError, Query, Rules, Verdict,
+    Caller, Context, Document, Kind, NamedDocument, Policies, PolicyError, Query, Rules, Verdict,
     can_put_key_policy, decide, explain,
 };
 use keystead_types::AccountId;
@@ -66,7 +66,7 @@ fn refused(error: &PolicyError) {
 fn accepted(kind: Kind, text: &str, document: &Document, contexts: &[Context]) {
     assert!(serde_json::from_str::<Value>(text).is_ok(), "not JSON: {text}");
     assert_eq!(document.kind(), kind);
-    assert_eq!(document.clone().bound(|_| None), *document);
+    assert_eq!(document.clone().bind_to_unique_ids(|_| None), *document);
     for caller in callers() {
         for context in contexts {
             evaluated(document, &caller, context);
@@ -103,9 +103,9 @@ fn words_of(text: &str) -> Context {
 }
 
 fn evaluated(document: &Document, caller: &Caller, context: &Context) {
-    let attached = [Attached { name: "p", document }];
+    let attached = [NamedDocument { name: "p", document }];
     let policies = match document.kind() {
-        Kind::Key | Kind::Trust => Policies { key: Some(document), ..Policies::default() },
+        Kind::Key | Kind::Trust => Policies { resource: Some(document), ..Policies::default() },
         Kind::Identity => Policies { identity: &attached, ..Policies::default() },
     };
     for (action, resource) in [("kms:Decrypt", KEY), ("kms:CreateKey", "*")] {

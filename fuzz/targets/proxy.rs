@@ -22,10 +22,14 @@ const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 9));
 
 fuzz_target!(|data: &[u8]| {
     let trusted = vec!["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()];
-    let proxies = Proxies::new(ProxyOptions { trusted, protocol: true, forwarded: true });
+    let proxies = Proxies::new(ProxyOptions {
+        trusted_networks: trusted,
+        proxy_protocol: true,
+        forwarded_headers: true,
+    });
     let read = |peer, piece| {
         let mut stream = Pieces { rest: data, piece };
-        let polled = pin!(proxies.originator(&mut stream, peer))
+        let polled = pin!(proxies.read_client_address(&mut stream, peer))
             .poll(&mut Context::from_waker(Waker::noop()));
         let Poll::Ready(address) = polled else { panic!("it waits after the end") };
         address.ok().map(|address| (address, stream.rest))
@@ -44,12 +48,12 @@ fuzz_target!(|data: &[u8]| {
     let address = proxies.client(PROXY, &headers).address;
     assert_eq!(address, address.to_canonical());
     let direct = proxies.client(STRANGER, &headers);
-    assert_eq!((direct.address, direct.secure), (STRANGER, None));
+    assert_eq!((direct.address, direct.used_tls), (STRANGER, None));
     // Nothing that a client sends outweighs what the proxy appends.
     headers.append("x-forwarded-for", HeaderValue::try_from(STRANGER.to_string()).unwrap());
     headers.append("x-forwarded-proto", HeaderValue::from_static("http"));
     let forwarded = proxies.client(PROXY, &headers);
-    assert_eq!((forwarded.address, forwarded.secure), (STRANGER, Some(false)));
+    assert_eq!((forwarded.address, forwarded.used_tls), (STRANGER, Some(false)));
 });
 
 /// The client of a header of version 2, and the bytes after the header.

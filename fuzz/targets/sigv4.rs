@@ -88,7 +88,7 @@ fn one_meaning(authorization: &Authorization<'_>) {
     let names = &authorization.signed_headers;
     assert!(names.is_sorted_by(|one, next| one < next), "{names:?}");
     for name in names {
-        assert!(authorization.signs(name), "{name}");
+        assert!(authorization.is_header_signed(name), "{name}");
     }
     assert_eq!(authorization.scope().split('/').count(), 4);
     assert!(!authorization.access_key_id.is_empty() && !authorization.signature.is_empty());
@@ -136,7 +136,7 @@ fn the_date_can_be_sent_again(message: &Message<'_>, authorization: &Authorizati
 /// No value of a request can add a line to what is signed, nor leave the path's root.
 fn lines_stay_lines(request: &Request<'_>, authorization: &Authorization<'_>) {
     let names = &authorization.signed_headers;
-    for rule in [PathRule::Normalized, PathRule::AsSent] {
+    for rule in [PathRule::Normalized, PathRule::DoubleEncoded] {
         let Ok(canonical) = canonical_request(request, names, HASH, rule) else { return };
         let lines: Vec<&[u8]> = canonical.split(|byte| *byte == b'\n').collect();
         assert_eq!(lines.len(), 6 + names.len());

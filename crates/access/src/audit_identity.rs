@@ -13,7 +13,7 @@ use crate::sessions::Session;
 
 pub fn set_caller(event: &mut Event, caller: &Caller) {
     let Caller { principal, access_key_id, session } = caller;
-    let invoked_by = principal.service().or(caller.via().map(|via| &via.service));
+    let invoked_by = principal.service().or(caller.via_service().map(|via| &via.service));
     event.user_identity = UserIdentity {
         invoked_by: invoked_by.map(ToString::to_string),
         principal_id: Some(principal.unique_id()),
@@ -22,7 +22,7 @@ pub fn set_caller(event: &mut Event, caller: &Caller) {
         access_key_id: access_key_id.clone().map(AsText),
         user_name: principal.user_name().map(str::to_owned),
         session_context: session.as_ref().map(|session| session_context(principal, session).into()),
-        ..UserIdentity::of_type(principal.kind())
+        ..UserIdentity::of_type(principal.audit_identity_type())
     };
     event.recipient_account_id = Some(AsText(principal.account()));
     if let Some(uri) = session.as_ref().and_then(Session::certificate_uri) {
@@ -63,7 +63,7 @@ fn session_context(principal: &Principal, session: &Session) -> SessionContext {
     let creation_date = AsText(session.issued);
     SessionContext {
         session_issuer: issuer(),
-        web_id_federation_data: session.federated_by().map(federation),
+        web_id_federation_data: session.direct_oidc_provider().map(federation),
         attributes: SessionAttributes { creation_date, mfa_authenticated: "false" },
         source_identity: Some(session.source_identity.clone()).filter(|name| !name.is_empty()),
     }

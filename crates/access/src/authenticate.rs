@@ -28,7 +28,7 @@ use crate::web_identity::WebIdentityContext;
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
 /// The service whose clients sign paths exactly as sent, without normalising them.
-const S3_SCOPE: &str = "s3";
+const S3_SIGNING_NAME: &str = "s3";
 
 /// Authenticates a request whose protocol uses the error codes of AWS JSON.
 pub fn authenticate(
@@ -118,7 +118,7 @@ fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
 }
 
 /// Verifies a request that another service forwarded. Returns the signer and the signing time.
-pub fn identify_forwarded(
+pub fn authenticate_forwarded(
     forwarded: &ForwardedRequest<'_>,
     service: &ServiceName,
     region: &RegionServer,
@@ -127,9 +127,12 @@ pub fn identify_forwarded(
 ) -> Result<(Caller, UnixMillis), AuthenticationError> {
     let authorization = sigv4::parse(&forwarded.request)?;
     let (regions, services) = ([region.name().as_str()], [service.signing_name()]);
-    let path =
-        if service.signing_name() == S3_SCOPE { PathRule::Encoded } else { PathRule::Normalized };
-    let expect = ExpectedScope { path, ..ExpectedScope::new(&regions, &services) };
+    let path = if service.signing_name() == S3_SIGNING_NAME {
+        PathRule::Verbatim
+    } else {
+        PathRule::Normalized
+    };
+    let expect = ExpectedScope { path_rule: path, ..ExpectedScope::new(&regions, &services) };
     authorization.check(time, &expect)?;
     let caller = SignerLookup { region, view, time }.identify(&authorization, |key| {
         let ForwardedRequest { request, payload_hash } = forwarded;
@@ -170,7 +173,7 @@ impl SignerLookup<'_> {
             return Ok(session_caller(self.time, self.view, session)?);
         }
         let credential = active_credential(self.view, authorization.access_key_id)?;
-        let secret = || self.region.secret(credential);
+        let secret = || self.region.decrypt_secret(credential);
         let key =
             self.region.signing_keys.get(credential, [scope_date, region, service], secret)?;
         verify(&key)?;
@@ -185,7 +188,7 @@ fn verify_access_key(
     secret: &str,
 ) -> Result<Caller, AuthenticationError> {
     let credential = active_credential(view, id)?;
-    let expected = region.secret(credential)?;
+    let expected = region.decrypt_secret(credential)?;
     if constant_time_eq(&expected, secret.as_bytes()) {
         Ok(access_key_caller(view, credential)?)
     } else {
@@ -202,26 +205,26 @@ fn verify_session_token(
     proof: Option<&str>,
 ) -> Result<Caller, AuthenticationError> {
     let (session, secret) = decrypt_session(region, token).map_err(|denied| match denied {
-        AuthenticationError::Rejected(_) => AuthenticationError::unrecognised(
+        AuthenticationError::Rejected(_) => AuthenticationError::unrecognised_client(
             "The token is not a session token of this Region, or it is incomplete.",
         ),
         failed => failed,
     })?;
     match proof {
         Some(proof) if !token_proof::is_valid(proof, &secret) => {
-            Err(AuthenticationError::unrecognised(
+            Err(AuthenticationError::unrecognised_client(
                 "The proof does not match the secret access key of the session token.",
             ))
         }
         None if region.settings.security.require_token_proof => {
-            Err(AuthenticationError::unrecognised(
+            Err(AuthenticationError::unrecognised_client(
                 "The session token needs the proof of its secret access key. `keystead token` prints a \
              token with its proof.",
             ))
         }
         _ => session_caller(request.time, view, session).map_err(|rejection| match rejection {
             Rejection::InvalidToken => {
-                AuthenticationError::unrecognised("The session of the token has been ended.")
+                AuthenticationError::unrecognised_client("The session of the token has been ended.")
             }
             rejection => rejection.into(),
         }),
@@ -238,17 +241,17 @@ fn verify_oidc_token(
 ) -> Result<Caller, AuthenticationError> {
     let role = role_arn.and_then(|arn| arn.parse::<IamArn>().ok());
     let role = role.filter(|arn| arn.role_name().is_some()).ok_or_else(|| {
-        AuthenticationError::unrecognised(format!(
+        AuthenticationError::unrecognised_client(format!(
             "The token of an OIDC provider needs the ARN of a role in the metadata '{ROLE_ARN_METADATA}'."
         ))
     })?;
     let context = WebIdentityContext { region, view, request };
-    let session = context.session(token, &role).map_err(|fault| match fault.code() {
+    let session = context.start_session(token, &role).map_err(|fault| match fault.code() {
         FaultCode::ExpiredTokenException => AuthenticationError::from(Rejection::ExpiredToken),
         FaultCode::IDPCommunicationError => {
             Error::new(ErrorCode::DependencyTimeoutException, fault.message().to_owned()).into()
         }
-        _ => AuthenticationError::unrecognised(fault.message()),
+        _ => AuthenticationError::unrecognised_client(fault.message()),
     })?;
     let caller = session_caller(request.time, view, session)?;
     // No credentials are issued for this session, so there is no access key to report.
@@ -279,11 +282,11 @@ fn verify_certificate(
 }
 
 fn root_or_user_caller(view: &View, named: &PrincipalArn) -> Result<Caller, AuthenticationError> {
-    let user = view.principal_id(named);
+    let user = view.user_id_by_arn(named);
     if matches!(named, PrincipalArn::User(_)) && user.is_none() {
         return Err(Rejection::InvalidToken.into());
     }
-    let principal = principal(view, named.account(), user.as_ref())?;
+    let principal = active_principal(view, named.account(), user.as_ref())?;
     Ok(Caller { principal, access_key_id: None, session: None })
 }
 
@@ -313,12 +316,12 @@ fn active_credential<'a>(view: &'a View, id: &str) -> Result<&'a Credential, Rej
 }
 
 fn access_key_caller(view: &View, credential: &Credential) -> Result<Caller, Rejection> {
-    let principal = principal(view, credential.account, credential.user.as_ref())?;
+    let principal = active_principal(view, credential.account, credential.user.as_ref())?;
     Ok(Caller { principal, access_key_id: Some(credential.id.clone()), session: None })
 }
 
 /// Returns the user, root or service principal. Fails if its account is suspended.
-fn principal(
+fn active_principal(
     view: &View,
     account: AccountId,
     user: Option<&UserId>,
@@ -327,6 +330,6 @@ fn principal(
     let known = known.ok_or(Rejection::InvalidToken)?;
     let Some(id) = user else { return Ok(known.principal()) };
     let user = view.user(id).ok_or(Rejection::InvalidToken)?;
-    let name = user.arn().friendly_name().into();
+    let name = user.arn().path_and_name().into();
     Ok(Principal::User { account, name, id: id.to_string().into() })
 }

@@ -43,7 +43,7 @@ impl Author<'_> {
     ) -> Command {
         let operation = operation.into();
         let Caller { principal, session, .. } = self.caller;
-        let via = self.caller.via();
+        let via = self.caller.via_service();
         let provider = session.as_ref().and_then(|session| session.provider.as_ref());
         let managed_policies = session.iter().flat_map(|session| &session.managed_policies);
         Command {
@@ -56,11 +56,11 @@ impl Author<'_> {
                 .long_term_access_key()
                 .map(ToString::to_string)
                 .unwrap_or_default(),
-            authorised_at: self.view.applied(),
+            authorised_at: self.view.applied_index(),
             version: required_version(&operation.0),
             quotas: None,
             role_id: principal.role_id().unwrap_or_default().to_owned(),
-            via_access_key_id: via.map(|via| via.issuer.id.to_string()).unwrap_or_default(),
+            via_access_key_id: via.map(|via| via.access_key.id.to_string()).unwrap_or_default(),
             session_issued_ms: session
                 .as_ref()
                 .map_or(0, |session| session.issued_by_replicated_clock.0),

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use keystead_policy::{Attached, Caller, Grant, Missing, Policies, Query, Rules, Step, Verdict};
+use keystead_policy::{
+    Caller, ExplanationEntry, Grant, MissingPermission, NamedDocument, Policies, Query, Rules,
+    Verdict,
+};
 use keystead_state::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View};
 use keystead_types::{AccountId, Principal};
 
-use crate::conditions::ConditionContext;
+use crate::conditions::ConditionInputs;
 use crate::resource::{ResolvedTarget, Resource};
 use crate::sessions::SessionPolicy;
 
@@ -15,76 +18,83 @@ use keystead_policy as policy;
 
 /// A caller with its policies and the context of its request.
 pub struct Requester<'a> {
-    pub condition_context: ConditionContext<'a>,
+    pub condition_context: ConditionInputs<'a>,
     caller: Caller,
     /// For a service principal: the identity it has in its own account, which is the root.
     service_as_root: Option<Caller>,
     principal_policies: PrincipalPolicies,
-    session: Vec<SessionPolicy>,
+    session_policies: Vec<SessionPolicy>,
 }
 
 impl<'a> Requester<'a> {
     /// Collects the policies of a principal. A deleted principal has none.
-    pub fn new(principal: &'a Principal, condition_context: ConditionContext<'a>) -> Self {
+    pub fn new(principal: &'a Principal, condition_context: ConditionInputs<'a>) -> Self {
         let principal_policies =
             condition_context.view.principal_policies(principal.entity_id().unwrap_or_default());
         let principal_policies = principal_policies.unwrap_or_default();
         let session =
             condition_context.session.map(|session| session.policies(condition_context.view));
-        let condition_context =
-            ConditionContext { principal: Some(principal), ..condition_context };
+        let condition_context = ConditionInputs { principal: Some(principal), ..condition_context };
         let (caller, session) = (Caller::from(principal), session.unwrap_or_default());
         let service_as_root = principal.service().map(|_| Caller::root(principal.account()));
-        Self { condition_context, caller, service_as_root, principal_policies, session }
+        Self {
+            condition_context,
+            caller,
+            service_as_root,
+            principal_policies,
+            session_policies: session,
+        }
     }
 
     /// Creates a requester that policies can name but that is not a principal of this Region.
-    pub fn external(caller: Caller, condition_context: ConditionContext<'a>) -> Self {
-        let condition_context = ConditionContext { principal: None, ..condition_context };
+    pub fn external(caller: Caller, condition_context: ConditionInputs<'a>) -> Self {
+        let condition_context = ConditionInputs { principal: None, ..condition_context };
         let principal_policies = PrincipalPolicies::default();
         Self {
             condition_context,
             caller,
             service_as_root: None,
             principal_policies,
-            session: Vec::new(),
+            session_policies: Vec::new(),
         }
     }
 
     /// Builds the query for a resource and passes it to `callback`. Returns `None` if the owner of
     /// the resource is unknown.
-    pub fn evaluate<T>(
+    pub fn with_query<T>(
         &self,
         resource: &Resource<'_>,
         callback: impl FnOnce(&AuthorisationQuery<'_, '_>) -> T,
     ) -> Option<T> {
         let owner = resource.owner?;
-        let identity: Vec<Attached<'_>> =
-            self.principal_policies.identity.iter().map(NamedPolicy::attached).collect();
-        let session: Vec<Attached<'_>> = self.session.iter().map(SessionPolicy::attached).collect();
+        let identity: Vec<NamedDocument<'_>> =
+            self.principal_policies.identity.iter().map(NamedPolicy::as_attached).collect();
+        let session: Vec<NamedDocument<'_>> =
+            self.session_policies.iter().map(SessionPolicy::as_attached_policy).collect();
         let key = resource.key();
         let grants = key.map(|key| self.grants(key, grant_operation(resource)));
         let prepared: Vec<_> =
             grants.iter().flatten().map(|grant| PreparedGrant::new(grant)).collect();
         let grants: Vec<_> = prepared.iter().map(PreparedGrant::grant).collect();
         let policies = Policies {
-            key: resource.policy().map(|policy| &policy.document),
+            resource: resource.policy().map(|policy| &policy.document),
             identity: &identity,
-            boundary: self.principal_policies.boundary.as_ref().map(NamedPolicy::attached),
+            boundary: self.principal_policies.boundary.as_ref().map(NamedPolicy::as_attached),
             session: &session,
             grants: &grants,
         };
-        let context = needs_context(&policies).then(|| self.condition_context.context(resource));
+        let context =
+            needs_context(&policies).then(|| self.condition_context.context_for(resource));
         let query = Query {
             caller: self.caller(owner),
             action: resource.action,
-            resource: &resource.name(self.condition_context.region),
+            resource: &resource.arn_for_policies(self.condition_context.region),
             owner,
             context: &context.unwrap_or_default(),
             encryption_context: &resource.condition_values.encryption_context(),
             rules: Rules::Current,
         };
-        let grant_to_retire = match &resource.resolved {
+        let grant_to_retire = match &resource.resolved_target {
             ResolvedTarget::Grant { grant, .. } => Some((&**grant, PreparedGrant::new(grant))),
             _ => None,
         };
@@ -128,13 +138,13 @@ impl<'p> AuthorisationQuery<'_, 'p> {
         let Some((grant, prepared)) = self.grant_to_retire else {
             return policy::decide(&self.query, &self.policies);
         };
-        let retiring = grant.retiring.as_ref().map(|retiring| &retiring.named);
+        let retiring = grant.retiring_principal.as_ref().map(|retiring| &retiring.resolved);
         let issuer = grant.issuing_account;
         policy::may_retire(&self.query, &self.policies, &prepared.grant(), retiring, issuer)
     }
 
     /// Like `decide` for a key, but also returns the effect of each statement and each grant.
-    pub fn explain(&self) -> (Verdict<'p>, Vec<Step<'p>>) {
+    pub fn explain(&self) -> (Verdict<'p>, Vec<ExplanationEntry<'p>>) {
         match self.deny_if_too_complex() {
             Some(denied) => (denied, Vec::new()),
             None => policy::explain(&self.query, &self.policies),
@@ -144,7 +154,7 @@ impl<'p> AuthorisationQuery<'_, 'p> {
     /// Returns a denial if the evaluation would exceed the step limit.
     fn deny_if_too_complex(&self) -> Option<Verdict<'p>> {
         let steps = policy::decision_steps(&self.query, &self.policies);
-        steps.is_none().then_some(Verdict::ImplicitDeny(Missing::Steps))
+        steps.is_none().then_some(Verdict::ImplicitDeny(MissingPermission::StepBudget))
     }
 }
 
@@ -181,7 +191,7 @@ fn grants_to_grantees<'v>(
     names: &[&str],
     operation: &str,
 ) -> Vec<&'v keystead_state::Grant> {
-    let grants = names.iter().flat_map(|name| view.grants_to(key.id, name));
+    let grants = names.iter().flat_map(|name| view.grants_for_grantee(key.id, name));
     let suitable =
         grants.filter(|grant| grant.operations.iter().any(|op| op.as_str() == operation));
     suitable.map(|grant| &**grant).collect()
@@ -190,7 +200,7 @@ fn grants_to_grantees<'v>(
 /// Returns whether any policy or grant uses condition keys. Most do not.
 fn needs_context(policies: &Policies<'_>) -> bool {
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
-    policies.key.is_some_and(policy::Document::needs_context)
+    policies.resource.is_some_and(policy::Document::needs_context)
         || attached.into_iter().any(|attached| attached.document.needs_context())
         || policies.grants.iter().any(|grant| grant.source_arn.is_some())
 }
@@ -222,7 +232,7 @@ impl<'a> PreparedGrant<'a> {
     pub fn grant(&self) -> Grant<'_> {
         Grant {
             id: &self.id,
-            grantee: &self.grant.grantee.named,
+            grantee: &self.grant.grantee.resolved,
             operations: &self.operations,
             encryption_context_equals: self.equals.as_deref(),
             encryption_context_subset: self.subset.as_deref(),

@@ -1,11 +1,11 @@
 //! Authorises requests, and builds denial messages that reveal nothing about the resource.
 
 use keystead_api::{Error, messages};
-use keystead_policy::{By, Missing, Policies, Query, Source, Verdict};
+use keystead_policy::{DecidedBy, MissingPermission, Policies, PolicySource, Query, Verdict};
 use keystead_types::{GrantId, Principal};
 
 use crate::authorisation_query::{AuthorisationQuery, Requester};
-use crate::conditions::ConditionContext;
+use crate::conditions::ConditionInputs;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_audit::Event;
 
@@ -19,7 +19,7 @@ pub struct Authoriser<'a> {
 
 impl<'a> Authoriser<'a> {
     /// Collects the policies of the principal.
-    pub fn new(principal: &'a Principal, condition_context: ConditionContext<'a>) -> Self {
+    pub fn new(principal: &'a Principal, condition_context: ConditionInputs<'a>) -> Self {
         Self { principal, requester: Requester::new(principal, condition_context) }
     }
 
@@ -33,7 +33,7 @@ impl<'a> Authoriser<'a> {
             resource.authorising_grant = self.decide(resource, event)?;
         }
         for resource in resources {
-            if let ResolvedTarget::NotFound(error) = &resource.resolved {
+            if let ResolvedTarget::NotFound(error) = &resource.resolved_target {
                 return Err(error.clone());
             }
         }
@@ -43,21 +43,21 @@ impl<'a> Authoriser<'a> {
     /// Returns whether the action is allowed, without failing the request or recording a denial.
     pub fn allows(&self, resource: &Resource<'_>) -> bool {
         self.requester
-            .evaluate(resource, |auth_query| auth_query.decide().is_allow())
+            .with_query(resource, |auth_query| auth_query.decide().is_allow())
             .unwrap_or(false)
     }
 
     /// Authorises one resource. Returns the grant that allowed access, if any.
     fn decide(&self, resource: &Resource<'_>, event: &mut Event) -> Result<Option<GrantId>, Error> {
-        let answer = self.requester.evaluate(resource, |auth_query| match auth_query.decide() {
-            Verdict::Allow { by: By::Grant(id), .. } => Ok(id.parse().ok()),
+        let answer = self.requester.with_query(resource, |auth_query| match auth_query.decide() {
+            Verdict::Allow { by: DecidedBy::Grant(id), .. } => Ok(id.parse().ok()),
             Verdict::Allow { .. } => Ok(None),
             denied => {
                 event.additional_data().keystead_decision = Some(denied.to_string());
                 Err(self.opaque_denial(resource, auth_query, &denied))
             }
         });
-        answer.unwrap_or_else(|| Err(denial(self.principal, resource, None)))
+        answer.unwrap_or_else(|| Err(denial_error(self.principal, resource, None)))
     }
 
     /// Builds a denial that does not reveal whether the resource exists: it has the text that the
@@ -69,21 +69,25 @@ impl<'a> Authoriser<'a> {
         auth_query: &AuthorisationQuery<'_, '_>,
         denied: &Verdict<'_>,
     ) -> Error {
-        let context = self.requester.condition_context.context(&resource.as_not_found());
+        let context = self.requester.condition_context.context_for(&resource.as_not_found());
         let name = resource.display_name().unwrap_or_default();
         let query = Query { resource: &name, context: &context, ..auth_query.query };
-        let policies = Policies { key: None, grants: &[], ..auth_query.policies };
+        let policies = Policies { resource: None, grants: &[], ..auth_query.policies };
         let verdict_if_missing = match policy::decision_steps(&query, &policies) {
             Some(_) => policy::decide(&query, &policies),
-            None => Verdict::ImplicitDeny(Missing::Steps),
+            None => Verdict::ImplicitDeny(MissingPermission::StepBudget),
         };
         let verdict = if verdict_if_missing.is_allow() { denied } else { &verdict_if_missing };
-        denial(self.principal, resource, Some(verdict))
+        denial_error(self.principal, resource, Some(verdict))
     }
 }
 
 /// Builds the `AccessDeniedException` for a verdict.
-fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdict<'_>>) -> Error {
+fn denial_error(
+    principal: &Principal,
+    resource: &Resource<'_>,
+    verdict: Option<&Verdict<'_>>,
+) -> Error {
     let action = resource.action;
     if let Some(Verdict::ExplicitDeny(statement)) = verdict
         && let Some(policy) = denying_policy_text(statement.source)
@@ -93,9 +97,9 @@ fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdi
     }
     let missing = match verdict {
         Some(Verdict::ImplicitDeny(missing)) => missing_policy_text(*missing),
-        _ => missing_policy_text(Missing::Identity),
+        _ => missing_policy_text(MissingPermission::Identity),
     };
-    match &resource.requested {
+    match &resource.requested_name {
         RequestedName::Ciphertext => messages::access_denied_ciphertext(principal, action),
         RequestedName::Arn(_)
             if resource.owner.is_some_and(|owner| owner != principal.account()) =>
@@ -110,22 +114,24 @@ fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdi
 }
 
 /// Returns AWS's wording for the type of policy that has the explicit deny.
-fn denying_policy_text(source: Source) -> Option<&'static str> {
+fn denying_policy_text(source: PolicySource) -> Option<&'static str> {
     match source {
-        Source::Key => Some("a resource-based policy"),
-        Source::Trust => None,
-        Source::Identity => Some("an identity-based policy"),
-        Source::Boundary => Some("a permissions boundary"),
-        Source::Session => Some("a session policy"),
+        PolicySource::Key => Some("a resource-based policy"),
+        PolicySource::Trust => None,
+        PolicySource::Identity => Some("an identity-based policy"),
+        PolicySource::Boundary => Some("a permissions boundary"),
+        PolicySource::Session => Some("a session policy"),
     }
 }
 
 /// Returns AWS's wording for the type of policy that lacks an allow.
-fn missing_policy_text(missing: Missing) -> &'static str {
+fn missing_policy_text(missing: MissingPermission) -> &'static str {
     match missing {
-        Missing::Key | Missing::Trust => "resource-based policy",
-        Missing::Identity | Missing::Account | Missing::Steps => "identity-based policy",
-        Missing::Boundary => "permissions boundary",
-        Missing::Session => "session policy",
+        MissingPermission::Key | MissingPermission::Trust => "resource-based policy",
+        MissingPermission::Identity
+        | MissingPermission::SameAccount
+        | MissingPermission::StepBudget => "identity-based policy",
+        MissingPermission::Boundary => "permissions boundary",
+        MissingPermission::Session => "session policy",
     }
 }

@@ -15,14 +15,14 @@ pub struct Caller {
 
 impl Caller {
     /// Returns the service that acts on behalf of the principal, if any.
-    pub fn via(&self) -> Option<&ViaService> {
-        self.session.as_ref()?.via.as_ref()
+    pub fn via_service(&self) -> Option<&ViaService> {
+        self.session.as_ref()?.via_service.as_ref()
     }
 
     /// Returns the long-term access key: for a session, the key that the session originates from.
     pub fn long_term_access_key(&self) -> Option<&AccessKeyId> {
         match &self.session {
-            Some(session) => session.issuer.as_ref().map(|issuer| &issuer.id),
+            Some(session) => session.source_access_key.as_ref().map(|issuer| &issuer.id),
             None => self.access_key_id.as_ref(),
         }
     }

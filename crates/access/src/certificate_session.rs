@@ -11,7 +11,7 @@ use keystead_types::UnixMillis;
 
 use crate::authorisation_query::Requester;
 use crate::condition_values::ConditionValues;
-use crate::conditions::{ConditionContext, RequestSource};
+use crate::conditions::{ConditionInputs, RequestSource};
 use crate::context::RequestContext;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{CERTIFICATE_SESSION_ID, CERTIFICATE_URI_TAG, Holder, Session, SessionTag};
@@ -44,11 +44,11 @@ pub fn start_session(
         condition_values,
         authorising_grant: None,
         unused_days: None,
-        requested: RequestedName::Role(named.role.to_string()),
+        requested_name: RequestedName::Role(named.role.to_string()),
         owner: Some(role.account),
-        resolved: ResolvedTarget::Role(role.clone()),
+        resolved_target: ResolvedTarget::Role(role.clone()),
     };
-    let condition_context = ConditionContext {
+    let condition_context = ConditionInputs {
         view,
         region: region.name(),
         principal: None,
@@ -57,7 +57,7 @@ pub fn start_session(
     };
     let requester = Requester::external(Caller::service(SERVICE_PRINCIPAL), condition_context);
     let allowed = requester
-        .evaluate(&resource, |auth_query| matches!(auth_query.decide(), Verdict::Allow { .. }));
+        .with_query(&resource, |auth_query| matches!(auth_query.decide(), Verdict::Allow { .. }));
     allowed.unwrap_or(false).then(|| new_session(request, view, role, named))
 }
 
@@ -73,7 +73,7 @@ fn new_session(
         id: CERTIFICATE_SESSION_ID,
         account: role.account,
         holder: Holder::Role { id: role.id, session: named.session.clone() },
-        issuer: None,
+        source_access_key: None,
         issued: now,
         // A session that starts after the role's last revocation must not count as revoked.
         issued_by_replicated_clock: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
@@ -81,7 +81,7 @@ fn new_session(
         chained: false,
         source_identity: String::new(),
         provider: None,
-        via: None,
+        via_service: None,
         subject: String::new(),
         policy: String::new(),
         managed_policies: Vec::new(),

@@ -59,7 +59,7 @@ impl<'a> ConditionValues<'a> {
     }
 
     /// Sets the other Region in which the request creates a resource.
-    pub fn set_region(&mut self, region: &'a str) {
+    pub fn set_requested_region(&mut self, region: &'a str) {
         self.other_region = Some(region);
     }
 

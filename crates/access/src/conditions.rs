@@ -20,7 +20,7 @@ pub struct KeyProperties<'a> {
     pub usage: KeyUsage,
     pub origin: Origin,
     /// The primary Region, if this is a multi-Region key.
-    pub primary: Option<&'a Region>,
+    pub primary_region: Option<&'a Region>,
     pub tags: &'a BTreeMap<String, String>,
 }
 
@@ -28,7 +28,7 @@ impl<'a> From<&'a Key> for KeyProperties<'a> {
     fn from(key: &'a Key) -> Self {
         let Key { id, spec, usage, origin, tags, .. } = key;
         let primary = key.multi_region.as_deref().map(|related_keys| &related_keys.primary);
-        Self { id: *id, spec: *spec, usage: *usage, origin: *origin, primary, tags }
+        Self { id: *id, spec: *spec, usage: *usage, origin: *origin, primary_region: primary, tags }
     }
 }
 
@@ -37,7 +37,7 @@ impl<'a> From<&'a Key> for KeyProperties<'a> {
 pub struct Simulation {
     pub time: UnixMillis,
     /// Condition keys whose values override the computed ones.
-    pub given: Vec<(String, Vec<String>)>,
+    pub overrides: Vec<(String, Vec<String>)>,
 }
 
 /// A real or a simulated request.
@@ -49,7 +49,7 @@ pub enum RequestSource<'a> {
 
 /// The inputs from which condition keys are computed: caller, request and state.
 #[derive(Clone, Copy)]
-pub struct ConditionContext<'a> {
+pub struct ConditionInputs<'a> {
     pub view: &'a View,
     pub region: &'a Region,
     /// `None` for principals that policies name but that cannot call Keystead, such as services.
@@ -59,22 +59,22 @@ pub struct ConditionContext<'a> {
     pub source: RequestSource<'a>,
 }
 
-impl ConditionContext<'_> {
+impl ConditionInputs<'_> {
     /// Returns all condition keys for one resource of the request.
-    pub fn context(&self, resource: &Resource<'_>) -> Context {
+    pub fn context_for(&self, resource: &Resource<'_>) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.add_principal_keys(principal, &mut context);
+            self.add_principal_condition_keys(principal, &mut context);
             // AWS KMS sets this key even for requests that name no KMS key.
             if resource.action.starts_with("kms:") {
                 context.add("kms:CallerAccount", principal.account().to_string());
-                if let Some(via) = self.via() {
-                    context.add("kms:ViaService", via.via(self.region));
+                if let Some(via) = self.via_service() {
+                    context.add("kms:ViaService", via.via_service_value(self.region));
                 }
             }
         }
-        self.add_request_keys(&mut context);
-        match &resource.resolved {
+        self.add_request_condition_keys(&mut context);
+        match &resource.resolved_target {
             ResolvedTarget::Key(key) => {
                 self.add_key_properties(&KeyProperties::from(&**key), &mut context)
             }
@@ -103,8 +103,8 @@ impl ConditionContext<'_> {
         if let Some(days) = resource.unused_days {
             context.add("kms:TrailingDaysWithoutKeyUsage", days.to_string());
         }
-        if let RequestedName::Arn(KmsArn::Alias(alias)) = &resource.requested
-            && !matches!(resource.resolved, ResolvedTarget::Alias(_))
+        if let RequestedName::Arn(KmsArn::Alias(alias)) = &resource.requested_name
+            && !matches!(resource.resolved_target, ResolvedTarget::Alias(_))
         {
             context.add("kms:RequestAlias", alias.name.as_str());
         }
@@ -119,26 +119,33 @@ impl ConditionContext<'_> {
     pub fn caller_context(&self) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.add_principal_keys(principal, &mut context);
+            self.add_principal_condition_keys(principal, &mut context);
             context.add("kms:CallerAccount", principal.account().to_string());
         }
         context
     }
 
     /// Returns the service that acts for the principal, if any.
-    fn via(&self) -> Option<&ServiceName> {
-        Some(&self.session?.via.as_ref()?.service)
+    fn via_service(&self) -> Option<&ServiceName> {
+        Some(&self.session?.via_service.as_ref()?.service)
     }
 
-    fn add_principal_keys(&self, principal: &Principal, context: &mut Context) {
+    fn add_principal_condition_keys(&self, principal: &Principal, context: &mut Context) {
         match principal {
-            Principal::Service { account, name } => self.add_service_keys(*account, name, context),
-            _ => self.add_account_principal_keys(principal, context),
+            Principal::Service { account, name } => {
+                self.add_service_condition_keys(*account, name, context)
+            }
+            _ => self.add_account_principal_condition_keys(principal, context),
         }
     }
 
     /// Adds the condition keys of a service principal, including the source resource that it names.
-    fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
+    fn add_service_condition_keys(
+        &self,
+        account: AccountId,
+        name: &ServiceName,
+        context: &mut Context,
+    ) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
         context.add("aws:PrincipalAccount", account.to_string());
@@ -154,13 +161,13 @@ impl ConditionContext<'_> {
     }
 
     /// Adds the condition keys of a root, user or session, which may act through a service.
-    fn add_account_principal_keys(&self, principal: &Principal, context: &mut Context) {
+    fn add_account_principal_condition_keys(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);
         context.add("aws:PrincipalAccount", principal.account().to_string());
         context.add("aws:userid", principal.unique_id());
         context.add("aws:PrincipalIsAWSService", "false");
-        let via = self.via();
+        let via = self.via_service();
         context.add("aws:ViaAWSService", if via.is_some() { "true" } else { "false" });
         if let Some(via) = via {
             for key in ["aws:CalledVia", "aws:CalledViaFirst", "aws:CalledViaLast"] {
@@ -185,7 +192,7 @@ impl ConditionContext<'_> {
             if !session.source_identity.is_empty() {
                 context.add("aws:SourceIdentity", &session.source_identity);
             }
-            if let Some(provider) = session.federated_by() {
+            if let Some(provider) = session.direct_oidc_provider() {
                 context.add("aws:FederatedProvider", provider.to_string());
             }
         }
@@ -193,8 +200,8 @@ impl ConditionContext<'_> {
 
     /// Adds the principal's tags. A session tag overrides a tag with the same key.
     fn add_principal_tags(&self, principal: &Principal, context: &mut Context) {
-        const NONE: &BTreeMap<String, SessionTag> = &BTreeMap::new();
-        let own = self.session.map_or(NONE, |session| &session.tags);
+        const NO_TAGS: &BTreeMap<String, SessionTag> = &BTreeMap::new();
+        let own = self.session.map_or(NO_TAGS, |session| &session.tags);
         let hidden = |key: &str| own.keys().any(|tag| tag.eq_ignore_ascii_case(key));
         let inherited = self.view.principal_tags(principal).filter(|(key, _)| !hidden(key));
         let own = own.iter().map(|(key, tag)| (key.as_str(), tag.value.as_str()));
@@ -203,7 +210,7 @@ impl ConditionContext<'_> {
         }
     }
 
-    fn add_request_keys(&self, context: &mut Context) {
+    fn add_request_condition_keys(&self, context: &mut Context) {
         let time = match self.source {
             RequestSource::Request(request) => request.time,
             RequestSource::Simulation(simulation) => simulation.time,
@@ -229,7 +236,7 @@ impl ConditionContext<'_> {
     /// the same source as this request and has only the required parameters.
     pub fn lockout_check_context(&self, key: &KeyProperties<'_>, owner: AccountId) -> Context {
         let mut context = self.caller_context();
-        self.add_request_keys(&mut context);
+        self.add_request_condition_keys(&mut context);
         self.add_key_properties(key, &mut context);
         context.add("aws:ResourceAccount", owner.to_string());
         context.add_default("kms:PolicyName", "default");
@@ -252,7 +259,7 @@ impl ConditionContext<'_> {
             context.add(name, key.usage.as_str());
         }
         context.add("kms:MultiRegion", if key.id.multi_region() { "true" } else { "false" });
-        if let Some(primary) = key.primary {
+        if let Some(primary) = key.primary_region {
             let primary = *primary == *self.region;
             context.add("kms:MultiRegionKeyType", if primary { "PRIMARY" } else { "REPLICA" });
         }
@@ -268,7 +275,7 @@ impl ConditionContext<'_> {
         for (name, value) in tags {
             context.add(&format!("aws:ResourceTag/{name}"), value);
         }
-        for alias in self.view.aliases_to(id) {
+        for alias in self.view.aliases_of_key(id) {
             context.add("kms:ResourceAliases", alias.as_str());
         }
     }
@@ -294,7 +301,7 @@ fn add_grant_constraints(constraints: &GrantConstraints, context: &mut Context) 
 
 impl Simulation {
     fn apply_overrides(&self, context: &mut Context) {
-        for (key, values) in &self.given {
+        for (key, values) in &self.overrides {
             context.remove(key);
             for value in values {
                 context.add(key, value);

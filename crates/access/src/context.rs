@@ -57,9 +57,7 @@ pub struct Invocation {
 
 impl RequestContext {
     /// Creates the context of a request that has just arrived, without credentials.
-    ///
-    /// # Errors
-    /// The random generator failed.
+    /// Fails only if the random generator does.
     pub fn new(
         client: ClientInfo,
         connection: Arc<Connection>,
@@ -82,9 +80,7 @@ impl RequestContext {
     }
 
     /// Returns the idempotency key: a value that is the same only for this request and its retries.
-    ///
-    /// # Errors
-    /// The random generator failed.
+    /// Fails only if the random generator does.
     pub fn idempotency_key(
         &self,
         principal: &Principal,
@@ -116,8 +112,8 @@ impl RequestContext {
         Event {
             aws_region: Some(AsText(region.clone())),
             user_agent: Some(agent[..end].to_owned()),
-            request_parameters: Some(Parameters::none()),
-            response_elements: Some(Parameters::none()),
+            request_parameters: Some(Parameters::new()),
+            response_elements: Some(Parameters::new()),
             request_id: Some(AsText(self.request_id)),
             read_only: Some(true),
             resources: Some(Vec::new()),

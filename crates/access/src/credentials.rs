@@ -49,7 +49,7 @@ pub enum AuthenticationError {
 
 impl AuthenticationError {
     /// Creates an error that explains why credentials other than a signature were rejected.
-    pub fn unrecognised(text: impl Into<String>) -> Self {
+    pub fn unrecognised_client(text: impl Into<String>) -> Self {
         Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
     }
 }

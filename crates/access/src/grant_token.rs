@@ -28,8 +28,10 @@ pub fn create(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<Strin
     ids.push(u8::from(key.multi_region()));
     ids.extend_from_slice(key.bytes());
     ids.extend_from_slice(grant.bytes());
-    let sealed =
-        region.keyring().seal_value(Purpose::Token, AAD, &ids).map_err(|_| messages::internal())?;
+    let sealed = region
+        .keyring()
+        .encrypt_value(Purpose::Token, AAD, &ids)
+        .map_err(|_| messages::internal())?;
     Ok(URL_SAFE_NO_PAD.encode(sealed))
 }
 
@@ -37,10 +39,10 @@ pub fn create(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<Strin
 ///
 /// # Errors
 /// `InvalidGrantTokenException` if this Region did not issue the token.
-pub fn read(region: &RegionServer, token: &str) -> Result<GrantTokenIds, Error> {
+pub fn decode(region: &RegionServer, token: &str) -> Result<GrantTokenIds, Error> {
     let named = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
-        let ids = region.keyring().open_value(Purpose::Token, AAD, &sealed).ok()?;
+        let ids = region.keyring().decrypt_value(Purpose::Token, AAD, &sealed).ok()?;
         let (flag, ids) = ids.split_first()?;
         let (key, grant) = ids.split_at_checked(16)?;
         let key = KeyId::new(key.try_into().ok()?, *flag == 1);
@@ -51,5 +53,5 @@ pub fn read(region: &RegionServer, token: &str) -> Result<GrantTokenIds, Error> 
 
 /// Rejects invalid tokens. Does not check whether their grants exist.
 pub fn check_all(region: &RegionServer, tokens: &[String]) -> Result<(), Error> {
-    tokens.iter().try_for_each(|token| read(region, token).map(|_| ()))
+    tokens.iter().try_for_each(|token| decode(region, token).map(|_| ()))
 }

@@ -102,7 +102,7 @@ impl PendingManagedKey {
                 "Default key that protects my {} when no other key is defined",
                 service.protected_data
             ),
-            policy: policy(service, alias),
+            policy: key_policy_for(service, alias),
             material: None,
         };
         let key = Key::aws_managed(&command).ok_or_else(messages::internal)?;
@@ -111,7 +111,7 @@ impl PendingManagedKey {
 }
 
 /// Returns the key policy for a service's key in the account and Region of the alias.
-fn policy(service: &Service, alias: &AliasArn) -> String {
+fn key_policy_for(service: &Service, alias: &AliasArn) -> String {
     let (account, region, Service { name, via_service, display_name, .. }) =
         (alias.account, &alias.region, service);
     format!(
@@ -160,7 +160,7 @@ mod tests {
                 account: "111122223333".parse().unwrap(),
                 name: format!("{}{}", AliasName::RESERVED_PREFIX, service.name).parse().unwrap(),
             };
-            Document::parse(Kind::Key, &policy(service, &alias)).unwrap();
+            Document::parse(Kind::Key, &key_policy_for(service, &alias)).unwrap();
         }
     }
 }

@@ -61,14 +61,14 @@ pub struct Attempt {
 pub struct Reply<T, E = Error> {
     pub result: Result<T, E>,
     /// The log index at which the request was evaluated or took effect, if it got a View.
-    pub index: Option<u64>,
+    pub log_index: Option<u64>,
     /// The name of the Raft leader, for clients that prefer to send requests there.
     pub leader: Option<String>,
 }
 
 impl<T, E> From<Result<T, E>> for Reply<T, E> {
     fn from(result: Result<T, E>) -> Self {
-        Self { result, index: None, leader: None }
+        Self { result, log_index: None, leader: None }
     }
 }
 
@@ -90,7 +90,7 @@ impl<E> From<E> for Failure<E> {
 /// An error of a service, in the form of its protocol.
 pub trait ServiceError: From<Error> + Send + Sync {
     /// Returns the error code, for metrics.
-    fn name(&self) -> &'static str;
+    fn code_name(&self) -> &'static str;
 
     /// Returns whether this is an "access denied" error.
     fn is_denial(&self) -> bool;
@@ -103,7 +103,7 @@ pub trait ServiceError: From<Error> + Send + Sync {
 }
 
 impl ServiceError for Error {
-    fn name(&self) -> &'static str {
+    fn code_name(&self) -> &'static str {
         self.code().as_str()
     }
 
@@ -112,7 +112,7 @@ impl ServiceError for Error {
     }
 
     fn audit_fields(&self) -> (&'static str, Option<&str>) {
-        (if self.is_denial() { "AccessDenied" } else { self.name() }, self.message())
+        (if self.is_denial() { "AccessDenied" } else { self.code_name() }, self.message())
     }
 
     fn audit_failure() -> Self {
@@ -121,7 +121,7 @@ impl ServiceError for Error {
 }
 
 impl ServiceError for Fault {
-    fn name(&self) -> &'static str {
+    fn code_name(&self) -> &'static str {
         self.code().as_str()
     }
 
@@ -130,7 +130,7 @@ impl ServiceError for Fault {
     }
 
     fn audit_fields(&self) -> (&'static str, Option<&str>) {
-        (self.name(), Some(self.message()))
+        (self.code_name(), Some(self.message()))
     }
 
     fn audit_failure() -> Self {
@@ -151,7 +151,7 @@ pub async fn run<H: RequestHandler>(
     let index = event.additional_event_data.as_ref().and_then(|data| data.keystead_index);
     let leader = region.node().leader().map(|(_, member)| member.name);
     let audited = audit_and_finish(audit, request, event, result.as_ref().err()).await;
-    Reply { result: audited.and(result), index, leader }
+    Reply { result: audited.and(result), log_index: index, leader }
 }
 
 /// Writes the audit event of a request that names no operation or cannot be read. Returns the error
@@ -200,11 +200,11 @@ async fn run_attempt<H: RequestHandler>(
     event: &mut Event,
     (is_first, deadline): (bool, Instant),
 ) -> Result<H::Response, Failure<H::Fault>> {
-    let _in_flight = region.throttle.enter().map_err(H::Fault::from)?;
+    let _in_flight = region.throttle.begin_request().map_err(H::Fault::from)?;
     let step = request.trace.child_span("read barrier");
     let view = region.barrier(deadline).await.map_err(H::Fault::from)?;
     drop(step);
-    event.set_log_index(view.applied());
+    event.set_log_index(view.applied_index());
     let caller = handler.authenticate(&view)?;
     if let Some(caller) = &caller {
         audit_identity::set_caller(event, caller);
@@ -262,7 +262,7 @@ async fn audit_and_finish<F: ServiceError>(
         delay_denial(request.started).await;
     }
     // Report after the delay, so that metrics and traces do not reveal the real duration.
-    let code = error.map(F::name);
+    let code = error.map(F::code_name);
     metrics::record_request(event.event_name, code, request.started.elapsed());
     request.trace.end(event.service(), event.event_name, request.request_id, code);
     written

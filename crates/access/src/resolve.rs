@@ -60,21 +60,24 @@ impl Resolver<'_> {
                 let key = self.lookup_key(&id);
                 let owner = key.as_ref().map(|key| key.account);
                 // This error is never returned: a resource without an owner is always denied.
-                let absent =
-                    || ResolvedTarget::NotFound(Error::bare(ErrorCode::AccessDeniedException));
+                let absent = || {
+                    ResolvedTarget::NotFound(Error::without_message(
+                        ErrorCode::AccessDeniedException,
+                    ))
+                };
                 (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
             }
-            TargetName::Alias(name) => self.alias(parse_alias_name(name)?, true)?,
+            TargetName::Alias(name) => self.resolve_alias(parse_alias_name(name)?, true)?,
             TargetName::NewAlias(name) => {
                 let name = parse_alias_name(name).map_err(|error| match error.code() {
                     ErrorCode::NotFoundException => messages::invalid_alias_name(name),
                     _ => error,
                 })?;
-                self.alias(name, false)?
+                self.resolve_alias(name, false)?
             }
-            TargetName::Grant { key, id } => self.grant(key, id)?,
+            TargetName::Grant { key, id } => self.resolve_grant(key, id)?,
             TargetName::GrantToken(token) => self.grant_by_token(token)?,
-            TargetName::RetiringPrincipal(name) => self.retiring_principal(name)?,
+            TargetName::RetiringPrincipal(name) => self.resolve_retiring_principal(name)?,
             TargetName::AliasTarget(name) => {
                 let name = parse_alias_name(name)?;
                 let alias = self.view.alias(self.account, &name);
@@ -96,9 +99,9 @@ impl Resolver<'_> {
             action,
             condition_values,
             authorising_grant: None,
-            requested,
+            requested_name: requested,
             owner,
-            resolved,
+            resolved_target: resolved,
             unused_days,
         })
     }
@@ -143,7 +146,7 @@ impl Resolver<'_> {
     }
 
     /// Resolves a grant. Only callers who may retire it or manage the key learn whether it exists.
-    fn grant(
+    fn resolve_grant(
         &self,
         key: &str,
         id: &str,
@@ -162,7 +165,7 @@ impl Resolver<'_> {
         &self,
         token: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let named = grant_token::read(self.region, token)?;
+        let named = grant_token::decode(self.region, token)?;
         let gone = || messages::grant_not_found(named.grant);
         let grant = self.view.grant(&named.grant).ok_or_else(gone)?.clone();
         let key = self.lookup_key(&named.key).ok_or_else(gone)?;
@@ -176,7 +179,7 @@ impl Resolver<'_> {
 
     /// Resolves a retiring principal. The owner is the account in the ARN, or the caller's account
     /// if the name is that of a service.
-    fn retiring_principal(
+    fn resolve_retiring_principal(
         &self,
         name: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
@@ -250,7 +253,7 @@ impl Resolver<'_> {
         (RequestedName::Arn(arn.into()), Some(account), resolved)
     }
 
-    fn alias(
+    fn resolve_alias(
         &self,
         name: AliasName,
         must_exist: bool,

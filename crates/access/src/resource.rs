@@ -19,10 +19,10 @@ pub struct Resource<'a> {
     /// The grant that allows the action, if no policy does.
     pub authorising_grant: Option<GrantId>,
     /// The name that the caller used, as an ARN. Denial messages show this name.
-    pub requested: RequestedName,
+    pub requested_name: RequestedName,
     /// The account that owns the resource, if known.
     pub owner: Option<AccountId>,
-    pub resolved: ResolvedTarget,
+    pub resolved_target: ResolvedTarget,
     /// The value of `kms:TrailingDaysWithoutKeyUsage`, for actions that set this condition key.
     pub unused_days: Option<u64>,
 }
@@ -30,7 +30,7 @@ pub struct Resource<'a> {
 impl Resource<'_> {
     /// Returns the key, including an AWS managed key that is yet to be created.
     pub fn key(&self) -> Option<&Arc<Key>> {
-        match &self.resolved {
+        match &self.resolved_target {
             ResolvedTarget::Key(key) => Some(key),
             ResolvedTarget::PendingManagedKey(pending) => Some(&pending.key),
             _ => None,
@@ -39,7 +39,7 @@ impl Resource<'_> {
 
     /// Returns the resource-based policy: a key policy, or the trust policy of a role.
     pub fn policy(&self) -> Option<&Arc<Policy>> {
-        match &self.resolved {
+        match &self.resolved_target {
             ResolvedTarget::Key(key) => Some(&key.policy),
             ResolvedTarget::PendingManagedKey(pending) => Some(&pending.key.policy),
             ResolvedTarget::Role(role) => Some(&role.trust_policy),
@@ -48,8 +48,8 @@ impl Resource<'_> {
     }
 
     /// Returns the ARN that policies match, even if the resource is missing; `*` for no resource.
-    pub fn name(&self, region: &Region) -> String {
-        match &self.resolved {
+    pub fn arn_for_policies(&self, region: &Region) -> String {
+        match &self.resolved_target {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => {
                 key_arn(region, key).to_string()
             }
@@ -66,16 +66,16 @@ impl Resource<'_> {
             action: self.action,
             condition_values: self.condition_values.clone(),
             authorising_grant: None,
-            requested: self.requested.clone(),
+            requested_name: self.requested_name.clone(),
             owner: self.owner,
-            resolved: ResolvedTarget::NotFound(messages::internal()),
+            resolved_target: ResolvedTarget::NotFound(messages::internal()),
             unused_days: None,
         }
     }
 
     /// Returns the name that the caller used; `None` if only a ciphertext identifies the key.
     pub fn display_name(&self) -> Option<String> {
-        match &self.requested {
+        match &self.requested_name {
             RequestedName::Wildcard => Some("*".to_owned()),
             RequestedName::Arn(arn) => Some(arn.to_string()),
             RequestedName::IamEntity(name) | RequestedName::Role(name) => Some(name.clone()),

@@ -11,7 +11,7 @@ use keystead_types::{AccountId, PolicyId, Principal, SessionName, UnixMillis};
 
 use crate::caller::Caller;
 use crate::condition_values::ConditionValues;
-use crate::sessions::{Holder, MAX_PACKED_BYTES, Session, SessionTag, SourceAccessKey};
+use crate::sessions::{Holder, MAX_PACKED_POLICY_BYTES, Session, SessionTag, SourceAccessKey};
 
 /// The default duration of a session.
 pub const DEFAULT_DURATION_SECONDS: i32 = 3600;
@@ -25,7 +25,7 @@ const MAX_MANAGED_POLICIES: usize = 10;
 pub const TAG_SESSION_ACTION: &str = "sts:TagSession";
 
 /// The additional action that must be allowed if the session gets a source identity.
-pub const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
+pub const SET_SOURCE_IDENTITY_ACTION: &str = "sts:SetSourceIdentity";
 
 /// Returns the condition keys of the request.
 pub fn condition_values<'a>(
@@ -52,7 +52,7 @@ pub fn holder_and_principal(
     let session: SessionName = name.parse().map_err(|_| messages::internal())?;
     let principal = Principal::Session {
         account: role.account,
-        role: role.arn().friendly_name().into(),
+        role: role.arn().path_and_name().into(),
         id: role.id.to_string().into(),
         session: session.as_str().into(),
     };
@@ -138,9 +138,9 @@ pub fn packed_policy_percent(session: &Session) -> Result<Option<i32>, Fault> {
     if session.policy.is_empty() && session.managed_policies.is_empty() && session.tags.is_empty() {
         return Ok(None);
     }
-    let bytes = session.packed_len().unwrap_or(usize::MAX);
-    let percent = bytes.saturating_mul(100).div_ceil(MAX_PACKED_BYTES);
-    if bytes > MAX_PACKED_BYTES {
+    let bytes = session.packed_policy_len().unwrap_or(usize::MAX);
+    let percent = bytes.saturating_mul(100).div_ceil(MAX_PACKED_POLICY_BYTES);
+    if bytes > MAX_PACKED_POLICY_BYTES {
         return Err(messages::packed_policy_too_large(percent));
     }
     Ok(i32::try_from(percent).ok())
@@ -153,12 +153,12 @@ pub struct SessionBuilder<'a> {
     /// The later of the node's clock and the replicated clock.
     pub now: UnixMillis,
     pub account: AccountId,
-    pub issuer: Option<SourceAccessKey>,
+    pub source_access_key: Option<SourceAccessKey>,
 }
 
 impl<'a> SessionBuilder<'a> {
     /// Builds a session without policies or tags. `valid_after` is the last revocation time.
-    pub fn session(
+    pub fn build(
         self,
         holder: Holder,
         valid_after: UnixMillis,
@@ -168,7 +168,7 @@ impl<'a> SessionBuilder<'a> {
             id: self.region.random_id().map_err(Fault::from)?,
             account: self.account,
             holder,
-            issuer: self.issuer,
+            source_access_key: self.source_access_key,
             issued: self.now,
             // A session that starts after the last revocation must not count as revoked.
             issued_by_replicated_clock: UnixMillis(self.view.clock().0.max(valid_after.0)),
@@ -180,7 +180,7 @@ impl<'a> SessionBuilder<'a> {
             policy: String::new(),
             managed_policies: Vec::new(),
             tags: BTreeMap::new(),
-            via: None,
+            via_service: None,
         })
     }
 }
@@ -189,7 +189,7 @@ impl<'a> SessionBuilder<'a> {
 pub fn source_access_key(caller: &Caller, view: &View) -> Option<SourceAccessKey> {
     let Caller { access_key_id, session, .. } = caller;
     if let Some(session) = session {
-        return session.issuer.clone();
+        return session.source_access_key.clone();
     }
     let key = view.credential(access_key_id.as_ref()?)?;
     Some(SourceAccessKey { id: key.id.clone(), version: key.version })

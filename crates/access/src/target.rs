@@ -77,28 +77,28 @@ impl<'a> Target<'a> {
             (Some(reference), _) => Ok(Self::key_or_alias(reference, action)),
             (None, Some(blob)) => {
                 let parsed = ParsedBlob::parse(blob)
-                    .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
+                    .map_err(|_| Error::without_message(ErrorCode::InvalidCiphertextException))?;
                 Ok(Self::new(TargetName::Ciphertext(parsed.key_id()), action))
             }
-            (None, None) => Err(messages::required_member(member)),
+            (None, None) => Err(messages::missing_required_field(member)),
         }
     }
 
     /// Adds a value of a condition key. Ignores an empty value.
-    pub fn condition(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
+    pub fn with_condition(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
         self.condition_values.add(key, value);
         self
     }
 
     /// Adds a boolean condition key, which defaults to false.
-    pub fn flag(mut self, key: &'static str, flag: Option<bool>) -> Self {
+    pub fn with_bool_condition(mut self, key: &'static str, flag: Option<bool>) -> Self {
         self.condition_values.add_flag(key, flag);
         self
     }
 
     /// Sets `aws:RequestedRegion` to another Region.
     pub fn in_region(mut self, region: &'a str) -> Self {
-        self.condition_values.set_region(region);
+        self.condition_values.set_requested_region(region);
         self
     }
 
@@ -108,12 +108,13 @@ impl<'a> Target<'a> {
     }
 
     /// Sets the encryption algorithm and the encryption context.
-    pub fn encryption(
+    pub fn with_encryption(
         self,
         algorithm: EncryptionAlgorithm,
         context: &'a BTreeMap<String, String>,
     ) -> Self {
-        self.encryption_context(context).condition("kms:EncryptionAlgorithm", algorithm.as_str())
+        self.encryption_context(context)
+            .with_condition("kms:EncryptionAlgorithm", algorithm.as_str())
     }
 
     /// Sets the tags that the request adds.

@@ -8,9 +8,9 @@ use keystead_crypto::{constant_time_eq, digest};
 use keystead_region::region::RegionServer;
 
 /// The gRPC metadata key that may carry the proof separately. Older nodes ignore this key.
-pub const METADATA: &str = "keystead-token-proof";
+pub const GRPC_METADATA_KEY: &str = "keystead-token-proof";
 /// Responses of IAM and STS have this header if clients should send proofs.
-pub const HEADER: &str = "x-keystead-token-proof";
+pub const PROOF_EXPECTED_HEADER: &str = "x-keystead-token-proof";
 
 /// Separates token and proof. RFC 6750 allows `~`, and no session token or JWT contains it.
 const SEPARATOR: char = '~';

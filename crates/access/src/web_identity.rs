@@ -12,11 +12,11 @@ use keystead_state::{OidcProvider, Role, View};
 use keystead_types::{IamArn, Principal};
 
 use crate::authorisation_query::Requester;
-use crate::conditions::{ConditionContext, RequestSource};
+use crate::conditions::{ConditionInputs, RequestSource};
 use crate::context::RequestContext;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::role_session::{
-    DEFAULT_DURATION_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION_ACTION,
+    DEFAULT_DURATION_SECONDS, SET_SOURCE_IDENTITY_ACTION, SessionBuilder, TAG_SESSION_ACTION,
     condition_values, holder_and_principal, inline_policy, managed_policies, session_seconds,
     session_tags,
 };
@@ -35,7 +35,7 @@ pub struct WebIdentityContext<'a> {
 impl WebIdentityContext<'_> {
     /// Starts a role session for one request, for callers that send the OIDC token with every
     /// request. The session is named after the token's subject.
-    pub fn session(self, token: &str, role: &IamArn) -> Result<Session, Fault> {
+    pub fn start_session(self, token: &str, role: &IamArn) -> Result<Session, Fault> {
         let identity = WebIdentity::verify(&self, token, role)?;
         let input = sts::AssumeRoleWithWebIdentityRequest {
             role_arn: Some(role.to_string()),
@@ -72,13 +72,14 @@ impl<'a> WebIdentity<'a> {
             TokenError::Expired => messages::identity_token_expired(),
             other => messages::invalid_identity_token(other),
         };
-        let token = Token::read(token).map_err(refused)?;
+        let token = Token::parse(token).map_err(refused)?;
         let issuer = token.issuer().clone();
-        let provider = context.view.oidc_provider_of(role.account, &issuer).ok_or_else(|| {
-            let url = issuer.url();
-            let text = format!("No OpenIDConnect provider found in your account for {url}");
-            messages::invalid_identity_token(text)
-        })?;
+        let provider =
+            context.view.oidc_provider_by_issuer(role.account, &issuer).ok_or_else(|| {
+                let url = issuer.url();
+                let text = format!("No OpenIDConnect provider found in your account for {url}");
+                messages::invalid_identity_token(text)
+            })?;
         let issuers = &context.region.settings.issuers;
         let Some(keys) = issuers.keys(&issuer) else {
             return Err(messages::issuer_keys_missing());
@@ -92,7 +93,7 @@ impl<'a> WebIdentity<'a> {
             }
             other => refused(other),
         })?;
-        let audience = claims.audience(&provider.client_ids);
+        let audience = claims.matching_audience(&provider.client_ids);
         let audience =
             audience.ok_or_else(|| messages::invalid_identity_token("Incorrect token audience"))?;
         let audience = audience.to_owned();
@@ -111,7 +112,7 @@ impl<'a> WebIdentity<'a> {
         let request = self.assume_role_request(input)?;
         let tags = session_tags(&request, None)?;
         let role = authorise(context, self, &request, arn, on_denial)?;
-        session(context, self, &request, tags, &role)
+        build_session(context, self, &request, tags, &role)
     }
 
     /// Converts the input and claims to an AssumeRole request, so that AssumeRole's limits apply.
@@ -119,14 +120,17 @@ impl<'a> WebIdentity<'a> {
         &self,
         input: &sts::AssumeRoleWithWebIdentityRequest,
     ) -> Result<sts::AssumeRoleRequest, Fault> {
-        let claimed = self.claims.session().map_err(messages::invalid_identity_token)?;
-        if claimed.roles.is_some_and(|roles| !roles.iter().any(|role| role == input.role_arn())) {
+        let claimed = self.claims.session_claims().map_err(messages::invalid_identity_token)?;
+        if claimed
+            .allowed_roles
+            .is_some_and(|roles| !roles.iter().any(|role| role == input.role_arn()))
+        {
             let why = "The token is not for this role.";
             return Err(messages::invalid_identity_token(why));
         }
         let asked = input.duration_seconds;
         let duration_seconds = claimed
-            .seconds
+            .max_session_seconds
             .map(|most| most.min(asked.unwrap_or(DEFAULT_DURATION_SECONDS)))
             .or(asked);
         let tag = |(key, value)| sts::Tag { key: Some(key), value: Some(value) };
@@ -163,9 +167,9 @@ fn authorise(
         return Err(messages::web_identity_denied(ASSUME_ROLE_ACTION));
     };
     let provider = identity.provider.arn().to_string();
-    let mut claims = identity.claims.conditions(&identity.audience);
+    let mut claims = identity.claims.condition_values(&identity.audience);
     claims.push(("aws:FederatedProvider".to_owned(), provider.clone()));
-    let condition_context = ConditionContext {
+    let condition_context = ConditionInputs {
         view,
         region: context.region.name(),
         principal: None,
@@ -176,7 +180,7 @@ fn authorise(
     let actions = [
         (ASSUME_ROLE_ACTION, true),
         (TAG_SESSION_ACTION, !request.tags.is_empty()),
-        (SET_SOURCE_IDENTITY, request.source_identity.is_some()),
+        (SET_SOURCE_IDENTITY_ACTION, request.source_identity.is_some()),
     ];
     for (action, _) in actions.into_iter().filter(|(_, wanted)| *wanted) {
         let mut condition_values = condition_values(request, request.source_identity());
@@ -186,11 +190,11 @@ fn authorise(
             condition_values,
             authorising_grant: None,
             unused_days: None,
-            requested: RequestedName::Role(arn.to_string()),
+            requested_name: RequestedName::Role(arn.to_string()),
             owner: Some(arn.account),
-            resolved: ResolvedTarget::Role(role.clone()),
+            resolved_target: ResolvedTarget::Role(role.clone()),
         };
-        let allowed = requester.evaluate(&resource, |auth_query| match auth_query.decide() {
+        let allowed = requester.with_query(&resource, |auth_query| match auth_query.decide() {
             Verdict::Allow { .. } => true,
             denied => {
                 on_denial(&denied);
@@ -204,7 +208,7 @@ fn authorise(
     Ok(role.clone())
 }
 
-fn session(
+fn build_session(
     context: &WebIdentityContext<'_>,
     identity: &WebIdentity<'_>,
     request: &sts::AssumeRoleRequest,
@@ -217,7 +221,7 @@ fn session(
         view: context.view,
         now: context.request.now(context.view),
         account: role.account,
-        issuer: None,
+        source_access_key: None,
     };
     let provider = identity.provider;
     let seconds = session_seconds(request, role)?;
@@ -228,7 +232,7 @@ fn session(
         policy: inline_policy(request)?,
         managed_policies: managed_policies(context.view, request, role.account)?,
         tags,
-        ..builder.session(holder, role.sessions_valid_after, seconds.into())?
+        ..builder.build(holder, role.sessions_valid_after, seconds.into())?
     };
     Ok((session, principal))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use keystead_net::cause::root_cause;
-use keystead_net::client_certificate::read_roots;
+use keystead_net::client_certificate::read_ca_certificates;
 use keystead_net::tls;
 use keystead_net::tls_error::TlsError;
 use rustls::pki_types::ServerName;
@@ -45,10 +45,10 @@ pub enum AdminClientError {
     #[error("permission denied for {0}: run this command as the node's user or as root")]
     NotPermitted(PathBuf),
     /// The connection failed before the first call.
-    #[error("the node at {at} closed the connection: {cause}")]
+    #[error("the node at {endpoint} closed the connection: {cause}")]
     Connection {
         /// The socket path or the address.
-        at: String,
+        endpoint: String,
         cause: tonic::transport::Error,
     },
     /// The certificate, the key or the CA cannot be used.
@@ -64,7 +64,7 @@ pub enum AdminClientError {
         "the node at {address} closed the connection ({cause}); it may not accept this \
         certificate: check admin.client_ca in its configuration"
     )]
-    NotAccepted { address: String, cause: io::Error },
+    CertificateRejected { address: String, cause: io::Error },
     /// The connection failed before the response arrived.
     #[error("the node did not answer: {0}")]
     NoAnswer(String),
@@ -85,11 +85,11 @@ pub struct RemoteNode {
     /// The host and port of the node's admin listener.
     pub address: String,
     /// PEM file with the CA of the node's certificate.
-    pub authority: PathBuf,
+    pub ca_file: PathBuf,
     /// PEM file with the operator's certificate chain.
-    pub certificate: PathBuf,
+    pub certificate_file: PathBuf,
     /// PEM file with the operator's private key.
-    pub key: PathBuf,
+    pub key_file: PathBuf,
 }
 
 impl RemoteNode {
@@ -98,7 +98,7 @@ impl RemoteNode {
         let (host, _) = self.address.rsplit_once(':').ok_or_else(address)?;
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host).map_err(|_| address())?;
-        let connector = TlsConnector::from(Arc::new(self.tls()?));
+        let connector = TlsConnector::from(Arc::new(self.tls_config()?));
         let connecting = async {
             let stream = TcpStream::connect(&self.address).await?;
             stream.set_nodelay(true)?;
@@ -111,13 +111,13 @@ impl RemoteNode {
         connected.map_err(unreachable)
     }
 
-    fn tls(&self) -> Result<ClientConfig, TlsError> {
+    fn tls_config(&self) -> Result<ClientConfig, TlsError> {
         let provider = Arc::new(tls::provider());
-        let own = tls::load_certified_key(&self.certificate, &self.key, &provider)?;
+        let own = tls::load_certified_key(&self.certificate_file, &self.key_file, &provider)?;
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&version::TLS13])
             .map_err(TlsError::Config)?
-            .with_root_certificates(read_roots(&self.authority)?)
+            .with_root_certificates(read_ca_certificates(&self.ca_file)?)
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(config)
@@ -133,9 +133,6 @@ pub struct AdminClient {
 
 impl AdminClient {
     /// Connects to the socket at this path.
-    ///
-    /// # Errors
-    /// See [`AdminClientError`].
     pub fn connect(path: &Path) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let stream = UnixStream::connect(path).await.map_err(|cause| match cause.kind() {
@@ -147,10 +144,7 @@ impl AdminClient {
     }
 
     /// Connects to a node on another machine.
-    ///
-    /// # Errors
-    /// See [`AdminClientError`].
-    pub fn connect_to(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
+    pub fn connect_remote(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let (stream, first) = FirstByteNotifier::new(node.connect().await?);
             let client = Self::from_stream(stream, node.address.clone()).await?;
@@ -160,7 +154,10 @@ impl AdminClient {
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),
             };
             let address = || node.address.clone();
-            heard.map_err(|cause| AdminClientError::NotAccepted { address: address(), cause })?;
+            heard.map_err(|cause| AdminClientError::CertificateRejected {
+                address: address(),
+                cause,
+            })?;
             Ok(client)
         })
     }
@@ -180,7 +177,7 @@ impl AdminClient {
         let channel = endpoint
             .connect_with_connector(connector)
             .await
-            .map_err(|cause| AdminClientError::Connection { at, cause })?;
+            .map_err(|cause| AdminClientError::Connection { endpoint: at, cause })?;
         // A response may list all principals of a Region, or all grants on a key.
         let inner = proto::admin_client::AdminClient::new(channel.clone())
             .max_decoding_message_size(MAX_RESPONSE_BYTES);
@@ -201,7 +198,9 @@ impl AdminClient {
     ///
     /// # Errors
     /// See [`IntoMessage::into_message`].
-    pub async fn next<T>(answers: &mut ResponseStream<T>) -> Result<Option<T>, AdminClientError> {
+    pub async fn next_message<T>(
+        answers: &mut ResponseStream<T>,
+    ) -> Result<Option<T>, AdminClientError> {
         answers.message().await.map_err(|status| status_to_error(&status))
     }
 

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 /// A stream that sends the result of its first read to a channel.
 pub struct FirstByteNotifier<S> {
     stream: S,
-    first: Option<oneshot::Sender<io::Result<()>>>,
+    first_read_sender: Option<oneshot::Sender<io::Result<()>>>,
 }
 
 impl<S> FirstByteNotifier<S> {
@@ -21,7 +21,7 @@ impl<S> FirstByteNotifier<S> {
     /// means that no read completed.
     pub fn new(stream: S) -> (Self, oneshot::Receiver<io::Result<()>>) {
         let (first, told) = oneshot::channel();
-        (Self { stream, first: Some(first) }, told)
+        (Self { stream, first_read_sender: Some(first) }, told)
     }
 }
 
@@ -33,7 +33,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstByteNotifier<S> {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.stream).poll_read(context, buffer));
-        if let Some(first) = self.first.take() {
+        if let Some(first) = self.first_read_sender.take() {
             let told = match &read {
                 Ok(()) if buffer.filled().len() > before => Ok(()),
                 Ok(()) => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -47,5 +47,5 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstByteNotifier<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for FirstByteNotifier<S> {
-    keystead_net::forward_writes!(stream);
+    keystead_net::delegate_async_write!(stream);
 }

@@ -25,7 +25,7 @@ pub struct Member {
     /// The name of the struct's field.
     pub field: String,
     pub number: u32,
-    pub value: Shape,
+    pub shape: Shape,
     pub required: bool,
     pub deprecated: bool,
     pub emit_empty: bool,
@@ -37,7 +37,7 @@ pub struct Shape {
     pub max: Option<i64>,
     pub pattern: Option<String>,
     pub sensitive: bool,
-    pub bearer: bool,
+    pub is_bearer_token: bool,
 }
 
 pub enum Kind {
@@ -55,7 +55,7 @@ pub enum Kind {
 pub struct Enum {
     pub name: String,
     /// AWS's names of the enum values, starting at number 1.
-    pub texts: Vec<String>,
+    pub value_names: Vec<String>,
 }
 
 pub struct Operation {
@@ -66,16 +66,16 @@ pub struct Operation {
 
 impl Model {
     pub fn read(pool: &DescriptorPool, package: &str) -> Result<Self, String> {
-        let options = Options { pool };
+        let options = DescriptorReader { pool };
         let messages = pool
             .all_messages()
             .filter(|m| m.package_name() == package && !m.is_map_entry())
-            .map(|m| options.message(&m))
+            .map(|m| options.read_message(&m))
             .collect::<Result<_, _>>()?;
         let enums = pool
             .all_enums()
             .filter(|e| e.package_name() == package)
-            .map(|e| options.enumeration(&e))
+            .map(|e| options.read_enum(&e))
             .collect::<Result<_, _>>()?;
         let mut operations: Vec<_> = pool
             .services()
@@ -93,37 +93,37 @@ impl Model {
 }
 
 /// Reads descriptors together with the options of `keystead.options`.
-struct Options<'a> {
+struct DescriptorReader<'a> {
     pool: &'a DescriptorPool,
 }
 
-impl Options<'_> {
-    fn message(&self, message: &MessageDescriptor) -> Result<Message, String> {
+impl DescriptorReader<'_> {
+    fn read_message(&self, message: &MessageDescriptor) -> Result<Message, String> {
         // The fields come in the order of their numbers, which is AWS's order.
         let members: Vec<_> =
-            message.fields().map(|field| self.member(&field)).collect::<Result<_, _>>()?;
+            message.fields().map(|field| self.read_member(&field)).collect::<Result<_, _>>()?;
         if members.len() > MAX_MEMBERS {
             return Err(format!("{} has more than {MAX_MEMBERS} members", message.name()));
         }
         Ok(Message { name: message.name().to_owned(), members })
     }
 
-    fn member(&self, field: &FieldDescriptor) -> Result<Member, String> {
+    fn read_member(&self, field: &FieldDescriptor) -> Result<Member, String> {
         let options = field.options();
-        let bearer = self.flag(&options, "bearer")?;
+        let bearer = self.bool_option(&options, "bearer")?;
         let kind = if field.is_map() {
             Kind::Map
         } else if field.cardinality() == Cardinality::Repeated {
             Kind::List(Box::new(Shape {
-                kind: kind(field)?,
-                min: self.number(&options, "item_min")?,
-                max: self.number(&options, "item_max")?,
-                pattern: self.text(&options, "item_pattern")?,
-                sensitive: self.flag(&options, "sensitive")?,
-                bearer,
+                kind: kind_of(field)?,
+                min: self.integer_option(&options, "item_min")?,
+                max: self.integer_option(&options, "item_max")?,
+                pattern: self.string_option(&options, "item_pattern")?,
+                sensitive: self.bool_option(&options, "sensitive")?,
+                is_bearer_token: bearer,
             }))
         } else if field.supports_presence() {
-            kind(field)?
+            kind_of(field)?
         } else {
             return Err(format!("{} must be optional", field.full_name()));
         };
@@ -131,47 +131,51 @@ impl Options<'_> {
             name: field.json_name().to_owned(),
             field: field.name().to_owned(),
             number: field.number(),
-            value: Shape {
+            shape: Shape {
                 kind,
-                min: self.number(&options, "min")?,
-                max: self.number(&options, "max")?,
-                pattern: self.text(&options, "pattern")?,
-                sensitive: self.flag(&options, "sensitive")?,
-                bearer,
+                min: self.integer_option(&options, "min")?,
+                max: self.integer_option(&options, "max")?,
+                pattern: self.string_option(&options, "pattern")?,
+                sensitive: self.bool_option(&options, "sensitive")?,
+                is_bearer_token: bearer,
             },
-            required: self.flag(&options, "required")?,
+            required: self.bool_option(&options, "required")?,
             deprecated: field
                 .field_descriptor_proto()
                 .options
                 .as_ref()
                 .is_some_and(|options| options.deprecated()),
-            emit_empty: self.flag(&options, "emit_empty")?,
+            emit_empty: self.bool_option(&options, "emit_empty")?,
         })
     }
 
-    fn enumeration(&self, descriptor: &EnumDescriptor) -> Result<Enum, String> {
+    fn read_enum(&self, descriptor: &EnumDescriptor) -> Result<Enum, String> {
         let mut texts = Vec::new();
         for (index, value) in descriptor.values().enumerate() {
             if usize::try_from(value.number()) != Ok(index) {
                 return Err(format!("the values of {} leave a gap", descriptor.name()));
             }
             if index > 0 {
-                let text = self.text(&value.options(), "text")?;
+                let text = self.string_option(&value.options(), "text")?;
                 texts.push(text.ok_or_else(|| format!("{} has no text", value.name()))?);
             }
         }
-        Ok(Enum { name: descriptor.name().to_owned(), texts })
+        Ok(Enum { name: descriptor.name().to_owned(), value_names: texts })
     }
 
-    fn flag(&self, options: &DynamicMessage, name: &str) -> Result<bool, String> {
+    fn bool_option(&self, options: &DynamicMessage, name: &str) -> Result<bool, String> {
         Ok(self.option(options, name)?.and_then(|value| value.as_bool()).unwrap_or(false))
     }
 
-    fn number(&self, options: &DynamicMessage, name: &str) -> Result<Option<i64>, String> {
+    fn integer_option(&self, options: &DynamicMessage, name: &str) -> Result<Option<i64>, String> {
         Ok(self.option(options, name)?.and_then(|value| value.as_i64()))
     }
 
-    fn text(&self, options: &DynamicMessage, name: &str) -> Result<Option<String>, String> {
+    fn string_option(
+        &self,
+        options: &DynamicMessage,
+        name: &str,
+    ) -> Result<Option<String>, String> {
         Ok(self.option(options, name)?.and_then(|value| value.as_str().map(str::to_owned)))
     }
 
@@ -187,7 +191,7 @@ impl Options<'_> {
 }
 
 /// Returns the kind of a field, or of its items if the field is a list.
-fn kind(field: &FieldDescriptor) -> Result<Kind, String> {
+fn kind_of(field: &FieldDescriptor) -> Result<Kind, String> {
     Ok(match field.kind() {
         ProtoKind::String => Kind::Text,
         ProtoKind::Bytes => Kind::Blob,

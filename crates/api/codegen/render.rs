@@ -18,31 +18,31 @@ pub fn render(model: &Model) -> String {
 }
 
 fn render_enum(code: &mut String, descriptor: &Enum) {
-    let Enum { name, texts } = descriptor;
+    let Enum { name, value_names: texts } = descriptor;
     code.push_str(&format!(
         r#"
 impl {name} {{
     /// The texts, by their numbers.
     pub fn shape() -> &'static crate::shape::EnumShape {{
         static SHAPE: crate::shape::EnumShape =
-            crate::shape::EnumShape {{ name: {name:?}, texts: &{texts:?} }};
+            crate::shape::EnumShape {{ name: {name:?}, value_names: &{texts:?} }};
         &SHAPE
     }}
 
     /// AWS's text; empty for `Unspecified`.
     pub fn as_text(&self) -> &'static str {{
-        Self::shape().text(*self as i32).unwrap_or_default()
+        Self::shape().name_of(*self as i32).unwrap_or_default()
     }}
 
     /// The member with this text.
     pub fn from_text(text: &str) -> Option<Self> {{
-        Self::shape().number(text).and_then(|number| Self::try_from(number).ok())
+        Self::shape().number_of(text).and_then(|number| Self::try_from(number).ok())
     }}
 }}
 
 impl std::fmt::Debug for {name} {{
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {{
-        f.write_str(Self::shape().text(*self as i32).unwrap_or("Unspecified"))
+        f.write_str(Self::shape().name_of(*self as i32).unwrap_or("Unspecified"))
     }}
 }}
 "#
@@ -56,7 +56,7 @@ fn render_message(code: &mut String, message: &Message, patterns: &mut Patterns)
     let mut assigns = String::new();
     for (index, member) in message.members.iter().enumerate() {
         let field = &member.field;
-        shapes.push_str(&format!("            {},\n", member_shape(member, patterns)));
+        shapes.push_str(&format!("            {},\n", render_member_shape(member, patterns)));
         visits.push_str(&format!(
             "        visit.member(&Self::shape().members[{index}], &self.{field})?;\n"
         ));
@@ -76,17 +76,17 @@ impl crate::value::Members for {rust} {{
         &SHAPE
     }}
 
-    fn visit<V: crate::value::Visit>(&self, {visit}: &mut V) -> Result<(), V::Error> {{
+    fn visit<V: crate::value::MemberVisitor>(&self, {visit}: &mut V) -> Result<(), V::Error> {{
 {visits}        Ok(())
     }}
 
-    fn assign<A: crate::value::Assign>(
+    fn visit_member_mut<A: crate::value::MemberVisitorMut>(
         &mut self,
         index: usize,
         assign: A,
     ) -> Result<(), A::Error> {{
         match index {{
-{assigns}            _ => assign.unknown(),
+{assigns}            _ => assign.unknown_member(),
         }}
     }}
 }}
@@ -110,18 +110,18 @@ impl std::fmt::Debug for {rust} {{
     ));
 }
 
-fn member_shape(member: &Member, patterns: &mut Patterns) -> String {
+fn render_member_shape(member: &Member, patterns: &mut Patterns) -> String {
     let Member { name, number, required, deprecated, emit_empty, .. } = member;
     format!(
-        "crate::shape::MemberShape {{ name: {name:?}, path: {:?}, number: {number}, \
+        "crate::shape::MemberShape {{ name: {name:?}, name_in_errors: {:?}, number: {number}, \
          value: {}, required: {required}, deprecated: {deprecated}, emit_empty: {emit_empty} }}",
         lower_camel(name),
-        value_shape(&member.value, patterns),
+        render_value_shape(&member.shape, patterns),
     )
 }
 
-fn value_shape(shape: &Shape, patterns: &mut Patterns) -> String {
-    let Shape { min, max, sensitive, bearer, .. } = shape;
+fn render_value_shape(shape: &Shape, patterns: &mut Patterns) -> String {
+    let Shape { min, max, sensitive, is_bearer_token: bearer, .. } = shape;
     let kind = match &shape.kind {
         Kind::Text => "Text".to_owned(),
         Kind::Blob => "Blob".to_owned(),
@@ -134,15 +134,15 @@ fn value_shape(shape: &Shape, patterns: &mut Patterns) -> String {
         Kind::Structure(name) => {
             format!("Structure(<{} as crate::value::Members>::shape)", rust_name(name))
         }
-        Kind::List(item) => format!("List(&{})", value_shape(item, patterns)),
+        Kind::List(item) => format!("List(&{})", render_value_shape(item, patterns)),
     };
     let pattern = match &shape.pattern {
-        Some(pattern) => format!("Some(&PATTERN_{})", patterns.index(pattern)),
+        Some(pattern) => format!("Some(&PATTERN_{})", patterns.intern(pattern)),
         None => "None".to_owned(),
     };
     format!(
         "crate::shape::ValueShape {{ kind: crate::shape::Kind::{kind}, min: {min:?}, \
-         max: {max:?}, pattern: {pattern}, sensitive: {sensitive}, bearer: {bearer} }}"
+         max: {max:?}, pattern: {pattern}, sensitive: {sensitive}, may_contain_secret: {bearer} }}"
     )
 }
 
@@ -164,7 +164,7 @@ fn render_operations(code: &mut String, operations: &[Operation]) {
 struct Patterns(Vec<String>);
 
 impl Patterns {
-    fn index(&mut self, pattern: &str) -> usize {
+    fn intern(&mut self, pattern: &str) -> usize {
         self.0.iter().position(|known| known == pattern).unwrap_or_else(|| {
             self.0.push(pattern.to_owned());
             self.0.len() - 1
@@ -176,14 +176,14 @@ impl Patterns {
             code.push_str(&format!(
                 "\nstatic PATTERN_{index}: crate::shape::Pattern =\n    \
                  crate::shape::Pattern::new({text:?}, {:?});\n",
-                ascii_classes(text)
+                expand_shorthand_classes(text)
             ));
         }
     }
 }
 
 /// Expands a pattern's shorthand classes, which are ASCII-only in AWS's service model.
-fn ascii_classes(pattern: &str) -> String {
+fn expand_shorthand_classes(pattern: &str) -> String {
     let mut out = String::new();
     let mut in_class = false;
     let mut chars = pattern.chars();

@@ -21,7 +21,7 @@ impl Error {
     }
 
     /// Creates an error without a message, like some errors of AWS.
-    pub fn bare(code: ErrorCode) -> Self {
+    pub fn without_message(code: ErrorCode) -> Self {
         Self { code, message: None, cause: None }
     }
 
@@ -42,7 +42,7 @@ impl Error {
     }
 
     /// Returns the message, or else the cause, or else the description of the code.
-    pub fn cause(&self) -> &str {
+    pub fn message_or_cause(&self) -> &str {
         let text = self.message().filter(|text| !text.is_empty());
         text.or(self.cause).unwrap_or_else(|| self.code.description())
     }
@@ -259,7 +259,7 @@ mod tests {
             error.to_aws_json(),
             r#"{"__type":"NotFoundException","message":"Key 'a\"b' does not exist"}"#
         );
-        let bare = Error::bare(ErrorCode::InvalidCiphertextException);
+        let bare = Error::without_message(ErrorCode::InvalidCiphertextException);
         assert_eq!(bare.to_aws_json(), r#"{"__type":"InvalidCiphertextException"}"#);
         assert_eq!(bare.to_string(), "InvalidCiphertextException");
     }

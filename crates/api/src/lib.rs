@@ -64,7 +64,7 @@ pub trait Message:
 }
 
 /// Every operation of AWS KMS, with its messages, sorted by name.
-pub fn operations() -> &'static [OperationShape] {
+pub fn kms_operations() -> &'static [OperationShape] {
     kms::OPERATIONS
 }
 

@@ -8,7 +8,7 @@ use keystead_types::GrantId;
 use crate::error::{Error, ErrorCode};
 
 /// The key is disabled.
-pub fn disabled(arn: impl Display) -> Error {
+pub fn key_disabled(arn: impl Display) -> Error {
     Error::new(ErrorCode::DisabledException, format!("{arn} is disabled."))
 }
 
@@ -48,7 +48,7 @@ pub fn material_pending_rotation(
 /// The imported key material has the wrong format, differs from the material imported earlier, or
 /// is declared as new but is already known.
 pub fn incorrect_key_material() -> Error {
-    Error::bare(ErrorCode::IncorrectKeyMaterialException)
+    Error::without_message(ErrorCode::IncorrectKeyMaterialException)
 }
 
 /// The key never had this key material.
@@ -70,7 +70,7 @@ pub fn valid_to_out_of_range() -> Error {
 }
 
 /// The request has a member that is valid only for symmetric encryption keys.
-pub fn member_requires_symmetric_key(member: &str, arn: impl Display) -> Error {
+pub fn field_requires_symmetric_key(member: &str, arn: impl Display) -> Error {
     let text = format!("{member} is not valid for {arn}, which is no symmetric encryption key.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -221,7 +221,7 @@ pub fn spec_not_valid(arn: impl Display, spec: impl Display, operation: &str) ->
 }
 
 /// The key has reached the limit of on-demand rotations.
-pub fn rotation_limit(arn: impl Display) -> Error {
+pub fn rotation_limit_reached(arn: impl Display) -> Error {
     let text = format!(
         "The on-demand rotations limit has been reached for the given keyId. No more on-demand \
          rotations can be performed for this key: {arn}"
@@ -338,7 +338,7 @@ pub fn policy_too_large(max: usize) -> Error {
 }
 
 /// The dry run would have succeeded.
-pub fn dry_run() -> Error {
+pub fn dry_run_would_succeed() -> Error {
     let text = "The request would have succeeded, but the DryRun option is set.";
     Error::new(ErrorCode::DryRunOperationException, text)
 }
@@ -371,7 +371,7 @@ pub fn policy_lockout() -> Error {
 }
 
 /// The request lacks a member that the operation needs, although the API model marks it optional.
-pub fn required_member(path: &str) -> Error {
+pub fn missing_required_field(path: &str) -> Error {
     let text = format!(
         "1 validation error detected: Value null at '{path}' failed to satisfy constraint: \
          Member must not be null"
@@ -394,7 +394,7 @@ pub fn members_too_old() -> Error {
 
 /// The API has no such operation.
 pub fn unknown_operation() -> Error {
-    Error::bare(ErrorCode::UnknownOperationException)
+    Error::without_message(ErrorCode::UnknownOperationException)
 }
 
 /// This service did not issue the pagination marker, or issued it for another request.

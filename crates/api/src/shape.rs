@@ -30,7 +30,7 @@ pub struct MemberShape {
     /// AWS's name, such as `KeyId`.
     pub name: &'static str,
     /// The name in validation errors, such as `keyId`.
-    pub path: &'static str,
+    pub name_in_errors: &'static str,
     /// The number of the protobuf field.
     pub number: u32,
     /// The member's type and constraints.
@@ -57,13 +57,13 @@ pub struct ValueShape {
     /// Whether AWS's service model marks the value as sensitive.
     pub sensitive: bool,
     /// Whether the value may contain a token or a key, although the model does not mark it.
-    pub bearer: bool,
+    pub may_contain_secret: bool,
 }
 
 impl ValueShape {
     /// Whether the value must not be shown: secrets, tokens and all blobs.
     pub fn is_secret(&self) -> bool {
-        self.sensitive || self.bearer || matches!(self.kind, Kind::Blob)
+        self.sensitive || self.may_contain_secret || matches!(self.kind, Kind::Blob)
     }
 }
 
@@ -96,19 +96,19 @@ pub struct EnumShape {
     /// The name in the protos, such as `KeySpec`.
     pub name: &'static str,
     /// The names of the values 1, 2, …, in AWS's order.
-    pub texts: &'static [&'static str],
+    pub value_names: &'static [&'static str],
 }
 
 impl EnumShape {
     /// Returns the name of a value, or `None` for 0 and unknown numbers.
-    pub fn text(&self, number: i32) -> Option<&'static str> {
+    pub fn name_of(&self, number: i32) -> Option<&'static str> {
         let index = usize::try_from(number).ok()?.checked_sub(1)?;
-        self.texts.get(index).copied()
+        self.value_names.get(index).copied()
     }
 
     /// Returns the number of the value with this name.
-    pub fn number(&self, text: &str) -> Option<i32> {
-        let index = self.texts.iter().position(|known| *known == text)?;
+    pub fn number_of(&self, text: &str) -> Option<i32> {
+        let index = self.value_names.iter().position(|known| *known == text)?;
         i32::try_from(index + 1).ok()
     }
 }
@@ -117,21 +117,21 @@ impl EnumShape {
 #[derive(Debug)]
 pub struct Pattern {
     /// The pattern as AWS writes it and as validation errors show it.
-    pub text: &'static str,
+    pub aws_syntax: &'static str,
     /// The pattern in the syntax of the `regex` crate, with ASCII classes written out.
-    source: &'static str,
+    regex_syntax: &'static str,
     compiled: OnceLock<Regex>,
 }
 
 impl Pattern {
     pub(crate) const fn new(text: &'static str, source: &'static str) -> Self {
-        Self { text, source, compiled: OnceLock::new() }
+        Self { aws_syntax: text, regex_syntax: source, compiled: OnceLock::new() }
     }
 
     /// Whether the whole string matches.
     pub fn matches(&self, text: &str) -> bool {
         let compiled = self.compiled.get_or_init(|| {
-            Regex::new(&format!(r"\A(?:{})\z", self.source))
+            Regex::new(&format!(r"\A(?:{})\z", self.regex_syntax))
                 .expect("invariant: every pattern of the protos compiles, as a test checks")
         });
         compiled.is_match(text)
@@ -141,7 +141,7 @@ impl Pattern {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{iam_operations, operations};
+    use crate::{iam_operations, kms_operations};
 
     /// Calls `found` for every value shape in `message`, recursively.
     fn each_value(message: &'static MessageShape, found: &mut dyn FnMut(&'static ValueShape)) {
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn every_pattern_compiles() {
         let mut seen = 0;
-        for operation in operations().iter().chain(iam_operations()) {
+        for operation in kms_operations().iter().chain(iam_operations()) {
             for message in [(operation.input)(), (operation.output)()] {
                 each_value(message, &mut |value| {
                     if let Some(pattern) = value.pattern {

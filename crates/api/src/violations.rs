@@ -19,7 +19,7 @@ pub struct Violations {
     decoder_checks_enums: bool,
     path: Vec<Segment>,
     count: usize,
-    texts: Vec<String>,
+    messages: Vec<String>,
     decode_failure: Option<&'static str>,
     /// The first member that exceeds the global limit on items.
     oversized_member: Option<&'static str>,
@@ -40,7 +40,7 @@ impl Violations {
             decoder_checks_enums: wire == Wire::AwsJson,
             path: Vec::new(),
             count: 0,
-            texts: Vec::new(),
+            messages: Vec::new(),
             decode_failure: None,
             oversized_member: None,
         }
@@ -67,7 +67,7 @@ impl Violations {
             1 => (1, ""),
             count => (count, "s"),
         };
-        let texts = self.texts.join("; ");
+        let texts = self.messages.join("; ");
         Some(format!("{count} validation error{plural} detected: {texts}"))
     }
 
@@ -90,7 +90,7 @@ impl Violations {
 
     /// Records a name that is not in the enumeration.
     pub(crate) fn reject_enum_name(&mut self, shape: &EnumShape, text: &str) {
-        let texts = shape.texts.join(", ");
+        let texts = shape.value_names.join(", ");
         self.record(&quote_value(text), format_args!("satisfy enum value set: [{texts}]"));
     }
 
@@ -140,7 +140,7 @@ impl Violations {
     pub(crate) fn check_pattern(&mut self, shape: &ValueShape, text: &str) {
         if let Some(pattern) = shape.pattern.filter(|pattern| !pattern.matches(text)) {
             let subject = describe_value(shape, Some(text));
-            let constraint = pattern.text;
+            let constraint = pattern.aws_syntax;
             self.record(&subject, format_args!("satisfy regular expression pattern: {constraint}"));
         }
     }
@@ -151,7 +151,7 @@ impl Violations {
     }
 
     /// Records why decoding fails, and returns the deserializer's error.
-    pub(crate) fn fail<E: serde::de::Error>(&mut self, decode_failure: &'static str) -> E {
+    pub(crate) fn fail_decoding<E: serde::de::Error>(&mut self, decode_failure: &'static str) -> E {
         self.decode_failure = Some(decode_failure);
         E::custom(decode_failure)
     }
@@ -181,9 +181,9 @@ impl Violations {
 
     fn record(&mut self, subject: &str, constraint: fmt::Arguments<'_>) {
         self.count += 1;
-        if self.texts.len() < MAX_LISTED_VIOLATIONS {
+        if self.messages.len() < MAX_LISTED_VIOLATIONS {
             let path = Path(&self.path);
-            self.texts.push(format!(
+            self.messages.push(format!(
                 "{subject} at '{path}' failed to satisfy constraint: Member must {constraint}"
             ));
         }

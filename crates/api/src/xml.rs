@@ -6,7 +6,7 @@ pub struct Xml(String);
 
 impl Xml {
     /// Writes an element that contains text.
-    pub fn text(&mut self, name: &'static str, text: &str) {
+    pub fn text_element(&mut self, name: &'static str, text: &str) {
         self.element(name, |xml| xml.push_escaped(text));
     }
 
@@ -56,7 +56,7 @@ impl Xml {
 
 /// Builds `<ActionResponse><ActionResult>…</ActionResult><ResponseMetadata>…` for `action`.
 /// `result` writes the members of `<ActionResult>`, which is omitted if `result` is `None`.
-pub fn reply(
+pub fn success_response(
     action: &str,
     namespace: &str,
     request_id: &str,
@@ -67,21 +67,27 @@ pub fn reply(
         if let Some(result) = result {
             xml.element_in_namespace(&format!("{action}Result"), None, result);
         }
-        xml.element("ResponseMetadata", |xml| xml.text("RequestId", request_id));
+        xml.element("ResponseMetadata", |xml| xml.text_element("RequestId", request_id));
     });
     xml.0
 }
 
 /// Builds an error response. `sender` says whether the client is at fault.
-pub fn error(namespace: &str, code: &str, message: &str, request_id: &str, sender: bool) -> String {
+pub fn error_response(
+    namespace: &str,
+    code: &str,
+    message: &str,
+    request_id: &str,
+    sender: bool,
+) -> String {
     let mut xml = Xml::default();
     xml.element_in_namespace("ErrorResponse", Some(namespace), |xml| {
         xml.element("Error", |xml| {
-            xml.text("Type", if sender { "Sender" } else { "Receiver" });
-            xml.text("Code", code);
-            xml.text("Message", message);
+            xml.text_element("Type", if sender { "Sender" } else { "Receiver" });
+            xml.text_element("Code", code);
+            xml.text_element("Message", message);
         });
-        xml.text("RequestId", request_id);
+        xml.text_element("RequestId", request_id);
     });
     xml.0
 }
@@ -93,17 +99,18 @@ mod tests {
     #[test]
     fn an_error_has_the_documented_shape() {
         assert_eq!(
-            error("urn:x", "InvalidClientTokenId", "No such key.", "id-1", true),
+            error_response("urn:x", "InvalidClientTokenId", "No such key.", "id-1", true),
             "<ErrorResponse xmlns=\"urn:x\"><Error><Type>Sender</Type>\
              <Code>InvalidClientTokenId</Code><Message>No such key.</Message></Error>\
              <RequestId>id-1</RequestId></ErrorResponse>"
         );
-        assert!(error("urn:x", "InternalFailure", "", "id-1", false).contains("Receiver"));
+        assert!(error_response("urn:x", "InternalFailure", "", "id-1", false).contains("Receiver"));
     }
 
     #[test]
     fn special_characters_are_escaped() {
-        let xml = error("urn:x", "C", "</Message>&\"'\0\u{b}\u{ffff}\r\n\té😀", "]]>", true);
+        let xml =
+            error_response("urn:x", "C", "</Message>&\"'\0\u{b}\u{ffff}\r\n\té😀", "]]>", true);
         assert!(xml.contains(
             "<Message>&lt;/Message&gt;&amp;&quot;&apos;\u{fffd}\u{fffd}\u{fffd}&#xD;\n\té😀\
              </Message>"

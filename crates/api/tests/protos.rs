@@ -50,10 +50,10 @@ fn descriptors() -> FileDescriptorSet {
 fn lock_file_text() -> String {
     let mut lines = Vec::new();
     for file in descriptors().file.iter().filter(|file| PACKAGES.contains(&file.package())) {
-        file.message_type.iter().for_each(|message| lock_message(message, &mut lines));
-        file.enum_type.iter().for_each(|descriptor| lock_enum(descriptor, &mut lines));
+        file.message_type.iter().for_each(|message| push_message_lines(message, &mut lines));
+        file.enum_type.iter().for_each(|descriptor| push_enum_lines(descriptor, &mut lines));
         for option in &file.extension {
-            lines.push(format!("option {}", field(option)));
+            lines.push(format!("option {}", describe_field(option)));
         }
         for service in &file.service {
             for method in &service.method {
@@ -70,24 +70,24 @@ fn lock_file_text() -> String {
     })
 }
 
-fn lock_message(message: &DescriptorProto, lines: &mut Vec<String>) {
+fn push_message_lines(message: &DescriptorProto, lines: &mut Vec<String>) {
     lines.push(format!("message {}", message.name()));
     for descriptor in &message.field {
-        lines.push(format!("field {} {}", message.name(), field(descriptor)));
+        lines.push(format!("field {} {}", message.name(), describe_field(descriptor)));
     }
     for nested in &message.nested_type {
-        lock_message(nested, lines);
+        push_message_lines(nested, lines);
     }
 }
 
-fn lock_enum(descriptor: &EnumDescriptorProto, lines: &mut Vec<String>) {
+fn push_enum_lines(descriptor: &EnumDescriptorProto, lines: &mut Vec<String>) {
     for value in &descriptor.value {
         lines.push(format!("value {} {} {}", descriptor.name(), value.number(), value.name()));
     }
 }
 
 /// Number, name, JSON name and type of a field.
-fn field(field: &FieldDescriptorProto) -> String {
+fn describe_field(field: &FieldDescriptorProto) -> String {
     let label = match field.label() {
         Label::Repeated => "repeated ",
         Label::Optional | Label::Required => "",

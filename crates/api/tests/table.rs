@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 
 use keystead_api::query::{EMPTY_RESULT_RESPONSES, FaultCode};
 use keystead_api::shape::{Kind, MessageShape, ValueShape};
-use keystead_api::{ErrorCode, OperationShape, iam_operations, operations, sts_operations};
+use keystead_api::{ErrorCode, OperationShape, iam_operations, kms_operations, sts_operations};
 use serde_json::{Map, Value};
 
 /// The model of KMS: every operation with its input, output and errors.
-fn model() -> Map<String, Value> {
+fn kms_model() -> Map<String, Value> {
     serde_json::from_str(include_str!("data/operations.json")).unwrap()
 }
 
@@ -34,7 +34,7 @@ fn public_sts_operations() -> Vec<OperationShape> {
 fn operations_match_the_aws_service_models() {
     let sts = public_sts_operations();
     for (operations, model) in
-        [(operations(), model()), (iam_operations(), iam_model()), (&sts, sts_model())]
+        [(kms_operations(), kms_model()), (iam_operations(), iam_model()), (&sts, sts_model())]
     {
         let names: Vec<_> = operations.iter().map(|operation| operation.name).collect();
         assert_eq!(names, model.keys().map(String::as_str).collect::<Vec<_>>());
@@ -50,14 +50,14 @@ fn members_match_the_aws_service_models() {
     let mut differences = Vec::new();
     let sts = public_sts_operations();
     for (operations, model) in
-        [(operations(), model()), (iam_operations(), iam_model()), (&sts, sts_model())]
+        [(kms_operations(), kms_model()), (iam_operations(), iam_model()), (&sts, sts_model())]
     {
         for operation in operations {
             let entry = &model[operation.name];
             let input = (operation.input)();
-            compare(input, &entry["members"], &entry["required"], &mut differences);
+            compare_message(input, &entry["members"], &entry["required"], &mut differences);
             let (output, required) = ((operation.output)(), &entry["output_required"]);
-            compare(output, &entry["output_members"], required, &mut differences);
+            compare_message(output, &entry["output_members"], required, &mut differences);
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
@@ -92,10 +92,10 @@ fn error_statuses_match_the_aws_service_models() {
 
 #[test]
 fn paginated_lists_of_kms_are_written_even_if_empty() {
-    for operation in operations() {
+    for operation in kms_operations() {
         let output = (operation.output)();
         let paginated = output.members.iter().any(|member| member.name == "Truncated");
-        assert_eq!(paginated, model()[operation.name]["paginated"] == true, "{}", output.name);
+        assert_eq!(paginated, kms_model()[operation.name]["paginated"] == true, "{}", output.name);
         for member in output.members {
             let list = matches!(member.value.kind, Kind::List(_));
             assert_eq!(member.emit_empty, list && paginated, "{}.{}", output.name, member.name);
@@ -107,7 +107,7 @@ fn paginated_lists_of_kms_are_written_even_if_empty() {
 fn every_error_of_kms_has_a_code() {
     let codes: BTreeSet<_> = ErrorCode::ALL.iter().map(|code| code.as_str()).collect();
     assert_eq!(codes.len(), ErrorCode::ALL.len());
-    for (name, operation) in &model() {
+    for (name, operation) in &kms_model() {
         for error in operation["errors"].as_array().unwrap() {
             let error = error.as_str().unwrap();
             assert!(codes.contains(error), "{name}: {error}");
@@ -116,10 +116,15 @@ fn every_error_of_kms_has_a_code() {
 }
 
 /// Members that are optional here, though the models require them.
-const OPTIONAL: [&str; 1] = ["AssumeRoleWithWebIdentityRequest.RoleSessionName"];
+const MEMBERS_OPTIONAL_HERE: [&str; 1] = ["AssumeRoleWithWebIdentityRequest.RoleSessionName"];
 
 /// Records every difference between a message and its entry in the model.
-fn compare(message: &MessageShape, members: &Value, required: &Value, found: &mut Vec<String>) {
+fn compare_message(
+    message: &MessageShape,
+    members: &Value,
+    required: &Value,
+    found: &mut Vec<String>,
+) {
     let ours: BTreeSet<_> = message.members.iter().map(|member| member.name).collect();
     let theirs: BTreeSet<_> = members.as_object().unwrap().keys().map(String::as_str).collect();
     for name in ours.symmetric_difference(&theirs) {
@@ -132,7 +137,8 @@ fn compare(message: &MessageShape, members: &Value, required: &Value, found: &mu
     for member in message.members {
         let place = format!("{}.{}", message.name, member.name);
         let Some(entry) = members.get(member.name) else { continue };
-        if !OPTIONAL.contains(&place.as_str()) && member.required != required.contains(member.name)
+        if !MEMBERS_OPTIONAL_HERE.contains(&place.as_str())
+            && member.required != required.contains(member.name)
         {
             found.push(format!("{place}: required is {}", member.required));
         }
@@ -153,16 +159,16 @@ fn compare_value(place: &str, value: &ValueShape, entry: &Value, found: &mut Vec
     same("type", type_name(value.kind).into(), &entry["type"]);
     same("min", value.min.into(), &entry["min"]);
     same("max", value.max.into(), &entry["max"]);
-    same("pattern", value.pattern.map(|pattern| pattern.text).into(), &entry["pattern"]);
+    same("pattern", value.pattern.map(|pattern| pattern.aws_syntax).into(), &entry["pattern"]);
     same("sensitive", value.sensitive.into(), &Value::Bool(entry["sensitive"] == true));
     match value.kind {
         Kind::Enum(shape) => {
             same("name", shape().name.into(), &upper_camel(&entry["shape"]));
-            same("enum", shape().texts.into(), &entry["enum"]);
+            same("enum", shape().value_names.into(), &entry["enum"]);
         }
         Kind::Structure(shape) => {
             same("name", shape().name.into(), &entry["shape"]);
-            compare(shape(), &entry["members"], &entry["required"], found);
+            compare_message(shape(), &entry["members"], &entry["required"], found);
         }
         Kind::List(item) => compare_value(&format!("{place}[]"), item, &entry["item"], found),
         Kind::Map => {

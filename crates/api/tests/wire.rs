@@ -8,17 +8,17 @@ use bytes::Bytes;
 use keystead_api::{Error, ErrorCode, Message, Timestamp, Wire, decode, encode, kms};
 use proptest::prelude::*;
 
-fn json<M: Message>(body: &str) -> Result<M, Error> {
+fn decode_json<M: Message>(body: &str) -> Result<M, Error> {
     decode(Wire::AwsJson, body.as_bytes())
 }
 
-fn proto<M: Message>(message: &M) -> Result<M, Error> {
+fn proto_round_trip<M: Message>(message: &M) -> Result<M, Error> {
     decode(Wire::Proto, &encode(Wire::Proto, message))
 }
 
 /// The text of a `ValidationException`.
 #[track_caller]
-fn violations<M: Message>(result: Result<M, Error>) -> String {
+fn validation_error<M: Message>(result: Result<M, Error>) -> String {
     let error = result.unwrap_err();
     assert_eq!(error.code(), ErrorCode::ValidationException, "{error}");
     error.message().unwrap().to_owned()
@@ -27,7 +27,7 @@ fn violations<M: Message>(result: Result<M, Error>) -> String {
 /// The text of a `SerializationException`.
 #[track_caller]
 fn serialization_error<M: Message>(body: &str) -> String {
-    let error = json::<M>(body).unwrap_err();
+    let error = decode_json::<M>(body).unwrap_err();
     assert_eq!(error.code(), ErrorCode::SerializationException, "{body}: {error}");
     error.message().unwrap().to_owned()
 }
@@ -51,30 +51,30 @@ fn encrypt_request_round_trips_in_json_and_protobuf() {
     ]
     .concat();
     let message = encrypt_request();
-    assert_eq!(json::<kms::EncryptRequest>(&body).unwrap(), message);
+    assert_eq!(decode_json::<kms::EncryptRequest>(&body).unwrap(), message);
     assert_eq!(encode(Wire::AwsJson, &message), body);
-    assert_eq!(proto(&message).unwrap(), message);
+    assert_eq!(proto_round_trip(&message).unwrap(), message);
 }
 
 #[test]
 fn empty_bodies_and_messages_are_empty_objects() {
-    let message: kms::ListKeysRequest = json("").unwrap();
+    let message: kms::ListKeysRequest = decode_json("").unwrap();
     assert_eq!(message, kms::ListKeysRequest::default());
     assert_eq!(encode(Wire::AwsJson, &message), "{}");
-    assert_eq!(json::<kms::ListKeysRequest>(" { } \n").unwrap(), message);
+    assert_eq!(decode_json::<kms::ListKeysRequest>(" { } \n").unwrap(), message);
     assert_eq!(encode(Wire::AwsJson, &kms::EnableKeyResponse {}), "{}");
 }
 
 #[test]
 fn null_is_absent_and_unknown_members_are_ignored() {
     let body = r#"{"Limit":null,"ResourceOwners":null,"Marker":"m","Other":{"a":[1,{"b":null}]}}"#;
-    let message: kms::ListKeysRequest = json(body).unwrap();
+    let message: kms::ListKeysRequest = decode_json(body).unwrap();
     assert_eq!((message.limit, message.marker.as_deref()), (None, Some("m")));
     assert!(message.resource_owners.is_empty());
-    let text = violations(json::<kms::DescribeKeyRequest>(r#"{"KeyId":null}"#));
+    let text = validation_error(decode_json::<kms::DescribeKeyRequest>(r#"{"KeyId":null}"#));
     assert!(text.contains("Value null at 'keyId'"), "{text}");
     // Names are case-sensitive.
-    assert!(json::<kms::DescribeKeyRequest>(r#"{"keyId":"x"}"#).is_err());
+    assert!(decode_json::<kms::DescribeKeyRequest>(r#"{"keyId":"x"}"#).is_err());
 }
 
 #[test]
@@ -114,12 +114,12 @@ fn empty_nested_structures_are_serialised() {
 #[test]
 fn missing_member_error_matches_aws_wording() {
     assert_eq!(
-        violations(json::<kms::DescribeKeyRequest>("{}")),
+        validation_error(decode_json::<kms::DescribeKeyRequest>("{}")),
         "1 validation error detected: Value null at 'keyId' failed to satisfy constraint: \
          Member must not be null"
     );
     assert_eq!(
-        violations(proto(&kms::DescribeKeyRequest::default())),
+        validation_error(proto_round_trip(&kms::DescribeKeyRequest::default())),
         "1 validation error detected: Value null at 'keyId' failed to satisfy constraint: \
          Member must not be null"
     );
@@ -129,7 +129,7 @@ fn missing_member_error_matches_aws_wording() {
 fn all_violations_are_reported_at_once() {
     let body = r#"{"KeyId":"","NumberOfBytes":1025,"KeySpec":"AES_512"}"#;
     assert_eq!(
-        violations(json::<kms::GenerateDataKeyRequest>(body)),
+        validation_error(decode_json::<kms::GenerateDataKeyRequest>(body)),
         "3 validation errors detected: \
          Value 'AES_512' at 'keySpec' failed to satisfy constraint: \
          Member must satisfy enum value set: [AES_256, AES_128]; \
@@ -146,7 +146,7 @@ fn errors_name_list_items_by_index() {
     let body =
         format!(r#"{{"KeyId":"k","Tags":[{{"TagKey":"a","TagValue":""}},{{"TagKey":"{long}"}}]}}"#);
     assert_eq!(
-        violations(json::<kms::TagResourceRequest>(&body)),
+        validation_error(decode_json::<kms::TagResourceRequest>(&body)),
         format!(
             "2 validation errors detected: Value '{long}' at 'tags.2.member.tagKey' failed to \
              satisfy constraint: Member must have length less than or equal to 128; \
@@ -155,7 +155,7 @@ fn errors_name_list_items_by_index() {
         )
     );
     let body = r#"{"KeyId":"k","GranteePrincipal":"p","Operations":["Decrypt","Fly"]}"#;
-    let text = violations(json::<kms::CreateGrantRequest>(body));
+    let text = validation_error(decode_json::<kms::CreateGrantRequest>(body));
     assert!(text.contains("Value 'Fly' at 'operations.2.member' failed"), "{text}");
     assert!(text.starts_with("1 validation error detected"), "{text}");
 }
@@ -164,40 +164,40 @@ fn errors_name_list_items_by_index() {
 fn patterns_must_match_the_whole_string() {
     let body = r#"{"AliasName":"alias/a b","TargetKeyId":"k"}"#;
     assert_eq!(
-        violations(json::<kms::CreateAliasRequest>(body)),
+        validation_error(decode_json::<kms::CreateAliasRequest>(body)),
         "1 validation error detected: Value 'alias/a b' at 'aliasName' failed to satisfy \
          constraint: Member must satisfy regular expression pattern: ^[a-zA-Z0-9:/_-]+$"
     );
     for (policy, valid) in [("{}\\t\\n\\u00ff", true), ("\\u0100", false), ("\\u0000", false)] {
         let body = format!(r#"{{"KeyId":"k","Policy":"{policy}"}}"#);
-        assert_eq!(json::<kms::PutKeyPolicyRequest>(&body).is_ok(), valid, "{policy}");
+        assert_eq!(decode_json::<kms::PutKeyPolicyRequest>(&body).is_ok(), valid, "{policy}");
     }
 }
 
 #[test]
 fn string_lengths_count_chars_and_blob_lengths_count_bytes() {
     let description = |count| format!(r#"{{"KeyId":"k","Description":"{}"}}"#, "é".repeat(count));
-    assert!(json::<kms::UpdateKeyDescriptionRequest>(&description(8192)).is_ok());
-    assert!(json::<kms::UpdateKeyDescriptionRequest>(&description(8193)).is_err());
+    assert!(decode_json::<kms::UpdateKeyDescriptionRequest>(&description(8192)).is_ok());
+    assert!(decode_json::<kms::UpdateKeyDescriptionRequest>(&description(8193)).is_err());
     let request = |length| kms::EncryptRequest {
         plaintext: Some(vec![7; length].into()),
         ..encrypt_request()
     };
-    assert!(proto(&request(4096)).is_ok());
+    assert!(proto_round_trip(&request(4096)).is_ok());
     assert_eq!(
-        violations(proto(&request(4097))),
+        validation_error(proto_round_trip(&request(4097))),
         "1 validation error detected: Value at 'plaintext' failed to satisfy constraint: \
          Member must have length less than or equal to 4096"
     );
     let body = encode(Wire::AwsJson, &request(0));
-    let text = violations(decode::<kms::EncryptRequest>(Wire::AwsJson, &body));
+    let text = validation_error(decode::<kms::EncryptRequest>(Wire::AwsJson, &body));
     assert!(text.contains("Value at 'plaintext'"), "{text}");
     assert!(text.ends_with("greater than or equal to 1"), "{text}");
     let tokens = kms::EncryptRequest {
         grant_tokens: vec!["secret-token".to_owned(); 11],
         ..encrypt_request()
     };
-    let text = violations(proto(&tokens));
+    let text = validation_error(proto_round_trip(&tokens));
     assert!(text.ends_with("Member must have length less than or equal to 10"), "{text}");
 }
 
@@ -205,7 +205,7 @@ fn string_lengths_count_chars_and_blob_lengths_count_bytes() {
 fn secrets_are_redacted_in_errors_and_debug() {
     let body = r#"{"CustomKeyStoreName":"s","KeyStorePassword":"hunter"}"#;
     assert_eq!(
-        violations(json::<kms::CreateCustomKeyStoreRequest>(body)),
+        validation_error(decode_json::<kms::CreateCustomKeyStoreRequest>(body)),
         "1 validation error detected: Value at 'keyStorePassword' failed to satisfy constraint: \
          Member must have length greater than or equal to 7"
     );
@@ -230,13 +230,13 @@ fn secrets_are_redacted_in_errors_and_debug() {
 #[test]
 fn errors_truncate_and_escape_values() {
     let body = format!(r#"{{"KeyId":"\u0007\n{}"}}"#, "x".repeat(3000));
-    let text = violations(json::<kms::DescribeKeyRequest>(&body));
+    let text = validation_error(decode_json::<kms::DescribeKeyRequest>(&body));
     assert!(text.contains(r"Value '\u{7}\nx"), "{text}");
     assert!(text.contains("x...' at 'keyId'"), "{text}");
     assert!(text.len() < 500, "{text}");
     let many = vec![r#"{"TagKey":""}"#; 1000].join(",");
     let body = format!(r#"{{"KeyId":"k","Tags":[{many}]}}"#);
-    let text = violations(json::<kms::TagResourceRequest>(&body));
+    let text = validation_error(decode_json::<kms::TagResourceRequest>(&body));
     assert!(text.starts_with("2000 validation errors detected: "), "{text}");
     assert!(text.len() < 10_000, "{}", text.len());
 }
@@ -259,9 +259,9 @@ fn malformed_and_non_object_bodies_are_rejected() {
 #[test]
 fn deep_nesting_does_not_overflow_the_stack() {
     let deep = format!(r#"{{"Other":{}1{}}}"#, "[".repeat(500_000), "]".repeat(500_000));
-    assert!(json::<kms::ListKeysRequest>(&deep).is_ok());
+    assert!(decode_json::<kms::ListKeysRequest>(&deep).is_ok());
     let open = format!(r#"{{"Tags":{}"#, "[".repeat(500_000));
-    assert!(json::<kms::CreateKeyRequest>(&open).is_err());
+    assert!(decode_json::<kms::CreateKeyRequest>(&open).is_err());
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn timestamps_accept_integer_fraction_and_exponent_notation() {
     let request = |number: &str| {
         let required = r#""KeyId":"k","ImportToken":"YQ==","EncryptedKeyMaterial":"YQ==""#;
         let body = format!(r#"{{{required},"ValidTo":{number}}}"#);
-        json::<kms::ImportKeyMaterialRequest>(&body).map(|request| request.valid_to.unwrap())
+        decode_json::<kms::ImportKeyMaterialRequest>(&body).map(|request| request.valid_to.unwrap())
     };
     for (number, seconds, nanos) in [
         ("1700000000", 1_700_000_000, 0),
@@ -337,17 +337,17 @@ fn timestamps_accept_integer_fraction_and_exponent_notation() {
         valid_to: Some(Timestamp { seconds: 0, nanos: -1 }),
         ..Default::default()
     };
-    assert!(violations(proto(&bad)).contains("at 'validTo'"));
+    assert!(validation_error(proto_round_trip(&bad)).contains("at 'validTo'"));
 }
 
 #[test]
 fn proto_enum_zero_is_unset_and_unknown_values_are_rejected() {
     let request = |number| kms::CreateKeyRequest { key_spec: Some(number), ..Default::default() };
-    assert_eq!(proto(&request(0)).unwrap(), kms::CreateKeyRequest::default());
+    assert_eq!(proto_round_trip(&request(0)).unwrap(), kms::CreateKeyRequest::default());
     let known = request(kms::KeySpec::SymmetricDefault.into());
-    assert_eq!(proto(&known).unwrap(), known);
+    assert_eq!(proto_round_trip(&known).unwrap(), known);
     for unknown in [-1, 99] {
-        let text = violations(proto(&request(unknown)));
+        let text = validation_error(proto_round_trip(&request(unknown)));
         let expected = format!("Value '{unknown}' at 'keySpec' failed to satisfy constraint");
         assert!(text.contains(&expected), "{text}");
         assert!(text.contains("enum value set: [RSA_2048, RSA_3072, "), "{text}");
@@ -357,14 +357,16 @@ fn proto_enum_zero_is_unset_and_unknown_values_are_rejected() {
         operations: vec![0],
         ..Default::default()
     };
-    assert!(violations(proto(&grant)).contains("Value '0' at 'operations.1.member'"));
+    assert!(
+        validation_error(proto_round_trip(&grant)).contains("Value '0' at 'operations.1.member'")
+    );
     let sign = kms::SignRequest {
         key_id: Some("k".to_owned()),
         message: Some(Bytes::from_static(b"m")),
         signing_algorithm: Some(0),
         ..Default::default()
     };
-    assert!(violations(proto(&sign)).contains("Value null at 'signingAlgorithm'"));
+    assert!(validation_error(proto_round_trip(&sign)).contains("Value null at 'signingAlgorithm'"));
 }
 
 #[test]

@@ -52,7 +52,7 @@ impl Sink for LineFile {
         current.append(line)
     }
 
-    fn folder(&self) -> Option<&Path> {
+    fn dir(&self) -> Option<&Path> {
         let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
         folder.or(Some(Path::new(".")))
     }

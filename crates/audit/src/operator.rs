@@ -16,9 +16,9 @@ pub enum Operator {
     /// A process on this machine, identified by the kernel.
     Local {
         /// The user id.
-        user: u32,
+        uid: u32,
         /// The process id, if the kernel reports it.
-        process: Option<i32>,
+        pid: Option<i32>,
     },
     /// A remote operator, identified by a certificate from the operators' CA.
     Remote {
@@ -32,13 +32,13 @@ impl Operator {
     /// Returns the operator identity of this process, for changes made before it serves requests.
     pub fn this_process() -> Self {
         let process = i32::try_from(std::process::id()).ok();
-        Self::Local { user: rustix::process::getuid().as_raw(), process }
+        Self::Local { uid: rustix::process::getuid().as_raw(), pid: process }
     }
 
     /// Returns the `principalId` for audit records.
     pub fn principal_id(&self) -> String {
         match self {
-            Self::Local { user, .. } => format!("operator:{user}"),
+            Self::Local { uid: user, .. } => format!("operator:{user}"),
             Self::Remote { name, .. } => format!("operator:{name}"),
         }
     }
@@ -47,7 +47,7 @@ impl Operator {
     /// fields with the same meaning use CloudTrail's names.
     pub fn call_event(&self, operation: &'static str, time: UnixMillis) -> io::Result<Event> {
         let (process_id, address) = match self {
-            Self::Local { process, .. } => (*process, SourceAddress::Local),
+            Self::Local { pid: process, .. } => (*process, SourceAddress::Local),
             Self::Remote { address, .. } => (None, SourceAddress::Ip(address.to_canonical())),
         };
         let principal_id = Some(self.principal_id());

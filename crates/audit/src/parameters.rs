@@ -25,18 +25,14 @@ impl Parameters {
         Self::default()
     }
 
-    pub fn none() -> Self {
-        Self::default()
-    }
-
     /// Copies all fields of a message. The message must contain no secrets.
-    pub fn of(message: &impl Serialize) -> Self {
+    pub fn from_message(message: &impl Serialize) -> Self {
         match serde_json::to_value(message).map(to_cloudtrail_json) {
             Ok(Value::Object(members)) => {
                 let members = members.into_iter();
                 Self(members.map(|(name, value)| (name.into(), FieldValue::Value(value))).collect())
             }
-            _ => Self::none(),
+            _ => Self::new(),
         }
     }
 
@@ -46,7 +42,7 @@ impl Parameters {
     }
 
     /// Adds the name of an enum value, unless the name is empty.
-    pub fn name(self, name: &'static str, value: &'static str) -> Self {
+    pub fn enum_name(self, name: &'static str, value: &'static str) -> Self {
         self.item(name, (!value.is_empty()).then_some(FieldValue::Text(value.into())))
     }
 

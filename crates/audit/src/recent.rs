@@ -17,7 +17,7 @@ pub struct RecentLines {
     /// The records as JSON, oldest first.
     pub lines: VecDeque<Arc<[u8]>>,
     /// The number of older records that were evicted.
-    pub dropped: u64,
+    pub evicted_count: u64,
     total_bytes: usize,
 }
 
@@ -30,7 +30,7 @@ impl Sink for RecentEvents {
             && let Some(oldest) = kept.lines.pop_front()
         {
             kept.total_bytes -= oldest.len();
-            kept.dropped += 1;
+            kept.evicted_count += 1;
         }
         Ok(())
     }
@@ -60,6 +60,6 @@ mod tests {
         (0..5).for_each(|number| recent.append(&vec![number; MAX_BYTES / 3]).unwrap());
         let kept = recent.read();
         let first_bytes: Vec<_> = kept.lines.iter().map(|line| line[0]).collect();
-        assert_eq!((first_bytes, kept.dropped), (vec![2, 3, 4], 2));
+        assert_eq!((first_bytes, kept.evicted_count), (vec![2, 3, 4], 2));
     }
 }

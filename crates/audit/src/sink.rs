@@ -9,7 +9,7 @@ pub trait Sink: Send + Sync {
     fn append(&self, line: &[u8]) -> io::Result<()>;
 
     /// Returns the directory that the sink writes to, if any.
-    fn folder(&self) -> Option<&Path> {
+    fn dir(&self) -> Option<&Path> {
         None
     }
 

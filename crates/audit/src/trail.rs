@@ -23,11 +23,11 @@ impl AuditTrail {
     }
 
     /// Creates a trail that appends to a file. A missing file is created with mode 0600.
-    pub fn file(path: &Path) -> io::Result<Self> {
+    pub fn open_file(path: &Path) -> io::Result<Self> {
         Ok(Self::new(vec![Arc::new(LineFile::open(path)?)]))
     }
 
-    pub fn standard_error() -> Self {
+    pub fn to_stderr() -> Self {
         Self::new(vec![Arc::new(io::stderr())])
     }
 
@@ -40,14 +40,14 @@ impl AuditTrail {
     }
 
     /// Returns the directory of the audit file, if there is one.
-    pub fn folder(&self) -> Option<&Path> {
-        self.sinks.iter().find_map(|sink| sink.folder())
+    pub fn dir(&self) -> Option<&Path> {
+        self.sinks.iter().find_map(|sink| sink.dir())
     }
 
     /// Returns whether there is disk space for more events.
     pub fn has_free_space(&self) -> bool {
         // If `statvfs` fails, assume free space: the next write will report any problem.
-        let stat = self.folder().and_then(|folder| rustix::fs::statvfs(folder).ok());
+        let stat = self.dir().and_then(|folder| rustix::fs::statvfs(folder).ok());
         stat.is_none_or(|stat| stat.f_bavail > 0)
     }
 

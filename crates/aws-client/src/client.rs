@@ -13,9 +13,9 @@ use serde_json::Value;
 
 use crate::credentials::Credentials;
 use crate::sts;
-use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, send, text};
+use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, send};
 
-/// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
+/// An endpoint and a Region from AWS's environment variables, and credentials as AWS tools find them.
 pub struct Client {
     endpoint: Uri,
     region: String,
@@ -80,7 +80,10 @@ impl Client {
                 self.endpoint
             );
         };
-        let (code, message) = (text(&error, "__type").into(), text(&error, "message").into());
+        let (code, message) = (
+            json_string_field(&error, "__type").into(),
+            json_string_field(&error, "message").into(),
+        );
         Err(ServiceError { code, message }.into())
     }
 

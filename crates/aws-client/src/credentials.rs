@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use crate::profile;
 use crate::sts::Role;
-use crate::transport::text;
+use crate::transport::json_string_field;
 
 /// An access key and, for a session, its token.
 pub struct Credentials {
@@ -38,7 +38,7 @@ impl Credentials {
             non_empty_env_var("AWS_ROLE_ARN").zip(non_empty_env_var("AWS_WEB_IDENTITY_TOKEN_FILE"))
         {
             let role = Role::from_environment(role_arn, endpoint.clone())?;
-            return Self::from_json(&role.assume_with_file(Path::new(&file)).await?);
+            return Self::from_json(&role.assume_with_token_file(Path::new(&file)).await?);
         }
         let name =
             non_empty_env_var("AWS_PROFILE").or_else(|| non_empty_env_var("AWS_DEFAULT_PROFILE"));
@@ -50,15 +50,16 @@ impl Credentials {
             None => bail!(
                 "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
                 or write the profile [default] to {}",
-                profile::path()?.display()
+                profile::credentials_path()?.display()
             ),
         }
     }
 
     /// Parses credentials in the output format of `credential_process`.
     fn from_json(found: &Value) -> Result<Self> {
-        let member =
-            |name: &str| Some(text(found, name).to_owned()).filter(|text| !text.is_empty());
+        let member = |name: &str| {
+            Some(json_string_field(found, name).to_owned()).filter(|text| !text.is_empty())
+        };
         Ok(Self {
             access_key_id: member("AccessKeyId").context("the credentials have no access key")?,
             secret_access_key: member("SecretAccessKey")

@@ -10,4 +10,4 @@ pub mod sts;
 pub mod transport;
 
 pub use client::{Client, now, signed_post};
-pub use transport::{ServiceError, error_code, text};
+pub use transport::{ServiceError, error_code, json_string_field};

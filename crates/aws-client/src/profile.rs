@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::transport::text;
+use crate::transport::json_string_field;
 
 /// The line below the header that marks a profile as written by `keystead login`.
 const LOGIN_MARKER: &str = "# written by keystead login";
@@ -39,10 +39,10 @@ impl Profile {
             !name.is_empty() && name.bytes().all(allowed),
             "invalid profile name {name:?}: use letters, digits and -_.@"
         );
-        let path = path()?;
+        let path = credentials_path()?;
         // Resolves a symbolic link, so that its target is replaced and the link remains.
         let path = fs::canonicalize(&path).unwrap_or(path);
-        if with_section(&read(&path)?, name, "").is_none() {
+        if replace_section(&read_or_empty(&path)?, name, "").is_none() {
             bail!(
                 "{} already has a profile [{name}] that keystead did not write; choose another one \
                 with --profile",
@@ -56,12 +56,12 @@ impl Profile {
     pub fn save_credentials(&self, credentials: &Value) -> Result<()> {
         let mut section = Zeroizing::new(format!("[{}]\n{LOGIN_MARKER}\n", self.name));
         for (member, named) in CREDENTIAL_FIELDS {
-            let value = text(credentials, named);
+            let value = json_string_field(credentials, named);
             let plain = !value.is_empty() && value.bytes().all(|b| b.is_ascii_graphic());
             ensure!(plain, "the answer contains an invalid {named}");
             section.push_str(&format!("{member} = {value}\n"));
         }
-        let Some(file) = with_section(&read(&self.path)?, &self.name, &section) else {
+        let Some(file) = replace_section(&read_or_empty(&self.path)?, &self.name, &section) else {
             bail!("another process changed profile [{}] meanwhile", self.name);
         };
         write_atomically(&self.path, &file)
@@ -74,7 +74,7 @@ impl Profile {
 /// # Errors
 /// The file cannot be read.
 pub fn read_profile(name: &str) -> Result<Option<Value>> {
-    let file = read(&path()?)?;
+    let file = read_or_empty(&credentials_path()?)?;
     let lines = file.lines().skip_while(|line| section_name(line) != Some(name)).skip(1);
     let lines: Vec<_> = lines.take_while(|line| section_name(line).is_none()).collect();
     let member = |(member, named): (&str, &str)| {
@@ -89,7 +89,7 @@ pub fn read_profile(name: &str) -> Result<Option<Value>> {
 }
 
 /// Returns the path of the shared credentials file.
-pub fn path() -> Result<PathBuf> {
+pub fn credentials_path() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("AWS_SHARED_CREDENTIALS_FILE") {
         return Ok(path.into());
     }
@@ -97,7 +97,7 @@ pub fn path() -> Result<PathBuf> {
     Ok(Path::new(&home).join(".aws/credentials"))
 }
 
-fn read(path: &Path) -> Result<Zeroizing<String>> {
+fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {
     match fs::read_to_string(path) {
         Ok(file) => Ok(Zeroizing::new(file)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Zeroizing::default()),
@@ -107,7 +107,7 @@ fn read(path: &Path) -> Result<Zeroizing<String>> {
 
 /// Returns `file` with the profile replaced by `section`, or with `section` appended. Returns
 /// `None` if the profile exists but `keystead login` did not write it.
-fn with_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
+fn replace_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
     let mut new = Zeroizing::new(String::with_capacity(file.len() + section.len() + 2));
     let mut lines = file.split_inclusive('\n').peekable();
     let mut found = false;
@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn writing_a_profile_preserves_the_rest_of_the_file() {
-        let new = |file: &str| with_section(file, "own", "[own]\nnew\n").map(|new| new.to_string());
+        let new =
+            |file: &str| replace_section(file, "own", "[own]\nnew\n").map(|new| new.to_string());
         assert_eq!(new("").as_deref(), Some("[own]\nnew\n"));
         assert_eq!(new("[a]\nb = c").as_deref(), Some("[a]\nb = c\n[own]\nnew\n"));
         let around = format!("# first\n[a]\nb = c\n\n{LOGIN_PROFILE}\n# last\n [d] # own\ne=f\n");
@@ -182,8 +183,8 @@ mod tests {
     #[test]
     fn unmarked_or_duplicate_profiles_are_not_overwritten() {
         for file in ["[own]\naws_access_key_id = A\n", "[own]", " [ own ]\n\n", "[own]#\n"] {
-            assert!(with_section(file, "own", "").is_none(), "{file:?}");
+            assert!(replace_section(file, "own", "").is_none(), "{file:?}");
         }
-        assert!(with_section(&LOGIN_PROFILE.repeat(2), "own", "").is_none(), "twice");
+        assert!(replace_section(&LOGIN_PROFILE.repeat(2), "own", "").is_none(), "twice");
     }
 }

@@ -39,7 +39,7 @@ impl Role {
     }
 
     /// Assumes the role with the token in a file.
-    pub async fn assume_with_file(&self, path: &Path) -> Result<Value> {
+    pub async fn assume_with_token_file(&self, path: &Path) -> Result<Value> {
         let token = std::fs::read_to_string(path).map(Zeroizing::new);
         let token = token.with_context(|| format!("read the token {}", path.display()))?;
         self.assume(token.trim()).await
@@ -51,7 +51,7 @@ impl Role {
         let request = Request::post("/")
             .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
             .body(Full::new(Bytes::from(self.encode_form(token))))?;
-        credentials(endpoint, &call_sts(endpoint, request).await?)
+        parse_credentials(endpoint, &call_sts(endpoint, request).await?)
     }
 
     fn encode_form(&self, token: &str) -> String {
@@ -87,7 +87,7 @@ pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<R
 }
 
 /// Converts the credentials in an STS response to the format of `credential_process`.
-pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> {
+pub fn parse_credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> {
     let answer = std::str::from_utf8(response.body()).context("the answer is not UTF-8 text")?;
     let member = |name: &str| {
         element_text(answer, name)

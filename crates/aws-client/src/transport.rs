@@ -9,7 +9,7 @@ use http::uri::Scheme;
 use http::{Request, Response, Uri, header};
 use http_body_util::Full;
 use keystead_net::client::{self, RequestError};
-use keystead_net::{pem, roots};
+use keystead_net::{pem, trusted_cas};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -42,7 +42,7 @@ pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<R
     let authority = endpoint.authority().context("the endpoint has no host")?;
     let (scheme, tls) = match is_https(endpoint) {
         true => (Scheme::HTTPS, tls_config()?),
-        false => (Scheme::HTTP, roots::client_config(RootCertStore::empty())?),
+        false => (Scheme::HTTP, trusted_cas::client_config(RootCertStore::empty())?),
     };
     let mut url = request.uri().clone().into_parts();
     (url.scheme, url.authority) = (Some(scheme), Some(authority.clone()));
@@ -84,17 +84,17 @@ pub fn encode_form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Stri
 }
 
 /// Returns a string member of a JSON object, or an empty string.
-pub fn text<'a>(value: &'a Value, name: &str) -> &'a str {
+pub fn json_string_field<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
 /// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else the system's.
 pub fn tls_config() -> Result<ClientConfig> {
-    let bundle = std::env::var_os("AWS_CA_BUNDLE").map(|path| read_bundle(Path::new(&path)));
-    Ok(roots::client_config(bundle.transpose()?.unwrap_or_else(roots::from_system))?)
+    let bundle = std::env::var_os("AWS_CA_BUNDLE").map(|path| read_ca_bundle(Path::new(&path)));
+    Ok(trusted_cas::client_config(bundle.transpose()?.unwrap_or_else(trusted_cas::from_system))?)
 }
 
-fn read_bundle(path: &Path) -> Result<RootCertStore> {
+fn read_ca_bundle(path: &Path) -> Result<RootCertStore> {
     let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {

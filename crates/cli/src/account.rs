@@ -9,7 +9,7 @@ use keystead_types::{AccountId, UnixMillis};
 use serde_json::json;
 
 use crate::arguments::{NodeArguments, ShowNodeArguments};
-use crate::output::{self, line};
+use crate::output::{self, print_line};
 use crate::secret::eprint_line;
 
 /// `keystead account`
@@ -22,7 +22,7 @@ pub enum AccountCommand {
     /// Resume a suspended account.
     Resume(AccountArguments),
     /// Revoke all sessions issued so far of a user, a role or the root.
-    RevokeSessions(RevokeArguments),
+    RevokeSessions(RevokeSessionsArguments),
     /// List the accounts.
     List(ShowNodeArguments),
 }
@@ -39,7 +39,7 @@ pub struct AccountArguments {
 
 /// A node, and the principal whose sessions end.
 #[derive(Args)]
-pub struct RevokeArguments {
+pub struct RevokeSessionsArguments {
     #[command(flatten)]
     node: NodeArguments,
     /// Account id: twelve digits.
@@ -56,8 +56,8 @@ pub struct RevokeArguments {
     chained: bool,
 }
 
-impl RevokeArguments {
-    async fn revoke(self) -> Result<()> {
+impl RevokeSessionsArguments {
+    async fn revoke_sessions(self) -> Result<()> {
         use proto::revoke_sessions_request::Of;
         let of = self.user.map(Of::User).or(self.role.map(Of::Role));
         let (region, account) = (String::new(), self.account.to_string());
@@ -68,18 +68,18 @@ impl RevokeArguments {
         if reached.is_empty() {
             return Ok(());
         }
-        line(if chained {
+        print_line(if chained {
             "The sessions of these roles were revoked, too:"
         } else {
             "Sessions of these roles may have been assumed from the revoked ones and are still \
             valid; use --chained to revoke them:"
         })?;
-        reached.iter().try_for_each(|role| line(&format!("  {role}")))
+        reached.iter().try_for_each(|role| print_line(&format!("  {role}")))
     }
 }
 
 impl AccountArguments {
-    async fn suspend(self, suspended: bool) -> Result<()> {
+    async fn set_suspended(self, suspended: bool) -> Result<()> {
         let (region, account) = (String::new(), self.account.to_string());
         let request = proto::SetAccountSuspendedRequest { region, account, suspended };
         self.node.connect().await?.api().set_account_suspended(request).await.into_message()?;
@@ -96,9 +96,9 @@ pub async fn run(command: AccountCommand) -> Result<()> {
             let made = node.connect().await?.api().create_account(request).await.into_message()?;
             show_access_key(account, &made.access_key_id, &made.secret_access_key)
         }
-        AccountCommand::Suspend(arguments) => arguments.suspend(true).await,
-        AccountCommand::Resume(arguments) => arguments.suspend(false).await,
-        AccountCommand::RevokeSessions(arguments) => arguments.revoke().await,
+        AccountCommand::Suspend(arguments) => arguments.set_suspended(true).await,
+        AccountCommand::Resume(arguments) => arguments.set_suspended(false).await,
+        AccountCommand::RevokeSessions(arguments) => arguments.revoke_sessions().await,
         AccountCommand::List(ShowNodeArguments { node, output }) => {
             let request = proto::ListAccountsRequest { region };
             let found = node.connect().await?.api().list_accounts(request).await.into_message()?;
@@ -125,6 +125,6 @@ pub fn show_new_accounts(accounts: &[NewAccount]) -> Result<()> {
 pub fn show_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
     // The notice goes to standard error, so that a shell can evaluate standard output.
     eprint_line(&format!("The root access key of account {account}, which is shown only once:"));
-    line(&format!("export AWS_ACCESS_KEY_ID='{id}'"))?;
-    line(&format!("export AWS_SECRET_ACCESS_KEY='{secret}'"))
+    print_line(&format!("export AWS_ACCESS_KEY_ID='{id}'"))?;
+    print_line(&format!("export AWS_SECRET_ACCESS_KEY='{secret}'"))
 }

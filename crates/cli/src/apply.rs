@@ -14,7 +14,7 @@ use keystead_config::declared;
 
 use crate::account::show_access_key;
 use crate::arguments::NodeArguments;
-use crate::output::{line, text};
+use crate::output::{print_escaped, print_line};
 use crate::secret::warn;
 
 /// Arguments of `keystead apply`.
@@ -66,7 +66,7 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
         if arguments.apply_plan(&mut client, &state, &plan).await? {
             return Ok(());
         }
-        line("The state has changed since this plan was made. Nothing was applied.")?;
+        print_line("The state has changed since this plan was made. Nothing was applied.")?;
         plan = arguments.request_plan(&mut client, &state).await?;
         if arguments.yes {
             show_plan(&plan)?;
@@ -116,7 +116,7 @@ impl ApplyArguments {
         };
         let (mut taken, all) = (0, plan.steps.len());
         loop {
-            let next = AdminClient::next(&mut steps).await;
+            let next = AdminClient::next_message(&mut steps).await;
             let next = next.with_context(|| format!("{taken} of {all} steps were applied"))?;
             let Some(step) = next else { break };
             if let (Some(key), Some(shown)) = (step.created, plan.steps.get(taken)) {
@@ -130,7 +130,7 @@ impl ApplyArguments {
                 "the node stopped after {taken} of {all} steps; run the command again to continue"
             );
         }
-        line(&format!("Done: {}.", format_steps(taken)))?;
+        print_line(&format!("Done: {}.", format_steps(taken)))?;
         Ok(true)
     }
 }
@@ -142,13 +142,13 @@ fn format_steps(steps: usize) -> String {
 fn show_plan(plan: &PlanDeclaredResponse) -> Result<()> {
     warn(&plan.warnings);
     if plan.steps.is_empty() {
-        return line("Nothing to change.");
+        return print_line("Nothing to change.");
     }
     let mut account = "";
     for step in &plan.steps {
         if step.account != account {
             account = &step.account;
-            text(&format!("In account {account}:"))?;
+            print_escaped(&format!("In account {account}:"))?;
         }
         show_step(step)?;
     }
@@ -156,7 +156,7 @@ fn show_plan(plan: &PlanDeclaredResponse) -> Result<()> {
     let (create, change, delete) =
         (of(StepKind::Create), of(StepKind::Change), of(StepKind::Delete));
     let steps = format_steps(plan.steps.len());
-    line(&format!("{steps}: {create} to create, {change} to change, {delete} to delete."))
+    print_line(&format!("{steps}: {create} to create, {change} to change, {delete} to delete."))
 }
 
 fn show_step(step: &PlannedStep) -> Result<()> {
@@ -166,10 +166,10 @@ fn show_step(step: &PlannedStep) -> Result<()> {
         StepKind::Change | StepKind::Unspecified => '~',
     };
     let about = if step.what.is_empty() { String::new() } else { format!(": {}", step.what) };
-    text(&format!("  {sign} {}{about}", step.entity))?;
+    print_escaped(&format!("  {sign} {}{about}", step.entity))?;
     for (sign, said) in [('-', &step.before), ('+', &step.after)] {
         if let Some(said) = said {
-            text(&format!("      {sign} {said}"))?;
+            print_escaped(&format!("      {sign} {said}"))?;
         }
     }
     Ok(())

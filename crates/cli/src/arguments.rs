@@ -46,19 +46,19 @@ pub struct NodeArguments {
 impl NodeArguments {
     /// Connects to the node's admin API.
     pub async fn connect(&self) -> Result<AdminClient> {
-        if let Some(node) = self.remote() {
-            return Ok(AdminClient::connect_to(&node).await?);
+        if let Some(node) = self.remote_node() {
+            return Ok(AdminClient::connect_remote(&node).await?);
         }
         Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::NAME)).await?)
     }
 
     /// Returns the remote node given by --address, --ca, --cert and --key, if any.
-    fn remote(&self) -> Option<RemoteNode> {
+    fn remote_node(&self) -> Option<RemoteNode> {
         Some(RemoteNode {
             address: self.address.clone()?,
-            authority: self.ca.clone()?,
-            certificate: self.cert.clone()?,
-            key: self.key.clone()?,
+            ca_file: self.ca.clone()?,
+            certificate_file: self.cert.clone()?,
+            key_file: self.key.clone()?,
         })
     }
 

@@ -11,27 +11,28 @@ use clap::{Args, Subcommand};
 use keystead_admin_api::client::{AdminClient, IntoMessage, ResponseStream};
 use keystead_admin_api::proto;
 use keystead_config::Config;
-use keystead_crypto::seal::{Seal, SealedRoot};
+use keystead_crypto::seal::{Seal, WrappedRootKey};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
-use keystead_lifecycle::recovery::{Recovered, RecoverySource};
+use keystead_lifecycle::recovery::{RecoveredNode, RecoverySource};
 use keystead_lifecycle::test_restore;
 use keystead_node::setup::{ensure_join_secret, local_member};
 use keystead_server::admin::DataDirectoryLock;
-use keystead_server::corrected_statements;
+use keystead_server::reinterpreted_statements;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::explain::{
-    CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section,
+    REINTERPRETED_STATEMENTS_COLUMNS, REINTERPRETED_STATEMENTS_HEADING, print_section,
+    reinterpreted_statement_row,
 };
-use crate::output::{self, Output, line};
+use crate::output::{self, Output, print_line};
 use crate::secret::{SecretArguments, confirm, eprint_line};
 use crate::server::ConfigArguments;
 
 /// The timeout of a test restore. The node makes no other backup while one runs.
-const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(3600);
+const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The number of bytes between two progress messages.
 const PROGRESS_STEP_BYTES: u64 = 64 << 20;
 
@@ -53,7 +54,7 @@ pub enum BackupCommand {
     /// List the records in which two backups of a cluster differ.
     Compare {
         #[command(flatten)]
-        opening: RootKeyArguments,
+        root_key_args: RootKeyArguments,
         /// First backup file.
         #[arg(value_name = "FIRST")]
         first: PathBuf,
@@ -84,7 +85,7 @@ pub enum BackupCommand {
     /// Restore a backup into an empty data directory.
     Restore {
         #[command(flatten)]
-        opening: RootKeyArguments,
+        root_key_args: RootKeyArguments,
         /// Backup file.
         #[arg(value_name = "FILE")]
         file: PathBuf,
@@ -107,7 +108,7 @@ pub struct RootKeyArguments {
 #[derive(Args)]
 pub struct ReadBackupArguments {
     #[command(flatten)]
-    opening: RootKeyArguments,
+    root_key_args: RootKeyArguments,
     /// Backup file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -120,7 +121,7 @@ pub struct ReadBackupArguments {
 #[derive(Args)]
 pub struct RecoverArguments {
     #[command(flatten)]
-    opening: RootKeyArguments,
+    root_key_args: RootKeyArguments,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -130,14 +131,16 @@ pub struct RecoverArguments {
 pub async fn run(command: BackupCommand) -> Result<()> {
     match command {
         BackupCommand::Create { region, file, local } => create(&region, &file, local).await,
-        BackupCommand::Compare { opening, first, second, output } => {
+        BackupCommand::Compare { root_key_args: opening, first, second, output } => {
             compare(&opening, [&first, &second], output)
         }
         BackupCommand::Verify(arguments) => verify(&arguments),
         BackupCommand::CheckPolicies(arguments) => check_policies(&arguments),
-        BackupCommand::Restore { opening, file, yes } => restore(&opening, &file, yes).await,
+        BackupCommand::Restore { root_key_args: opening, file, yes } => {
+            restore(&opening, &file, yes).await
+        }
         BackupCommand::Schedule(arguments) => show_schedule(arguments).await,
-        BackupCommand::Rehearse { config, file } => rehearse(&config, &file).await,
+        BackupCommand::Rehearse { config, file } => run_test_restore(&config, &file).await,
     }
 }
 
@@ -159,9 +162,9 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     let placed = fs::rename(&draft, path)
         .and_then(|()| File::open(folder.unwrap_or(Path::new(".")))?.sync_all());
     placed.with_context(|| format!("write {}", path.display()))?;
-    let about = open(path)?.about().clone();
+    let about = open_backup(path)?.info().clone();
     let (index, clock) = (about.index, about.clock);
-    line(&format!("{}: {bytes} bytes, log index {index}, {clock}", path.display()))
+    print_line(&format!("{}: {bytes} bytes, log index {index}, {clock}", path.display()))
 }
 
 /// Writes a streamed backup to a file and reports progress. Returns the number of bytes.
@@ -169,7 +172,7 @@ async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) 
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;
     let mut bytes = 0u64;
-    while let Some(part) = AdminClient::next(&mut parts).await? {
+    while let Some(part) = AdminClient::next_message(&mut parts).await? {
         file.write_all(&part.data)?;
         let before = bytes;
         bytes += part.data.len() as u64;
@@ -202,10 +205,10 @@ async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArgumen
             "Failure": Some(copies.failure).filter(|why| !why.is_empty()),
         })).collect::<Vec<_>>(),
     });
-    output::object(output == Output::Json, &facts)
+    output::print_object(output == Output::Json, &facts)
 }
 
-async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
+async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     let config = arguments.load_for_secrets()?;
     let scratch = path.with_added_extension("rehearsal");
     // Removes the leftovers of an interrupted rehearsal.
@@ -213,24 +216,24 @@ async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     fs::create_dir_all(&scratch).with_context(|| format!("make {}", scratch.display()))?;
     let unfinished = scratch.clone();
     std::thread::spawn(move || {
-        std::thread::sleep(REHEARSAL_TIMEOUT);
+        std::thread::sleep(TEST_RESTORE_TIMEOUT);
         drop(fs::remove_dir_all(unfinished));
         eprint_line("it took longer than an hour");
         std::process::exit(1);
     });
     let samples = path.with_extension("samples");
-    let used = test_restore::rehearse(path, &samples, &scratch, &config.seals).await;
+    let used = test_restore::restore_and_verify(path, &samples, &scratch, &config.seals).await;
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
     match used? {
-        0 => line(&format!("{} can be restored.", path.display())),
-        used => line(&format!(
+        0 => print_line(&format!("{} can be restored.", path.display())),
+        used => print_line(&format!(
             "{} can be restored: {used} keys of different types work.",
             path.display()
         )),
     }
 }
 
-fn open(path: &Path) -> Result<Backup<BufReader<File>>> {
+fn open_backup(path: &Path) -> Result<Backup<BufReader<File>>> {
     let opened = File::open(path).with_context(|| format!("read {}", path.display()))?;
     Backup::open(opened).with_context(|| format!("read {}", path.display()))
 }
@@ -241,14 +244,14 @@ fn open_with_seal(
     path: &Path,
 ) -> Result<(Backup<BufReader<File>>, Seal)> {
     let config = opening.config.load_for_secrets()?;
-    let backup = open(path)?;
-    let about = backup.about();
-    let seal = opening.secrets.open(&config.seals, &about.sealed_roots, about.cluster)?;
+    let backup = open_backup(path)?;
+    let about = backup.info();
+    let seal = opening.secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
     Ok((backup, seal))
 }
 
 fn verify(arguments: &ReadBackupArguments) -> Result<()> {
-    let (backup, seal) = open_with_seal(&arguments.opening, &arguments.file)?;
+    let (backup, seal) = open_with_seal(&arguments.root_key_args, &arguments.file)?;
     let opened_by = seal.id().to_string();
     let (about, view, _) = backup.read(&[seal])?;
     let facts = json!({
@@ -261,13 +264,13 @@ fn verify(arguments: &ReadBackupArguments) -> Result<()> {
         "KeysDigest": lower_hex(&view.keys_digest()),
         "OpenedBy": opened_by,
     });
-    output::object(arguments.output == Output::Json, &facts)
+    output::print_object(arguments.output == Output::Json, &facts)
 }
 
 fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
-    let second = open(paths[1])?;
+    let second = open_backup(paths[1])?;
     let (first, seal) = open_with_seal(opening, paths[0])?;
-    if first.about().cluster != second.about().cluster {
+    if first.info().cluster != second.info().cluster {
         bail!(
             "{} and {} are backups of different clusters",
             paths[0].display(),
@@ -289,10 +292,10 @@ fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Resu
         json!({ "Kind": found.kind, "Difference": difference, "Name": found.name })
     };
     let rows: Vec<_> = first.differences(&second).into_iter().map(row).collect();
-    let (one, other) = (first.applied(), second.applied());
+    let (one, other) = (first.applied_index(), second.applied_index());
     if shown == Output::Json {
         let facts = json!({ "FirstIndex": one, "SecondIndex": other, "Differences": rows });
-        return output::object(true, &facts);
+        return output::print_object(true, &facts);
     }
     if one != other {
         eprint_line(&format!(
@@ -303,29 +306,29 @@ fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Resu
 }
 
 fn check_policies(arguments: &ReadBackupArguments) -> Result<()> {
-    let (backup, seal) = open_with_seal(&arguments.opening, &arguments.file)?;
+    let (backup, seal) = open_with_seal(&arguments.root_key_args, &arguments.file)?;
     let (_, view, _) = backup.read(&[seal])?;
-    let found = corrected_statements(&view).into_iter();
-    let found: Vec<_> = found.map(|one| corrected_statement_row(&one.into())).collect();
+    let found = reinterpreted_statements(&view).into_iter();
+    let found: Vec<_> = found.map(|one| reinterpreted_statement_row(&one.into())).collect();
     if arguments.output == Output::Json {
-        return output::object(true, &json!({ "CorrectedStatements": found }));
+        return output::print_object(true, &json!({ "CorrectedStatements": found }));
     }
-    print_section(CORRECTED_HEADING, &CORRECTED_COLUMNS, &found)
+    print_section(REINTERPRETED_STATEMENTS_HEADING, &REINTERPRETED_STATEMENTS_COLUMNS, &found)
 }
 
 async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<()> {
     let config = opening.config.load_for_secrets()?;
     fs::create_dir_all(&config.data_dir)?;
-    let _hold = DataDirectoryLock::take(&config.data_dir)?;
-    if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
+    let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
+    if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
-    let backup = open(path)?;
-    let about = backup.about();
+    let backup = open_backup(path)?;
+    let about = backup.info();
     if about.region != config.region {
         bail!("the backup is of Region {}, the configuration of {}", about.region, config.region);
     }
-    let seal = opening.secrets.open(&config.seals, &about.sealed_roots, about.cluster)?;
+    let seal = opening.secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
     let source = RecoverySource::from_backup(backup, &[seal])?;
     ensure_members_stopped(&config, &source).await?;
     print_recovery_notice(&source, "the backup");
@@ -338,18 +341,18 @@ async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<(
 
 /// Runs `keystead cluster recover`.
 pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
-    let RecoverArguments { opening, yes } = arguments;
+    let RecoverArguments { root_key_args: opening, yes } = arguments;
     let config = opening.config.load_for_secrets()?;
-    let _hold = DataDirectoryLock::take(&config.data_dir)?;
-    let format = boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?;
+    let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
+    let format = boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?;
     let format = format.with_context(|| {
         format!(
             "{} does not belong to a cluster: there is nothing to recover",
             config.data_dir.display()
         )
     })?;
-    let roots = &format.sealed_roots;
-    let seal = opening.secrets.open(&config.seals, roots, format.cluster_id)?;
+    let roots = &format.wrapped_root_keys;
+    let seal = opening.secrets.open_seal(&config.seals, roots, format.cluster_id)?;
     let source = RecoverySource::from_data_dir(&config.data_dir, &format, &[seal])?;
     ensure_members_stopped(&config, &source).await?;
     print_recovery_notice(&source, "this node");
@@ -378,7 +381,7 @@ async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Res
 /// Prints where the recovered state ends and which later changes are lost.
 fn print_recovery_notice(source: &RecoverySource, what: &str) {
     let view = source.view();
-    let (index, clock) = (view.applied(), view.clock());
+    let (index, clock) = (view.applied_index(), view.clock());
     eprint_line(&format!("The state of {what} ends at log index {index}, {clock}."));
     if source.committed_index() < index {
         let committed_index = source.committed_index();
@@ -396,7 +399,7 @@ fn print_recovery_notice(source: &RecoverySource, what: &str) {
 
 /// Returns the configured seals that are still usable: an HSM or KMS may be lost with the cluster.
 /// A configured seal that does not exist yet is created.
-fn usable_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
+fn usable_seals(config: &Config, roots: &[WrappedRootKey]) -> Result<Vec<Seal>> {
     let (mut seals, mut failures) = (Vec::new(), Vec::new());
     for opened in config.seals.open_or_create(roots, true) {
         match opened {
@@ -424,16 +427,16 @@ fn usable_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
 
 fn restore_data_dir(config: &Config, source: RecoverySource) -> Result<()> {
     let clock: UnixMillis = source.view().clock();
-    let seals = usable_seals(config, source.view().sealed_roots())?;
+    let seals = usable_seals(config, source.view().wrapped_root_keys())?;
     ensure_join_secret(config)?;
-    let Recovered { node, incarnation, old_data_dir } =
+    let RecoveredNode { node, incarnation, old_data_dir } =
         source.recover_into(&config.data_dir, local_member(config, None), &seals)?;
-    line(&format!("{} continues from {clock} as node {node},", config.region))?;
-    line(&format!(
+    print_line(&format!("{} continues from {clock} as node {node},", config.region))?;
+    print_line(&format!(
         "in incarnation {incarnation}. Start it with `keystead server`; let new nodes join it."
     ))?;
     match old_data_dir {
-        Some(folder) => line(&format!("Delete {} when everything works.", folder.display())),
+        Some(folder) => print_line(&format!("Delete {} when everything works.", folder.display())),
         None => Ok(()),
     }
 }

@@ -9,7 +9,7 @@ use keystead_types::AccountId;
 
 use crate::account::show_access_key;
 use crate::arguments::RegionArguments;
-use crate::output::line;
+use crate::output::print_line;
 use crate::secret::SecretArguments;
 
 /// `keystead break-glass`
@@ -52,7 +52,7 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
     let request = proto::BreakGlassRequest { region: region.name(), secrets, what: Some(what) };
     let done = client.root_of_trust().break_glass(request).await.into_message()?;
     match command {
-        BreakGlassCommand::KeyPolicy { locked, .. } => line(&format!(
+        BreakGlassCommand::KeyPolicy { locked, .. } => print_line(&format!(
             "{locked} has the default key policy again, which gives control to its account."
         )),
         BreakGlassCommand::AccountRoot { account, .. } => {

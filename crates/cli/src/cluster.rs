@@ -10,11 +10,11 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_config::{Config, duration};
-use keystead_crypto::seal::{SealedRoot, passphrase, shares};
+use keystead_config::{Config, parse_duration};
+use keystead_crypto::seal::{WrappedRootKey, passphrase, shares};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
-use keystead_node::setup::{ensure_join_secret, open_audit, setup, ticket};
+use keystead_node::setup::{build_setup, ensure_join_secret, open_audit, read_join_credential};
 use keystead_node::{declared, serve};
 use keystead_raft::peer::join::Admission;
 use keystead_raft::peer::{ClusterIdentity, GrpcTransport};
@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::account::show_new_accounts;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
-use crate::output::{self, Output, line};
+use crate::output::{self, Output, print_line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
@@ -77,7 +77,7 @@ pub enum ClusterCommand {
         #[command(flatten)]
         node: NodeArguments,
         /// Lifetime of the token, at most one day.
-        #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+        #[arg(long, value_name = "TIME", default_value = "1h", value_parser = parse_duration)]
         valid_for: Duration,
         /// Print a token that unseals this member instead; requires cluster.unseal_members.
         #[arg(long, value_name = "NODE")]
@@ -153,9 +153,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             let sealed_node = unseal.unwrap_or_default();
             let request = proto::CreateJoinTokenRequest { region, valid_ms, sealed_node };
             let answer = node.connect().await?.api().create_join_token(request).await;
-            line(&answer.into_message()?.token)
+            print_line(&answer.into_message()?.token)
         }
-        ClusterCommand::RotateAuthority { node } => rotate_authority(&node).await,
+        ClusterCommand::RotateAuthority { node } => rotate_ca(&node).await,
         ClusterCommand::IssueNodeCert { node } => issue_node_cert(&node).await,
     }
 }
@@ -178,10 +178,10 @@ async fn init(
         None => None,
     };
     let place = DataLocation::Folder(config.data_dir.clone());
-    if boot::read_format(&place)?.is_none() {
+    if boot::read_metadata(&place)?.is_none() {
         ensure_no_other_cluster(&config).await?;
     }
-    if (passphrase || shares.is_some()) && boot::read_format(&place)?.is_some() {
+    if (passphrase || shares.is_some()) && boot::read_metadata(&place)?.is_some() {
         bail!(
             "an earlier `cluster init` was interrupted: run it again without --shares and \
             --passphrase, or remove {}",
@@ -206,15 +206,20 @@ async fn init(
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
     seal::show_shares(texts.iter().map(|text| text.as_str()))?;
     seal::confirm_shares(shares.map_or(0, |(needed, _)| needed), &divided)?;
-    let setup =
-        setup(&config, &place, &seals, Arc::new(GrpcTransport::new(&config.cluster.seeds)), None);
+    let setup = build_setup(
+        &config,
+        &place,
+        &seals,
+        Arc::new(GrpcTransport::new(&config.cluster.seeds)),
+        None,
+    );
     let server = setup.open_or_initialise().await?;
     let server = Arc::new(server);
     let founding = async {
-        bootstrap(&config, &server, account).await?;
+        create_identity_and_first_account(&config, &server, account).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
         show_new_accounts(&declared::apply(&server, audit, state, path).await?)?;
-        line(&format!("Applied {}.", path.display()))
+        print_line(&format!("Applied {}.", path.display()))
     };
     let outcome = founding.await;
     outcome.and(serve::stop_region(&server).await)
@@ -222,8 +227,8 @@ async fn init(
 
 /// Fails if a seed node belongs to a cluster, because this node should then join that cluster.
 async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
-    let path = config.cluster.join_secret.as_deref().filter(|path| path.exists());
-    let own = path.map(ticket).transpose()?;
+    let path = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
+    let own = path.map(read_join_credential).transpose()?;
     if let Some(seed) = cluster::find_member_seed(&config.cluster.seeds, own.as_ref()).await {
         bail!(
             "{seed} is a member of a cluster; nothing was changed. To add this node to it, run \
@@ -234,7 +239,11 @@ async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
     Ok(())
 }
 
-async fn bootstrap(config: &Config, server: &RegionServer, account: AccountId) -> Result<()> {
+async fn create_identity_and_first_account(
+    config: &Config,
+    server: &RegionServer,
+    account: AccountId,
+) -> Result<()> {
     if server.view().accounts().next().is_some() {
         bail!("{} already contains a cluster; nothing was changed", config.data_dir.display());
     }
@@ -256,20 +265,21 @@ async fn bootstrap(config: &Config, server: &RegionServer, account: AccountId) -
 
 async fn join(arguments: JoinArguments) -> Result<()> {
     let config = arguments.config.load_for_secrets()?;
-    if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
+    if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
     if let Some(path) = &arguments.admission {
         let text = std::fs::read_to_string(path)
             .with_context(|| format!("read the admission {}", path.display()))?;
-        let admission = read_admission(&text).with_context(|| {
+        let admission = parse_admission(&text).with_context(|| {
             format!("{} is not the output of `keystead cluster issue-node-cert`", path.display())
         })?;
         cluster::join_with_admission(&config.region, &config.data_dir, &config.seals, admission)?;
     } else {
-        let file = arguments.secret_file.as_deref().or(config.cluster.join_secret.as_deref());
-        let ticket =
-            ticket(file.context("no join secret: use --secret-file or set cluster.join_secret")?)?;
+        let file = arguments.secret_file.as_deref().or(config.cluster.join_secret_file.as_deref());
+        let ticket = read_join_credential(
+            file.context("no join secret: use --secret-file or set cluster.join_secret")?,
+        )?;
         if !ticket.secret.is_token() {
             config.seals.open_any(&[]).context("open the seal of the cluster")?;
         }
@@ -277,8 +287,8 @@ async fn join(arguments: JoinArguments) -> Result<()> {
             if arguments.seeds.is_empty() { &config.cluster.seeds } else { &arguments.seeds };
         cluster::join(&config.region, &config.data_dir, &config.seals, seeds, &ticket).await?;
     }
-    line(&format!("{} is ready. Start the node with", config.data_dir.display()))?;
-    line(&format!("  keystead server --config {}", arguments.config.path().display()))
+    print_line(&format!("{} is ready. Start the node with", config.data_dir.display()))?;
+    print_line(&format!("  keystead server --config {}", arguments.config.path().display()))
 }
 
 async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
@@ -317,28 +327,28 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
     ];
     if shown == Output::Json {
         let members = json!({ "Region": found.region, "Leader": found.leader, "Members": rows });
-        return output::object(true, &members);
+        return output::print_object(true, &members);
     }
     warn_if_not_ready(&client.status().await?);
-    output::table(&columns, &rows)
+    output::print_table(&columns, &rows)
 }
 
 /// The interval at which the progress of a CA rotation is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A running member finishes a rotation step within this time. Slower members are reported.
-const SLOW_MEMBER_LIMIT: Duration = Duration::from_secs(5);
+const SLOW_MEMBER_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// Replaces the CA of the members' certificates, and waits until all members have switched.
-async fn rotate_authority(node: &NodeArguments) -> Result<()> {
+async fn rotate_ca(node: &NodeArguments) -> Result<()> {
     let mut client = node.connect().await?;
     let (mut begin, mut waiting, mut reported) = (true, (Instant::now(), Vec::new()), false);
     loop {
         let request = proto::RotateAuthorityRequest { region: String::new(), begin };
         let status = client.api().rotate_authority(request).await.into_message()?;
         if status.done {
-            line("All members have certificates of the new authority, and trust no other.")?;
+            print_line("All members have certificates of the new authority, and trust no other.")?;
             if !status.peers.is_empty() {
-                line(&format!(
+                print_line(&format!(
                     "Connected Regions trust only the old one. Run `keystead region card` here, and \
                      `keystead region peer add` with that card in: {}",
                     status.peers.join(", ")
@@ -348,7 +358,8 @@ async fn rotate_authority(node: &NodeArguments) -> Result<()> {
         }
         if status.waiting_for != waiting.1 {
             (waiting, reported) = ((Instant::now(), status.waiting_for), false);
-        } else if !reported && !waiting.1.is_empty() && waiting.0.elapsed() >= SLOW_MEMBER_LIMIT {
+        } else if !reported && !waiting.1.is_empty() && waiting.0.elapsed() >= SLOW_MEMBER_THRESHOLD
+        {
             eprint_line(&format!("Waiting for: {}", waiting.1.join(", ")));
             reported = true;
         }
@@ -378,10 +389,10 @@ async fn issue_node_cert(node: &NodeArguments) -> Result<()> {
         "Key": STANDARD.encode(&made.key),
         "Roots": roots.collect::<Vec<_>>(),
     });
-    output::object(true, &admission)
+    output::print_object(true, &admission)
 }
 
-fn read_admission(text: &str) -> Result<cluster::IssuedAdmission> {
+fn parse_admission(text: &str) -> Result<cluster::IssuedAdmission> {
     let value: Value = serde_json::from_str(text)?;
     let text = |value: &Value, name: &str| {
         value[name].as_str().map(str::to_owned).with_context(|| format!("{name} is missing"))
@@ -390,7 +401,7 @@ fn read_admission(text: &str) -> Result<cluster::IssuedAdmission> {
         |value: &Value, name: &str| Ok::<_, anyhow::Error>(STANDARD.decode(text(value, name)?)?);
     let roots = value["Roots"].as_array().context("Roots is missing")?;
     let roots = roots.iter().map(|root| {
-        Ok(SealedRoot {
+        Ok(WrappedRootKey {
             seal_id: text(root, "SealId")?,
             parameters: bytes(root, "Parameters")?,
             check_value: bytes(root, "CheckValue")?,
@@ -405,14 +416,14 @@ fn read_admission(text: &str) -> Result<cluster::IssuedAdmission> {
     };
     Ok(cluster::IssuedAdmission {
         node: NodeId(number("NodeId")?),
-        key: bytes(&value, "Key")?.into(),
+        private_key: bytes(&value, "Key")?.into(),
         admission: Admission {
             cluster_identity,
             region: text(&value, "Region")?.parse()?,
             certificate: bytes(&value, "Certificate")?,
-            authority: bytes(&value, "Authority")?,
-            roots: roots.collect::<Result<_>>()?,
-            encrypted_key: Vec::new(),
+            ca_certificate: bytes(&value, "Authority")?,
+            wrapped_root_keys: roots.collect::<Result<_>>()?,
+            encrypted_root_key: Vec::new(),
         },
     })
 }

@@ -9,11 +9,11 @@ use anyhow::Result;
 use clap::Subcommand;
 use keystead_config::Config;
 use keystead_lifecycle::seals::AutomaticSeals;
-use keystead_node::setup::{load_tls, operator_tls, ticket};
+use keystead_node::setup::{load_operator_tls, load_tls, read_join_credential};
 use keystead_oidc::{IssuerConfig, Issuers};
-use keystead_telemetry::Otlp;
+use keystead_telemetry::OtlpSettings;
 
-use crate::output::line;
+use crate::output::print_line;
 use crate::secret::{eprint_line, warn};
 use crate::server::ConfigArguments;
 
@@ -25,13 +25,13 @@ pub enum ConfigCommand {
 }
 
 /// Runs `keystead config …`.
-pub fn config(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
+pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let config = Config::load(arguments.path())?;
     switch_to_service_user(&config.data_dir);
     // Seals in a PKCS#11 token or another KMS can be checked only with a cluster.
     let missing = |path: &&Path| !path.exists();
     let files = config.seals.files.iter().map(PathBuf::as_path);
-    for path in files.clone().chain(config.cluster.join_secret.as_deref()).filter(missing) {
+    for path in files.clone().chain(config.cluster.join_secret_file.as_deref()).filter(missing) {
         eprint_line(&format!(
             "{} does not exist yet; `keystead cluster init` creates it, or copy it from a \
             member",
@@ -42,16 +42,16 @@ pub fn config(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let files = AutomaticSeals { files, ..AutomaticSeals::default() };
     files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
     load_tls(&config)?;
-    operator_tls(&config)?;
-    let secret = config.cluster.join_secret.as_deref().filter(|path| path.exists());
-    secret.map(ticket).transpose()?;
-    Issuers::new(&config.issuers)?;
-    config.issuers.iter().try_for_each(IssuerConfig::check_file)?;
-    config.otlp.iter().try_for_each(Otlp::check)?;
-    config.external.backends(&config.region)?;
-    config.external.attestation()?;
+    load_operator_tls(&config)?;
+    let secret = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
+    secret.map(read_join_credential).transpose()?;
+    Issuers::new(&config.oidc_issuers)?;
+    config.oidc_issuers.iter().try_for_each(IssuerConfig::check_file)?;
+    config.otlp.iter().try_for_each(OtlpSettings::check)?;
+    config.external.key_store_backends(&config.region)?;
+    config.external.load_attestation_cas()?;
     warn(config.warnings());
-    line(&format!("{} is valid", arguments.path().display()))
+    print_line(&format!("{} is valid", arguments.path().display()))
 }
 
 /// If run as root, re-executes as the data directory's owner, the user that the service runs as.

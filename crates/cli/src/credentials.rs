@@ -44,5 +44,8 @@ pub struct CredentialsArguments {
 
 /// Runs `keystead credentials`.
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
-    output::object(true, &Role::from(arguments.role).assume_with_file(&arguments.token_file).await?)
+    output::print_object(
+        true,
+        &Role::from(arguments.role).assume_with_token_file(&arguments.token_file).await?,
+    )
 }

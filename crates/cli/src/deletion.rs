@@ -43,12 +43,12 @@ pub async fn schedule(
     }
     let answer = client.call("ScheduleKeyDeletion", &input).await?;
     if json {
-        return output::object(true, &answer);
+        return output::print_object(true, &answer);
     }
     let key = answer["KeyId"].as_str().unwrap_or(key_id);
     let when =
         parse_time(&answer["DeletionDate"]).map_or_else(String::new, |time| format!(" at {time}"));
-    output::text(&format!("{key} cannot be used any more and will be deleted{when}"))
+    output::print_escaped(&format!("{key} cannot be used any more and will be deleted{when}"))
 }
 
 /// Returns messages about the key's last use.

@@ -13,7 +13,7 @@ use keystead_types::Region;
 
 use crate::account::show_new_accounts;
 use crate::logging;
-use crate::output::line;
+use crate::output::print_line;
 use crate::secret::harden_process;
 
 /// Arguments of `keystead dev`.
@@ -72,12 +72,13 @@ fn load_config(arguments: DevArguments) -> Result<DevConfig> {
     let accounts = accounts.map(seed::AccountSeed::to_new_account).collect::<Result<Vec<_>>>()?;
     let declared = arguments.apply.as_deref().map(declared::read).transpose()?;
     Ok(DevConfig {
-        folder: (!arguments.ephemeral).then_some(arguments.data_dir),
+        data_dir: (!arguments.ephemeral).then_some(arguments.data_dir),
         regions: arguments.regions,
         keys: seed.to_keys(accounts.first().context("there is no account")?.account)?,
         accounts,
-        declared: arguments.apply.zip(declared),
-        external: ExternalConfig::load(arguments.config.as_deref()).context("read --config")?,
+        declared_state: arguments.apply.zip(declared),
+        external_config: ExternalConfig::load(arguments.config.as_deref())
+            .context("read --config")?,
         show_accounts: show_new_accounts,
     })
 }
@@ -109,7 +110,7 @@ fn print_shell_exports(
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     let endpoint = format!("http://{address}");
-    line("# Keystead is ready. Paste these lines into the shell that you use:")?;
+    print_line("# Keystead is ready. Paste these lines into the shell that you use:")?;
     let exports = [
         ("AWS_ACCESS_KEY_ID", account.access_key_id.as_str()),
         ("AWS_SECRET_ACCESS_KEY", &account.secret),
@@ -122,16 +123,16 @@ fn print_shell_exports(
     ];
     for (name, value) in exports {
         ensure!(!value.contains('\''), "{name} contains a quote and cannot be pasted");
-        line(&format!("export {name}='{value}'"))?;
+        print_line(&format!("export {name}='{value}'"))?;
     }
     let bearer = format!("{}:{}", account.access_key_id.as_str(), account.secret.as_str());
-    line(&format!(
+    print_line(&format!(
         "# gRPC: grpcurl -plaintext -H 'authorization: Bearer {bearer}' {address} \
         keystead.kms.v1.KeyManagementService/ListKeys"
     ))?;
-    line(&format!("# Older tools: aws --endpoint-url {endpoint} kms list-keys"))?;
-    line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))?;
+    print_line(&format!("# Older tools: aws --endpoint-url {endpoint} kms list-keys"))?;
+    print_line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))?;
     // Testcontainers waits for this line. Scripts may already have closed the pipe.
-    let _ = line("# Ready.");
+    let _ = print_line("# Ready.");
     Ok(())
 }

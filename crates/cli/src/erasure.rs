@@ -14,7 +14,7 @@ pub async fn status(json: bool, arguments: AdminKeyArguments) -> Result<()> {
     let AdminKeyArguments { node, region, key_id: key } = arguments;
     let request = proto::ErasureStatusRequest { region, key };
     let response = node.connect().await?.api().erasure_status(request).await.into_message()?;
-    if json { output::object(true, &as_json(&response)) } else { show(&response) }
+    if json { output::print_object(true, &as_json(&response)) } else { show(&response) }
 }
 
 fn as_json(response: &proto::ErasureStatusResponse) -> Value {
@@ -38,22 +38,24 @@ fn as_json(response: &proto::ErasureStatusResponse) -> Value {
 
 fn show(response: &proto::ErasureStatusResponse) -> Result<()> {
     let Some(lost) = format_time(response.lost_ms) else {
-        return output::text(&format!("{} has not lost any material", response.key));
+        return output::print_escaped(&format!("{} has not lost any material", response.key));
     };
     let exists = if response.exists { "lost material" } else { "was deleted" };
-    output::text(&format!("{} {exists} at {lost}", response.key))?;
+    output::print_escaped(&format!("{} {exists} at {lost}", response.key))?;
     let rows: Vec<Value> = response.nodes.iter().map(node_row).collect();
-    output::table(&["Node", "Name", "Erased"], &rows)?;
+    output::print_table(&["Node", "Name", "Erased"], &rows)?;
     if response.nodes.iter().any(|node| node.erased_ms.is_none()) {
-        output::line("Members without a time may still have a copy on their disks.")?;
+        output::print_line("Members without a time may still have a copy on their disks.")?;
     }
     if !response.copies.is_empty() {
-        output::line("Backups on this node from before that time, which may contain a copy:")?;
-        return response.copies.iter().try_for_each(|path| output::text(path));
+        output::print_line(
+            "Backups on this node from before that time, which may contain a copy:",
+        )?;
+        return response.copies.iter().try_for_each(|path| output::print_escaped(path));
     }
     if is_erased_everywhere(response) {
-        output::line("All members have erased it from their databases.")?;
-        output::line(
+        output::print_line("All members have erased it from their databases.")?;
+        output::print_line(
             "Backups and copies of data directories in other places may still contain it.",
         )?;
     }

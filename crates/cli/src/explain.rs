@@ -51,9 +51,9 @@ pub struct ExplainArguments {
     #[arg(long, value_name = "ARN")]
     principal: String,
     #[command(flatten)]
-    asked: RequestArguments,
+    request: RequestArguments,
     #[command(flatten)]
-    shown: OutputArguments,
+    output: OutputArguments,
 }
 
 /// Arguments of `keystead who-can`.
@@ -62,9 +62,9 @@ pub struct WhoCanArguments {
     #[command(flatten)]
     node: NodeArguments,
     #[command(flatten)]
-    asked: RequestArguments,
+    request: RequestArguments,
     #[command(flatten)]
-    shown: OutputArguments,
+    output: OutputArguments,
 }
 
 /// Arguments of `keystead report`.
@@ -73,43 +73,43 @@ pub struct ReportArguments {
     #[command(flatten)]
     node: NodeArguments,
     /// Minimum age of an old access key, in days, such as 90d.
-    #[arg(long, value_name = "AGE", default_value = "90d", value_parser = days)]
+    #[arg(long, value_name = "AGE", default_value = "90d", value_parser = parse_days_as_ms)]
     older_than: u64,
     #[command(flatten)]
-    shown: OutputArguments,
+    output: OutputArguments,
 }
 
 /// Runs `keystead explain`, and returns whether the action is allowed.
 pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
     let request = proto::ExplainRequest {
-        region: arguments.shown.region.clone(),
+        region: arguments.output.region.clone(),
         principal: arguments.principal,
-        supposition: Some(arguments.asked.into_proto()),
+        supposition: Some(arguments.request.into_proto()),
     };
     let response = arguments.node.connect().await?.api().explain(request).await.into_message()?;
     let decision = response.decision.context("the node returned no decision")?;
-    let others: Vec<Value> = response.others.iter().map(step).collect();
-    if arguments.shown.is_json() {
+    let others: Vec<Value> = response.others.iter().map(other_statement_as_json).collect();
+    if arguments.output.is_json() {
         let answer = json!({
             "Allowed": decision.allowed,
             "Reason": decision.reason,
             "Principal": response.principal,
             "Action": response.action,
             "KeyArn": response.key,
-            "DecidedBy": decision.by.iter().map(source).collect::<Vec<_>>(),
+            "DecidedBy": decision.by.iter().map(source_as_json).collect::<Vec<_>>(),
             "Others": others,
             "Notes": response.notes,
             "EvaluatedAtIndex": response.index,
         });
-        output::object(true, &answer)?;
+        output::print_object(true, &answer)?;
     } else {
-        output::text(&capitalised(&decision.reason))?;
-        output::text(&format!("  {}", response.principal))?;
-        output::text(&format!("  {} on {}", response.action, response.key))?;
+        output::print_escaped(&capitalise(&decision.reason))?;
+        output::print_escaped(&format!("  {}", response.principal))?;
+        output::print_escaped(&format!("  {} on {}", response.action, response.key))?;
         if !others.is_empty() {
-            output::text("")?;
-            let rows: Vec<Value> = response.others.iter().map(step_row).collect();
-            output::table(&["Effect", "Of", "Why it did not decide"], &rows)?;
+            output::print_escaped("")?;
+            let rows: Vec<Value> = response.others.iter().map(other_statement_row).collect();
+            output::print_table(&["Effect", "Of", "Why it did not decide"], &rows)?;
         }
         show_notes(&response.notes)?;
     }
@@ -118,11 +118,11 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
 
 /// Runs `keystead who-can`.
 pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
-    let supposition = Some(arguments.asked.into_proto());
-    let region = arguments.shown.region.clone();
+    let supposition = Some(arguments.request.into_proto());
+    let region = arguments.output.region.clone();
     let request = proto::WhoCanRequest { region, supposition };
     let response = arguments.node.connect().await?.api().who_can(request).await.into_message()?;
-    if arguments.shown.is_json() {
+    if arguments.output.is_json() {
         let able: Vec<Value> = response.able.iter().map(principal_as_json).collect();
         let answer = json!({
             "Action": response.action,
@@ -131,10 +131,10 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
             "Notes": response.notes,
             "EvaluatedAtIndex": response.index,
         });
-        return output::object(true, &answer);
+        return output::print_object(true, &answer);
     }
     let rows: Vec<Value> = response.able.iter().map(principal_row).collect();
-    output::table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
+    output::print_table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
     show_notes(&response.notes)
 }
 
@@ -144,7 +144,7 @@ fn principal_as_json(able: &proto::Able) -> Value {
         "Principal": able.principal,
         "Type": able.kind,
         "Reason": decision.reason,
-        "DecidedBy": decision.by.iter().map(source).collect::<Vec<_>>(),
+        "DecidedBy": decision.by.iter().map(source_as_json).collect::<Vec<_>>(),
         "TakenOnBy": able.taken_by,
     })
 }
@@ -161,7 +161,7 @@ fn principal_row(able: &proto::Able) -> Value {
 
 /// Runs `keystead report`.
 pub async fn report(arguments: ReportArguments) -> Result<()> {
-    let region = arguments.shown.region.clone();
+    let region = arguments.output.region.clone();
     let request = proto::ReportRequest { region, older_than_ms: arguments.older_than };
     let response = arguments.node.connect().await?.api().report(request).await.into_message()?;
     let open: Vec<Value> = response
@@ -171,14 +171,15 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
         .collect();
     let old: Vec<Value> = response.old_access_keys.iter().map(access_key_row).collect();
     let root: Vec<Value> = response.root_access_keys.iter().map(access_key_row).collect();
-    let corrected: Vec<Value> = response.corrected.iter().map(corrected_statement_row).collect();
+    let corrected: Vec<Value> =
+        response.corrected.iter().map(reinterpreted_statement_row).collect();
     let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
         .iter()
         .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
         .collect();
-    if arguments.shown.is_json() {
+    if arguments.output.is_json() {
         let answer = json!({
             "OpenKeys": open,
             "OldAccessKeys": old,
@@ -188,24 +189,24 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
             "UnsafeSettings": settings,
             "EvaluatedAtIndex": response.index,
         });
-        return output::object(true, &answer);
+        return output::print_object(true, &answer);
     }
     let days = arguments.older_than / DAY_MS;
     let access_keys = ["AccessKeyId", "Owner", "AgeDays", "Status"];
     print_section("Keys that are open to everybody", &["KeyArn", "Statement", "Sid"], &open)?;
-    output::text("")?;
+    output::print_escaped("")?;
     print_section(&format!("Access keys older than {days} days"), &access_keys, &old)?;
-    output::text("")?;
+    output::print_escaped("")?;
     print_section("Access keys of roots", &access_keys, &root)?;
-    output::text("")?;
-    print_section(CORRECTED_HEADING, &CORRECTED_COLUMNS, &corrected)?;
+    output::print_escaped("")?;
+    print_section(REINTERPRETED_STATEMENTS_HEADING, &REINTERPRETED_STATEMENTS_COLUMNS, &corrected)?;
     // Omit these sections if empty: older nodes never report them, so "none" could be wrong.
     for (title, columns, rows) in [
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
     ] {
         if !rows.is_empty() {
-            output::text("")?;
+            output::print_escaped("")?;
             print_section(title, columns, rows)?;
         }
     }
@@ -218,13 +219,14 @@ fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
 }
 
 /// The heading for statements that this release evaluates differently from the first release.
-pub(crate) const CORRECTED_HEADING: &str = "Statements that the first release read otherwise";
+pub(crate) const REINTERPRETED_STATEMENTS_HEADING: &str =
+    "Statements that the first release read otherwise";
 
-pub(crate) const CORRECTED_COLUMNS: [&str; 5] =
+pub(crate) const REINTERPRETED_STATEMENTS_COLUMNS: [&str; 5] =
     ["Policy", "Statement", "Sid", "Change", "Principals"];
 
 /// Returns the row for a statement whose evaluation has changed.
-pub(crate) fn corrected_statement_row(found: &proto::CorrectedStatement) -> Value {
+pub(crate) fn reinterpreted_statement_row(found: &proto::CorrectedStatement) -> Value {
     json!({
         "Policy": found.policy,
         "Statement": found.statement,
@@ -255,7 +257,7 @@ impl RequestArguments {
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Parses a number of days, such as `90d`, and returns milliseconds.
-fn days(text: &str) -> Result<u64> {
+fn parse_days_as_ms(text: &str) -> Result<u64> {
     let number = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok());
     let millis = number.and_then(|days| days.checked_mul(DAY_MS));
     millis.context("expected a number of days, such as 90d")
@@ -266,7 +268,7 @@ fn parse_condition(text: &str) -> Result<(String, String)> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-fn source(source: &proto::Source) -> Value {
+fn source_as_json(source: &proto::Source) -> Value {
     let name = (!source.name.is_empty()).then_some(&source.name);
     json!({ "Type": source.kind, "Name": name, "Statement": source.statement, "Sid": source.sid })
 }
@@ -292,16 +294,16 @@ fn effect(step: &proto::Step) -> &'static str {
     if step.denies { "Deny" } else { "Allow" }
 }
 
-fn step(step: &proto::Step) -> Value {
+fn other_statement_as_json(step: &proto::Step) -> Value {
     let of = step.source.clone().unwrap_or_default();
-    let mut shown = source(&of);
+    let mut shown = source_as_json(&of);
     shown["Effect"] = effect(step).into();
     shown["Applies"] = step.miss.is_none().into();
     shown["Why"] = step.miss.clone().into();
     shown
 }
 
-fn step_row(step: &proto::Step) -> Value {
+fn other_statement_row(step: &proto::Step) -> Value {
     let of = describe_source(&step.source.clone().unwrap_or_default());
     let why = step.miss.as_deref().unwrap_or("it applies, and something else decides");
     json!({ "Effect": effect(step), "Of": of, "Why it did not decide": why })
@@ -320,21 +322,21 @@ fn access_key_row(key: &proto::AccessKey) -> Value {
 
 pub(crate) fn print_section(title: &str, columns: &[&str], rows: &[Value]) -> Result<()> {
     if rows.is_empty() {
-        return output::text(&format!("{title}: none."));
+        return output::print_escaped(&format!("{title}: none."));
     }
-    output::text(&format!("{title}:"))?;
-    output::table(columns, rows)
+    output::print_escaped(&format!("{title}:"))?;
+    output::print_table(columns, rows)
 }
 
 fn show_notes(notes: &[String]) -> Result<()> {
     for note in notes {
-        output::text("")?;
-        output::text(&format!("Note: {note}"))?;
+        output::print_escaped("")?;
+        output::print_escaped(&format!("Note: {note}"))?;
     }
     Ok(())
 }
 
-fn capitalised(text: &str) -> String {
+fn capitalise(text: &str) -> String {
     let mut rest = text.chars();
     rest.next().map_or_else(String::new, |first| first.to_uppercase().chain(rest).collect())
 }
@@ -345,9 +347,9 @@ mod tests {
 
     #[test]
     fn age_must_be_a_whole_number_of_days() {
-        assert_eq!(days("90d").unwrap(), 90 * DAY_MS);
+        assert_eq!(parse_days_as_ms("90d").unwrap(), 90 * DAY_MS);
         for text in ["", "d", "90", "-1d", "1.5d", "90 d", "18446744073709551615d"] {
-            assert!(days(text).is_err(), "{text}");
+            assert!(parse_days_as_ms(text).is_err(), "{text}");
         }
     }
 

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use keystead_aws_client::{Client, text};
+use keystead_aws_client::{Client, json_string_field};
 use keystead_crypto::OperationError;
 use keystead_crypto::import::{self, WrappingAlgorithm};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
@@ -51,7 +51,7 @@ pub struct ImportArguments {
     description: Option<String>,
     /// Wrapping algorithm: RSAES_OAEP_SHA_256 (default for symmetric and HMAC keys),
     /// RSA_AES_KEY_WRAP_SHA_256 (default for other keys), or either with SHA_1.
-    #[arg(long, value_name = "ALGORITHM", value_parser = wrapping_algorithm)]
+    #[arg(long, value_name = "ALGORITHM", value_parser = parse_wrapping_algorithm)]
     wrapping_algorithm: Option<WrappingAlgorithm>,
     /// Wrapping key spec: RSA_2048, RSA_3072 or RSA_4096.
     #[arg(long, value_name = "SPEC", default_value = "RSA_4096")]
@@ -63,24 +63,26 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
     let content = read_input(&arguments.file)?;
     let answer = client.call("DescribeKey", &json!({ "KeyId": arguments.key_id })).await?;
     let metadata = &answer["KeyMetadata"];
-    let spec: KeySpec = text(metadata, "KeySpec").parse().context("read the key's spec")?;
+    let spec: KeySpec =
+        json_string_field(metadata, "KeySpec").parse().context("read the key's spec")?;
     let name = output::escaped(&arguments.file.to_string_lossy());
     let material = parse_material(spec, content, &name)?;
     let algorithm =
         arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::for_material(spec));
 
     // This command accepts an alias, but the import operations do not.
-    let key = text(metadata, "Arn");
+    let key = json_string_field(metadata, "Arn");
     let input = json!({
         "KeyId": key,
         "WrappingAlgorithm": algorithm.as_str(),
         "WrappingKeySpec": arguments.wrapping_key_spec.as_str(),
     });
     let given = client.call("GetParametersForImport", &input).await?;
-    let public = STANDARD.decode(text(&given, "PublicKey")).context("read the wrapping key")?;
+    let public =
+        STANDARD.decode(json_string_field(&given, "PublicKey")).context("read the wrapping key")?;
     let public = PublicKey::parse(arguments.wrapping_key_spec, &public)?;
     let wrapped = import::wrap(&public, algorithm, &material).map_err(|error| match error {
-        OperationError::Length => anyhow::anyhow!(
+        OperationError::InvalidLength => anyhow::anyhow!(
             "{name} is too long for {}; use --wrapping-algorithm RSA_AES_KEY_WRAP_SHA_256",
             algorithm.as_str()
         ),
@@ -99,7 +101,11 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
         "KeyMaterialDescription": arguments.description,
     });
     let answer = client.call("ImportKeyMaterial", &input).await?;
-    if json { output::object(true, &answer) } else { output::text(text(&answer, "KeyId")) }
+    if json {
+        output::print_object(true, &answer)
+    } else {
+        output::print_escaped(json_string_field(&answer, "KeyId"))
+    }
 }
 
 /// Reads a file into a zeroising buffer, without leaving copies in other buffers.
@@ -109,7 +115,7 @@ fn read_input(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
         File::from(io::stdin().as_fd().try_clone_to_owned().with_context(failed)?)
     } else {
         let file = File::open(path).with_context(failed)?;
-        warn_if_readable(path, &file).with_context(failed)?;
+        warn_if_others_can_read(path, &file).with_context(failed)?;
         file
     };
     let limit = u64::try_from(MAX_FILE_BYTES + 1)?;
@@ -119,7 +125,7 @@ fn read_input(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     Ok(content)
 }
 
-fn warn_if_readable(path: &Path, file: &File) -> io::Result<()> {
+fn warn_if_others_can_read(path: &Path, file: &File) -> io::Result<()> {
     let about = file.metadata()?;
     if about.is_file() && about.permissions().mode() & 0o077 != 0 {
         let name = output::escaped(&path.to_string_lossy());
@@ -135,7 +141,7 @@ fn parse_material(
     content: Zeroizing<Vec<u8>>,
     name: &str,
 ) -> Result<Zeroizing<Vec<u8>>> {
-    let has_der = !spec::of(spec).public_key || content.first() == Some(&ASN1_SEQUENCE_TAG);
+    let has_der = !spec::of(spec).has_public_key || content.first() == Some(&ASN1_SEQUENCE_TAG);
     let material = if has_der { content } else { pkcs8_from_pem(&content, name)? };
     match KeyMaterial::import(spec, &material) {
         Ok(_) => Ok(material),
@@ -171,7 +177,7 @@ fn expected_format(spec: KeySpec, len: usize) -> String {
     }
 }
 
-fn wrapping_algorithm(name: &str) -> Result<WrappingAlgorithm, String> {
+fn parse_wrapping_algorithm(name: &str) -> Result<WrappingAlgorithm, String> {
     name.parse().map_err(|()| {
         let names = WrappingAlgorithm::ALL.map(WrappingAlgorithm::as_str);
         format!("it is none of {}", names.join(", "))

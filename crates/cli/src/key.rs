@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
-use keystead_aws_client::{Client, text};
+use keystead_aws_client::{Client, json_string_field};
 use serde_json::{Value, json};
 
 use crate::arguments::AdminKeyArguments;
@@ -109,12 +109,12 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::List => list(&client().await?, json).await,
         KeyCommand::Describe { key } => {
             let answer = client().await?.call("DescribeKey", &json!({ "KeyId": key })).await?;
-            output::object(json, &answer["KeyMetadata"])
+            output::print_object(json, &answer["KeyMetadata"])
         }
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
         KeyCommand::Rotate { key_id } => {
             let input = json!({ "KeyId": key_id });
-            output::print_member(
+            output::print_field(
                 json,
                 &client().await?.call("RotateKeyOnDemand", &input).await?,
                 "KeyId",
@@ -129,7 +129,7 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
             let (client, context) = (client().await?, BTreeMap::from_iter(context));
             let data = STANDARD.encode(read_stdin()?);
             let input = json!({ "KeyId": key, "Plaintext": data, "EncryptionContext": context });
-            output::print_member(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
+            output::print_field(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
         }
         KeyCommand::Decrypt { key, context } => decrypt(&client().await?, json, key, context).await,
     }
@@ -141,7 +141,7 @@ async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>)
     if let Some(alias) = &alias
         && let Ok(found) = client.call("DescribeKey", &json!({ "KeyId": alias })).await
     {
-        let key = text(&found["KeyMetadata"], "KeyId");
+        let key = json_string_field(&found["KeyMetadata"], "KeyId");
         bail!("{alias} already exists, for key {key}; nothing was created");
     }
     let answer = client.call("CreateKey", input).await?;
@@ -154,28 +154,28 @@ async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>)
             .await
             .with_context(|| format!("key {key} was created, but not its alias"))?;
     }
-    output::print_member(json, metadata, "KeyId")
+    output::print_field(json, metadata, "KeyId")
 }
 
 async fn list(client: &Client, json: bool) -> Result<()> {
     let mut aliases = BTreeMap::<String, Vec<String>>::new();
     for alias in list_all_pages(client, "ListAliases", "Aliases").await? {
-        let target = text(&alias, "TargetKeyId").to_owned();
-        aliases.entry(target).or_default().push(text(&alias, "AliasName").to_owned());
+        let target = json_string_field(&alias, "TargetKeyId").to_owned();
+        aliases.entry(target).or_default().push(json_string_field(&alias, "AliasName").to_owned());
     }
     let mut rows = Vec::new();
     for key in list_all_pages(client, "ListKeys", "Keys").await? {
-        let id = text(&key, "KeyId").to_owned();
+        let id = json_string_field(&key, "KeyId").to_owned();
         let answer = client.call("DescribeKey", &json!({ "KeyId": id })).await?;
         let mut metadata = answer["KeyMetadata"].clone();
         metadata["Aliases"] = aliases.remove(&id).unwrap_or_default().into();
         rows.push(metadata);
     }
     if json {
-        return output::object(true, &Value::Array(rows));
+        return output::print_object(true, &Value::Array(rows));
     }
     let columns = ["KeyId", "KeyState", "KeySpec", "Aliases", "Description"];
-    output::table(&columns, &rows)
+    output::print_table(&columns, &rows)
 }
 
 async fn decrypt(
@@ -192,12 +192,13 @@ async fn decrypt(
     }
     let answer = client.call("Decrypt", &input).await?;
     if json {
-        return output::object(true, &answer);
+        return output::print_object(true, &answer);
     }
-    let plaintext = STANDARD.decode(text(&answer, "Plaintext")).context("read the plaintext")?;
+    let plaintext =
+        STANDARD.decode(json_string_field(&answer, "Plaintext")).context("read the plaintext")?;
     std::io::stdout().write_all(&plaintext)?;
     if std::io::stdout().is_terminal() && !plaintext.ends_with(b"\n") {
-        output::line("")?;
+        output::print_line("")?;
     }
     Ok(())
 }

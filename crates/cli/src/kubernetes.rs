@@ -8,13 +8,13 @@ use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use http::Uri;
 use keystead_aws_client::transport::is_https;
-use keystead_config::duration;
-use keystead_gateways::kubernetes::{FailoverClient, Identity, Plugin, socket};
+use keystead_config::parse_duration;
+use keystead_gateways::kubernetes::{ClientCredentials, FailoverClient, Plugin, socket};
 use keystead_node::signals::{Signals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
 use crate::logging;
-use crate::output::line;
+use crate::output::print_line;
 use crate::secret::harden_process;
 
 /// The commands of `keystead kubernetes`.
@@ -28,7 +28,7 @@ pub enum KubernetesCommand {
 #[derive(Args)]
 pub struct KmsArguments {
     /// Symmetric key for new data keys: its id, ARN, alias name or alias ARN.
-    #[arg(long, value_parser = key)]
+    #[arg(long, value_parser = parse_key_name)]
     key: String,
     /// URL of a node or of a load balancer; repeat it or separate URLs with commas.
     #[arg(
@@ -53,7 +53,7 @@ pub struct KmsArguments {
     #[arg(long, requires = "tls_certificate", value_name = "FILE")]
     tls_key: Option<PathBuf>,
     /// How long to try the nodes for one request; keep it below the API server's timeout.
-    #[arg(long, default_value = "2500ms", value_parser = timeout, value_name = "DURATION")]
+    #[arg(long, default_value = "2500ms", value_parser = parse_timeout, value_name = "DURATION")]
     timeout: Duration,
 }
 
@@ -62,25 +62,25 @@ pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result
     logging::install(true);
     let (mut signals, _ignored) = (Signals::watch()?, watch_sighup()?);
     harden_process();
-    let identity = identity(&arguments)?;
+    let identity = client_credentials(&arguments)?;
     let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
     let plugin =
         Arc::new(Plugin::new(FailoverClient::new(endpoints, identity), key, cluster, timeout));
     let listener = socket::listen(&socket).await;
     let listener = listener.with_context(|| format!("listen on {}", socket.display()))?;
-    line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
+    print_line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
     // An early probe logs configuration mistakes before an API server depends on the plugin.
     let probed = plugin.clone();
     tokio::spawn(async move { probed.probe().await });
     socket::serve(listener, plugin.into_service(), signals.received(), timeout).await
 }
 
-fn identity(arguments: &KmsArguments) -> Result<Identity> {
+fn client_credentials(arguments: &KmsArguments) -> Result<ClientCredentials> {
     if let Some((chain, key)) = arguments.tls_certificate.clone().zip(arguments.tls_key.clone()) {
         ensure!(arguments.endpoints.iter().all(is_https), "--tls-certificate needs https:// URLs");
-        return Ok(Identity::Certificate { chain, key });
+        return Ok(ClientCredentials::Certificate { chain, key });
     }
-    Ok(Identity::AccessKey { region: arn_region(&arguments.key) })
+    Ok(ClientCredentials::AccessKey { region: arn_region(&arguments.key) })
 }
 
 fn arn_region(arn: &str) -> Option<Region> {
@@ -88,7 +88,7 @@ fn arn_region(arn: &str) -> Option<Region> {
     of_key.or_else(|| arn.parse().map(|arn: AliasArn| arn.region).ok())
 }
 
-fn key(text: &str) -> Result<String> {
+fn parse_key_name(text: &str) -> Result<String> {
     let key = text.trim();
     ensure!(
         key.parse::<KeyId>().is_ok()
@@ -100,12 +100,12 @@ fn key(text: &str) -> Result<String> {
 }
 
 fn parse_endpoint(text: &str) -> Result<Uri> {
-    keystead_oidc::secure_url(text.trim())
+    keystead_oidc::parse_secure_url(text.trim())
         .context("expected https://HOST:PORT; http:// works only on the loopback address")
 }
 
-fn timeout(text: &str) -> Result<Duration> {
-    let (timeout, allowed) = (duration(text)?, 100..=60_000);
+fn parse_timeout(text: &str) -> Result<Duration> {
+    let (timeout, allowed) = (parse_duration(text)?, 100..=60_000);
     ensure!(allowed.contains(&timeout.as_millis()), "expected 100ms to 60s");
     Ok(timeout)
 }

@@ -22,7 +22,7 @@ mod manual;
 mod output;
 mod region;
 mod repair;
-mod root;
+mod root_key;
 mod seal;
 mod secret;
 mod server;
@@ -83,7 +83,7 @@ enum Command {
     Seal(seal::SealCommand),
     /// Manage the root key and the domain keys.
     #[command(subcommand)]
-    Root(root::RootCommand),
+    Root(root_key::RootKeyCommand),
     /// Unseal a node with a passphrase or shares.
     Unseal(seal::UnsealArguments),
     /// Create, verify and restore backups.
@@ -149,13 +149,13 @@ pub fn run(commit: &'static str) -> ExitCode {
         secret::harden_process();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
     }
-    redact::hide_arguments();
+    redact::register_secret_arguments();
     build_info::set_commit(commit);
     let arguments = parse_arguments(commit);
     let runtime = Builder::new_multi_thread().event_interval(EVENT_INTERVAL).enable_all().build();
     let runtime = match runtime.context("start the runtime") {
         Ok(runtime) => runtime,
-        Err(error) => return report(&error, exit::FAILED),
+        Err(error) => return report_error(&error, exit::FAILED),
     };
     let failed = match arguments.command {
         Command::Explain(_) => exit::EXPLAIN_FAILED,
@@ -171,11 +171,11 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Server(arguments) => server::run(arguments).await,
             Command::Xks(arguments) => xks::run(arguments, VERSION).await,
             Command::Kubernetes(command) => kubernetes::run(command).await,
-            Command::Config(command) => config_check::config(command),
+            Command::Config(command) => config_check::run(command),
             Command::Cluster(command) => cluster::run(command).await,
             Command::Account(command) => account::run(command).await,
             Command::Seal(command) => seal::run(command).await,
-            Command::Root(command) => root::run(command).await,
+            Command::Root(command) => root_key::run(command).await,
             Command::Unseal(arguments) => seal::unseal(arguments).await,
             Command::Backup(command) => backup::run(command).await,
             Command::BreakGlass(command) => break_glass::run(command).await,
@@ -191,21 +191,23 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Login(arguments) => login::run(arguments).await,
             Command::Diagnose(arguments) => diagnose::run(arguments, VERSION).await,
             Command::Completions(arguments) => {
-                manual::completions(&arguments, Arguments::command())
+                manual::print_completions(&arguments, Arguments::command())
             }
-            Command::ManPages(arguments) => manual::man_pages(&arguments, Arguments::command()),
+            Command::ManPages(arguments) => {
+                manual::write_man_pages(&arguments, Arguments::command())
+            }
         }
         .map(|()| ExitCode::SUCCESS)
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
     logging::flush();
-    result.unwrap_or_else(|error| report(&error, failed))
+    result.unwrap_or_else(|error| report_error(&error, failed))
 }
 
 /// Prints clap's error or help and exits, with secrets redacted from the message.
 fn exit_with_clap_error(error: &clap::Error) -> ! {
     let said = error.to_string();
-    let redacted = redact::text(&said);
+    let redacted = redact::redact_text(&said);
     if redacted == said {
         error.exit();
     }
@@ -230,9 +232,13 @@ fn format_with_causes(error: &anyhow::Error) -> String {
     })
 }
 
-fn report(error: &anyhow::Error, failed: u8) -> ExitCode {
+fn report_error(error: &anyhow::Error, failed: u8) -> ExitCode {
     // If standard error is closed, the exit code still reports the failure.
-    let _ = writeln!(std::io::stderr(), "keystead: {}", redact::text(&format_with_causes(error)));
+    let _ = writeln!(
+        std::io::stderr(),
+        "keystead: {}",
+        redact::redact_text(&format_with_causes(error))
+    );
     let refused = error.downcast_ref::<ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })
 }

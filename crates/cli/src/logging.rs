@@ -21,11 +21,11 @@ pub fn install(json: bool) {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(|| redact::Stderr);
+        .with_writer(|| redact::RedactingStderr);
     // Installation fails only if a subscriber exists, which then stays in place.
     let _ = if json {
         // Drop lines if standard error is not being read, so that logging never blocks a node.
-        let (writer, guard) = NonBlocking::new(redact::Stderr);
+        let (writer, guard) = NonBlocking::new(redact::RedactingStderr);
         if let Ok(mut kept) = WRITER_GUARD.lock() {
             *kept = Some(guard);
         }

@@ -24,7 +24,7 @@ pub struct ManPagesArguments {
 }
 
 /// Runs `keystead completions`.
-pub fn completions(arguments: &CompletionsArguments, mut program: Command) -> Result<()> {
+pub fn print_completions(arguments: &CompletionsArguments, mut program: Command) -> Result<()> {
     // Generate into a buffer, because `clap_complete` panics on write errors such as a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut program, "keystead", &mut script);
@@ -32,7 +32,10 @@ pub fn completions(arguments: &CompletionsArguments, mut program: Command) -> Re
 }
 
 /// Runs `keystead man-pages`.
-pub fn man_pages(ManPagesArguments { folder }: &ManPagesArguments, program: Command) -> Result<()> {
+pub fn write_man_pages(
+    ManPagesArguments { folder }: &ManPagesArguments,
+    program: Command,
+) -> Result<()> {
     // Man pages must be readable by all users.
     rustix::process::umask(Mode::WGRP | Mode::WOTH);
     std::fs::create_dir_all(folder)

@@ -15,14 +15,14 @@ pub enum Output {
     Json,
 }
 
-pub fn line(text: &str) -> Result<()> {
+pub fn print_line(text: &str) -> Result<()> {
     writeln!(std::io::stdout(), "{text}")?;
     Ok(())
 }
 
 /// Prints a line that may contain untrusted text, with control characters escaped.
-pub fn text(text: &str) -> Result<()> {
-    line(escaped(text).trim_end())
+pub fn print_escaped(text: &str) -> Result<()> {
+    print_line(escaped(text).trim_end())
 }
 
 /// Escapes control characters, so that they never reach the terminal.
@@ -31,28 +31,33 @@ pub fn escaped(text: &str) -> String {
 }
 
 /// Prints an object as JSON, or with one member per line.
-pub fn object(json: bool, value: &Value) -> Result<()> {
+pub fn print_object(json: bool, value: &Value) -> Result<()> {
     match value {
         Value::Object(members) if !json => {
             let width = members.keys().map(String::len).max().unwrap_or_default();
-            members
-                .iter()
-                .try_for_each(|(name, value)| line(&format!("{name:width$}  {}", cell(value))))
+            members.iter().try_for_each(|(name, value)| {
+                print_line(&format!("{name:width$}  {}", format_cell(value)))
+            })
         }
-        other => line(&serde_json::to_string_pretty(other)?),
+        other => print_line(&serde_json::to_string_pretty(other)?),
     }
 }
 
 /// Prints a response as JSON, or else one of its members.
-pub fn print_member(json: bool, response: &Value, name: &str) -> Result<()> {
-    if json { object(true, response) } else { line(response[name].as_str().unwrap_or_default()) }
+pub fn print_field(json: bool, response: &Value, name: &str) -> Result<()> {
+    if json {
+        print_object(true, response)
+    } else {
+        print_line(response[name].as_str().unwrap_or_default())
+    }
 }
 
 /// Prints rows as a table with aligned columns.
-pub fn table(columns: &[&str], rows: &[Value]) -> Result<()> {
+pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
     let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|name| (*name).to_owned()).collect()];
     cells.extend(
-        rows.iter().map(|row| columns.iter().map(|name| cell(&row[*name])).collect::<Vec<_>>()),
+        rows.iter()
+            .map(|row| columns.iter().map(|name| format_cell(&row[*name])).collect::<Vec<_>>()),
     );
     let widths: Vec<usize> = (0..columns.len())
         .map(|at| cells.iter().map(|row| row[at].chars().count()).max().unwrap_or_default())
@@ -60,17 +65,17 @@ pub fn table(columns: &[&str], rows: &[Value]) -> Result<()> {
     for row in cells {
         let padded: Vec<String> =
             row.iter().zip(&widths).map(|(text, width)| format!("{text:width$}")).collect();
-        line(padded.join("  ").trim_end())?;
+        print_line(padded.join("  ").trim_end())?;
     }
     Ok(())
 }
 
 /// Formats a value for a table, with control characters escaped.
-fn cell(value: &Value) -> String {
+fn format_cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => escaped(text),
-        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(", "),
+        Value::Array(items) => items.iter().map(format_cell).collect::<Vec<_>>().join(", "),
         other => other.to_string(),
     }
 }
@@ -82,7 +87,7 @@ fn escape_char(character: char) -> Vec<char> {
 /// Prints rows as a table, or as a JSON object with the rows under `name`.
 pub fn print_rows(shown: Output, name: &str, columns: &[&str], rows: Vec<Value>) -> Result<()> {
     match shown {
-        Output::Table => table(columns, &rows),
-        Output::Json => object(true, &json!({ name: rows })),
+        Output::Table => print_table(columns, &rows),
+        Output::Json => print_object(true, &json!({ name: rows })),
     }
 }

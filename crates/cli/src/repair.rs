@@ -6,7 +6,7 @@ use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
 
 use crate::arguments::NodeArguments;
-use crate::output::{escaped, line};
+use crate::output::{escaped, print_line};
 use crate::secret::confirm;
 
 /// Arguments of `keystead cluster repair`.
@@ -30,17 +30,17 @@ pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result
     }
     let request = proto::RepairRequest { region: String::new(), source: from.unwrap_or_default() };
     let mut answers = client.api().repair(request).await.into_message()?;
-    let done = AdminClient::next(&mut answers).await?.context("the node did not answer")?;
+    let done = AdminClient::next_message(&mut answers).await?.context("the node did not answer")?;
     let (source, index) = (escaped(&done.source), done.index);
-    line(&format!("This node has the state of {source} since log index {index}."))?;
+    print_line(&format!("This node has the state of {source} since log index {index}."))?;
     if let Some(backup) = &done.backup {
-        line(&format!("Its former state is in {backup}"))?;
-        line(
+        print_line(&format!("Its former state is in {backup}"))?;
+        print_line(
             "That file may have the only copy of a key: run `keystead backup compare` before you delete it.",
         )?;
     }
     if !done.serves {
-        line("That state differs from the majority's, so the node serves no requests.")?;
+        print_line("That state differs from the majority's, so the node serves no requests.")?;
     }
     Ok(())
 }

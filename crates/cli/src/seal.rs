@@ -14,9 +14,10 @@ use keystead_crypto::seal::shares::Share;
 use serde_json::{Value, json};
 
 use crate::arguments::{NodeArguments, RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, line};
+use crate::output::{self, Output, print_line};
 use crate::secret::{
-    SecretArguments, ask_new_passphrase, ask_optional, ask_secret, ask_yes_no, eprint_line, warn,
+    SecretArguments, ask_new_passphrase, ask_optional_secret, ask_secret, ask_yes_no, eprint_line,
+    warn,
 };
 
 /// How long `keystead unseal` waits for the node to start.
@@ -33,7 +34,7 @@ pub enum SealCommand {
         #[command(flatten)]
         region: RegionArguments,
         #[command(flatten)]
-        new: NewSealArguments,
+        new_seal: NewSealArguments,
     },
     /// Remove seals.
     Remove {
@@ -51,7 +52,7 @@ pub enum SealCommand {
         #[arg(value_name = "SEAL")]
         seal: String,
         #[command(flatten)]
-        new: NewSealArguments,
+        new_seal: NewSealArguments,
         /// Do not ask for confirmation before the old seal is removed.
         #[arg(long)]
         yes: bool,
@@ -93,7 +94,7 @@ pub fn parse_shares(text: &str) -> Result<(u8, u8), String> {
 }
 
 impl NewSealArguments {
-    fn read(self) -> Result<Kind> {
+    fn into_kind(self) -> Result<Kind> {
         Ok(match self {
             // Send an absolute path, because the node may have another working directory.
             Self { file: Some(path), .. } => Kind::File(absolute(path)?.display().to_string()),
@@ -123,9 +124,9 @@ pub struct UnsealArguments {
 pub async fn run(command: SealCommand) -> Result<()> {
     match command {
         SealCommand::Status(arguments) => status(arguments).await,
-        SealCommand::Add { region, new } => add(&region, new).await,
+        SealCommand::Add { region, new_seal: new } => add(&region, new).await,
         SealCommand::Remove { region, seals } => remove(&region, seals).await,
-        SealCommand::Rotate { region, seal, new, yes } => {
+        SealCommand::Rotate { region, seal, new_seal: new, yes } => {
             // The new seal is added first, so a failure leaves one seal too many, never too few.
             add(&region, new).await?;
             let asked = !yes && is_interactive();
@@ -137,7 +138,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         SealCommand::Now { node } => {
             let mut client = node.connect().await?;
             client.root_of_trust().seal_node(proto::SealNodeRequest {}).await.into_message()?;
-            line("The node is being sealed. Use `keystead unseal` to unseal it.")
+            print_line("The node is being sealed. Use `keystead unseal` to unseal it.")
         }
     }
 }
@@ -152,9 +153,9 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
             .unseal(proto::UnsealRequest { secret: None })
             .await
             .into_message()?;
-        return line("The node is unsealing itself.");
+        return print_line("The node is unsealing itself.");
     }
-    let mut given: Vec<_> = secrets.read().collect::<Result<_>>()?;
+    let mut given: Vec<_> = secrets.read_files().collect::<Result<_>>()?;
     if given.is_empty() {
         if std::io::stdin().is_terminal() {
             let status = client.status().await?;
@@ -166,7 +167,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
         given.push(ask_secret("Passphrase or share: ")?);
         // A terminal user enters one share, but a file or a pipe may supply several.
         while !std::io::stdin().is_terminal()
-            && let Some(more) = ask_optional("")?
+            && let Some(more) = ask_optional_secret("")?
         {
             given.push(more);
         }
@@ -177,10 +178,10 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
         let Some(progress) = answer.into_message()?.progress else { continue };
         if progress.given >= progress.needed {
             await_start(&mut client).await;
-            return line(&format!("The node is unsealed by {}.", progress.seal_id));
+            return print_line(&format!("The node is unsealed by {}.", progress.seal_id));
         }
         let proto::UnsealProgress { seal_id, given, needed } = progress;
-        line(&format!("{given} of {needed} shares of {seal_id}"))?;
+        print_line(&format!("{given} of {needed} shares of {seal_id}"))?;
     }
     Ok(())
 }
@@ -214,29 +215,29 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
             "Progress": progress,
             "Warnings": found.warnings,
         });
-        return output::object(true, &status);
+        return output::print_object(true, &status);
     }
     if found.sealed {
-        line("This node is sealed. Use `keystead unseal` to unseal it.")?;
+        print_line("This node is sealed. Use `keystead unseal` to unseal it.")?;
     }
     if let Some(progress) = found.progress {
-        line(&format!("{} of {} shares were given.", progress.given, progress.needed))?;
+        print_line(&format!("{} of {} shares were given.", progress.given, progress.needed))?;
     }
-    output::table(&["Seal", "Shares", "OpensNode"], &rows)?;
+    output::print_table(&["Seal", "Shares", "OpensNode"], &rows)?;
     warn(&found.warnings);
     Ok(())
 }
 
 async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     let needed = new.shares.map_or(0, |(needed, _)| needed);
-    let kind = Some(new.read()?);
+    let kind = Some(new.into_kind()?);
     let request = proto::AddSealRequest { region: region.name(), kind, prepare: true };
     let mut client = region.connect().await?;
     let made = client.root_of_trust().add_seal(request).await.into_message()?;
     let message = format!("The root key is under {}, too.", made.seal);
     let shares = made.shares.iter().map(String::as_str);
     if !made.waits {
-        line(&message)?;
+        print_line(&message)?;
         show_shares(shares)?;
         warn(&made.warnings);
         return Ok(());
@@ -245,7 +246,7 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
         proto::ConfirmSealRequest { region: region.name(), seal: made.seal, shares: Vec::new() };
     if !is_interactive() {
         // The shares are printed first, so the seal is never activated if printing fails.
-        line(&message)?;
+        print_line(&message)?;
         show_shares(shares)?;
         warn(&client.root_of_trust().confirm_seal(confirmation).await.into_message()?.warnings);
         return Ok(());
@@ -256,7 +257,7 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
         confirmation.shares = prompt_for_shares(needed, &made.shares)?;
         match client.root_of_trust().confirm_seal(confirmation.clone()).await.into_message() {
             Ok(confirmed) => {
-                line(&message)?;
+                print_line(&message)?;
                 warn(&confirmed.warnings);
                 return Ok(());
             }
@@ -301,10 +302,10 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
             bail!("nothing was changed");
         }
     };
-    line(&format!(
+    print_line(&format!(
         "The root key is not under {gone} any more. Keep what opens it for nodes that are"
     ))?;
-    line("down just now, until they have started, and for backups that are older.")?;
+    print_line("down just now, until they have started, and for backups that are older.")?;
     warn(&warnings);
     Ok(())
 }
@@ -343,6 +344,6 @@ pub fn show_shares<'a>(shares: impl ExactSizeIterator<Item = &'a str>) -> Result
     if shares.len() == 0 {
         return Ok(());
     }
-    line("The shares, which are shown only once. Give each to a different person:")?;
-    shares.into_iter().try_for_each(line)
+    print_line("The shares, which are shown only once. Give each to a different person:")?;
+    shares.into_iter().try_for_each(print_line)
 }

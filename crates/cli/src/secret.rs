@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_config::redact;
-use keystead_crypto::seal::{self, Seal, SealedRoot};
+use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_lifecycle::seals::{AutomaticSeals, SecretCollector, SecretError};
 use keystead_types::ClusterId;
 use zeroize::Zeroizing;
@@ -26,15 +26,15 @@ impl SecretArguments {
     }
 
     /// Reads the secrets from the files.
-    pub fn read(&self) -> impl Iterator<Item = Result<Zeroizing<String>>> {
+    pub fn read_files(&self) -> impl Iterator<Item = Result<Zeroizing<String>>> {
         self.files.iter().map(|path| read_file(path))
     }
 
     /// Reads the secrets from the files. Without files, prompts until an empty line is entered.
     pub fn read_or_ask(&self) -> Result<Vec<Zeroizing<String>>> {
-        let mut given: Vec<_> = self.read().collect::<Result<_>>()?;
+        let mut given: Vec<_> = self.read_files().collect::<Result<_>>()?;
         while !self.is_given()
-            && let Some(more) = ask_optional("Passphrase or share (an empty line ends): ")?
+            && let Some(more) = ask_optional_secret("Passphrase or share (an empty line ends): ")?
         {
             if more.is_empty() {
                 break;
@@ -46,10 +46,10 @@ impl SecretArguments {
 
     /// Finds a seal that opens the root key of a stopped cluster. Uses the secret files if there
     /// are any; otherwise tries the configured seals, and then prompts.
-    pub fn open(
+    pub fn open_seal(
         &self,
         automatic: &AutomaticSeals,
-        roots: &[SealedRoot],
+        roots: &[WrappedRootKey],
         cluster: ClusterId,
     ) -> Result<Seal> {
         let mut secrets = SecretCollector::default();
@@ -60,7 +60,7 @@ impl SecretArguments {
             }
             Ok::<_, SecretError>(opened)
         };
-        for secret in self.read() {
+        for secret in self.read_files() {
             if let Some(seal) = offer(&secret?)? {
                 return Ok(seal);
             }
@@ -100,7 +100,7 @@ pub fn harden_process() {
 /// Prints a redacted line for the operator to standard error, as standard output may be a file.
 pub fn eprint_line(text: &str) {
     // If standard error is closed, the failure cannot be reported.
-    let _ = writeln!(std::io::stderr(), "{}", redact::text(text));
+    let _ = writeln!(std::io::stderr(), "{}", redact::redact_text(text));
 }
 
 /// Prints each warning on a line of its own.
@@ -120,11 +120,11 @@ fn read_file(path: &Path) -> Result<Zeroizing<String>> {
 /// Prompts for a secret without echo. Without a terminal, reads a line of standard input.
 pub fn ask_secret(prompt: &str) -> Result<Zeroizing<String>> {
     let nothing = "there is neither a terminal nor a line on standard input to read a secret from";
-    ask_optional(prompt)?.context(nothing)
+    ask_optional_secret(prompt)?.context(nothing)
 }
 
 /// Like [`ask_secret`], but returns `None` at the end of standard input.
-pub fn ask_optional(prompt: &str) -> Result<Option<Zeroizing<String>>> {
+pub fn ask_optional_secret(prompt: &str) -> Result<Option<Zeroizing<String>>> {
     if stdin().is_terminal() {
         let typed = rpassword::prompt_password(prompt).context("ask for a secret")?;
         return Ok(Some(Zeroizing::new(typed)));

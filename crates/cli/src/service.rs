@@ -8,7 +8,7 @@ use keystead_types::{ServiceName, UnixMillis};
 use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, line};
+use crate::output::{self, print_line};
 
 /// `keystead service`
 #[derive(Subcommand)]
@@ -49,16 +49,19 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
         ServiceCommand::Add(ServiceArguments { region: at, service }) => {
             let (region, name) = (at.name(), service.to_string());
             let request = proto::AddServiceRequest { region, service: name };
-            show(&service, &at.connect().await?.api().add_service(request).await.into_message()?)
+            print_access_key(
+                &service,
+                &at.connect().await?.api().add_service(request).await.into_message()?,
+            )
         }
         ServiceCommand::List(arguments) => list(arguments).await,
-        ServiceCommand::Suspend(arguments) => suspend(arguments, true).await,
-        ServiceCommand::Resume(arguments) => suspend(arguments, false).await,
+        ServiceCommand::Suspend(arguments) => set_suspended(arguments, true).await,
+        ServiceCommand::Resume(arguments) => set_suspended(arguments, false).await,
         ServiceCommand::NewKey(ServiceArguments { region: at, service }) => {
             let (region, name) = (at.name(), service.to_string());
             let request = proto::CreateServiceKeyRequest { region, service: name };
             let made = at.connect().await?.api().create_service_key(request).await;
-            show(&service, &made.into_message()?)
+            print_access_key(&service, &made.into_message()?)
         }
         ServiceCommand::DeleteKey { service: at, access_key_id } => {
             let (region, service) = (at.region.name(), at.service.to_string());
@@ -69,7 +72,7 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
     }
 }
 
-async fn suspend(arguments: ServiceArguments, suspended: bool) -> Result<()> {
+async fn set_suspended(arguments: ServiceArguments, suspended: bool) -> Result<()> {
     let (region, service) = (arguments.region.name(), arguments.service.to_string());
     let request = proto::SetServiceSuspendedRequest { region, service, suspended };
     arguments.region.connect().await?.api().set_service_suspended(request).await.into_message()?;
@@ -92,8 +95,8 @@ async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Re
     output::print_rows(output, "Services", &columns, rows.collect())
 }
 
-fn show(service: &ServiceName, key: &proto::ServiceKey) -> Result<()> {
-    line(&format!("The access key of {service}, which is shown only once:"))?;
-    line(&format!("export AWS_ACCESS_KEY_ID='{}'", key.access_key_id))?;
-    line(&format!("export AWS_SECRET_ACCESS_KEY='{}'", key.secret_access_key))
+fn print_access_key(service: &ServiceName, key: &proto::ServiceKey) -> Result<()> {
+    print_line(&format!("The access key of {service}, which is shown only once:"))?;
+    print_line(&format!("export AWS_ACCESS_KEY_ID='{}'", key.access_key_id))?;
+    print_line(&format!("export AWS_SECRET_ACCESS_KEY='{}'", key.secret_access_key))
 }

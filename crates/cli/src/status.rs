@@ -13,16 +13,16 @@ use crate::secret::eprint_line;
 pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
     let status = arguments.node.connect().await?.status().await?;
     match arguments.output {
-        Output::Json => output::object(true, &as_json(&status)),
+        Output::Json => output::print_object(true, &as_json(&status)),
         Output::Table if status.regions.is_empty() => {
             let sealed = "The node is sealed: `keystead unseal` opens it.";
-            output::line(if status.sealed { sealed } else { "The node is starting." })
+            output::print_line(if status.sealed { sealed } else { "The node is starting." })
         }
         Output::Table => {
             warn_if_not_ready(&status);
             let (columns, rows) = as_table(&status);
             let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
-            output::table(&columns, &rows)
+            output::print_table(&columns, &rows)
         }
     }
 }
@@ -39,7 +39,7 @@ fn as_json(status: &StatusResponse) -> Value {
     let not_ready = Some(&status.not_ready).filter(|why| !why.is_empty());
     json!({
         "Version": status.version,
-        "Commit": commit(status),
+        "Commit": build_commit(status),
         "Sealed": status.sealed,
         "NotReady": not_ready,
         "Regions": regions,
@@ -47,7 +47,7 @@ fn as_json(status: &StatusResponse) -> Value {
 }
 
 /// Returns the node's build commit. Nodes before version 0.3.0 do not report one.
-fn commit(status: &StatusResponse) -> Option<&str> {
+fn build_commit(status: &StatusResponse) -> Option<&str> {
     Some(status.commit.as_str()).filter(|commit| !commit.is_empty())
 }
 
@@ -71,7 +71,9 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
             rows[at][&region.name] = value;
         }
     }
-    for (label, value) in [("Software", json!(status.version)), ("Commit", json!(commit(status)))] {
+    for (label, value) in
+        [("Software", json!(status.version)), ("Commit", json!(build_commit(status)))]
+    {
         let mut row = json!({ "Region": label });
         for region in &status.regions {
             row[&region.name] = value.clone();

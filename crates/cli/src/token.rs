@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use http::Response;
 use keystead_access::token_proof;
-use keystead_aws_client::{Client, sts, text};
+use keystead_aws_client::{Client, json_string_field, sts};
 
 use crate::output;
 use crate::secret::eprint_line;
@@ -39,8 +39,12 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     }
     let seconds = arguments.duration.to_string();
     let response = client.call_sts("GetSessionToken", &[("DurationSeconds", &seconds)]).await?;
-    let new = sts::credentials(client.endpoint(), &response)?;
-    print_token(text(&new, "SessionToken"), text(&new, "SecretAccessKey"), wants_proof(&response))
+    let new = sts::parse_credentials(client.endpoint(), &response)?;
+    print_token(
+        json_string_field(&new, "SessionToken"),
+        json_string_field(&new, "SecretAccessKey"),
+        wants_proof(&response),
+    )
 }
 
 /// Asks whether the cluster expects a token proof. An existing session's token can be printed
@@ -60,14 +64,14 @@ async fn cluster_wants_proof(client: &Client) -> bool {
 }
 
 fn wants_proof(response: &Response<Bytes>) -> bool {
-    response.headers().contains_key(token_proof::HEADER)
+    response.headers().contains_key(token_proof::PROOF_EXPECTED_HEADER)
 }
 
 /// Prints the token. Older nodes reject a proof, so it is omitted for their clusters.
 fn print_token(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
     if with_proof {
-        return output::line(&token_proof::bearer_token(session_token, secret));
+        return output::print_line(&token_proof::bearer_token(session_token, secret));
     }
     eprint_line("warning: the token has no proof, because a node is older than version 0.3");
-    output::line(session_token)
+    output::print_line(session_token)
 }

@@ -14,10 +14,10 @@ pub async fn run(json: bool, arguments: AdminKeyArguments) -> Result<()> {
     let request = proto::WithdrawKeyRequest { region, key: key_id.clone() };
     let aliases = node.connect().await?.api().withdraw_key(request).await.into_message()?.aliases;
     if json {
-        return output::object(true, &json!({ "DeletedAliases": aliases }));
+        return output::print_object(true, &json!({ "DeletedAliases": aliases }));
     }
     if aliases.is_empty() {
-        return output::text(&format!("No alias publishes {key_id}."));
+        return output::print_escaped(&format!("No alias publishes {key_id}."));
     }
-    aliases.iter().try_for_each(|alias| output::text(&format!("Deleted {alias}")))
+    aliases.iter().try_for_each(|alias| output::print_escaped(&format!("Deleted {alias}")))
 }

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use keystead_gateways::xks::{Credentials, Keys, Kms, XksService};
+use keystead_gateways::xks::{Credentials, Kms, XksApi, XksService};
 use keystead_net::listener::Listener;
 use keystead_net::tls::TlsIdentity;
 use keystead_node::signals::{Signals, watch_sighup};
 use keystead_types::{KeyArn, KeyId};
 
 use crate::logging;
-use crate::output::line;
+use crate::output::print_line;
 use crate::secret::harden_process;
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -42,7 +42,7 @@ pub struct XksArguments {
     #[arg(long, conflicts_with = "tls_certificate")]
     allow_plain_http: bool,
     /// The key store's XksProxyUriPath.
-    #[arg(long, default_value = keystead_xks::PATH, value_parser = uri_path, value_name = "PATH")]
+    #[arg(long, default_value = keystead_xks::PATH, value_parser = parse_uri_path, value_name = "PATH")]
     uri_path: String,
     /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
@@ -64,10 +64,10 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     }
     let credentials = Credentials::load(arguments.credentials)?;
     let kms = Kms::new(arguments.endpoint_url).await?;
-    let keys = Keys { key_ids, kms, version };
+    let keys = XksApi { key_ids, kms, version };
     keys.check_key_specs().await?;
-    let front = Arc::new(XksService { path: arguments.uri_path, credentials, keys });
-    line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
+    let front = Arc::new(XksService { path_prefix: arguments.uri_path, credentials, api: keys });
+    print_line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
     let stop = async {
         loop {
             tokio::select! {
@@ -102,7 +102,7 @@ fn parse_named_key(text: &str) -> Result<(String, String)> {
     Ok((name, key.to_owned()))
 }
 
-fn uri_path(text: &str) -> Result<String> {
+fn parse_uri_path(text: &str) -> Result<String> {
     let path = text.trim().trim_end_matches('/');
     let allowed = |letter: char| letter.is_ascii_alphanumeric() || "/_-".contains(letter);
     ensure!(

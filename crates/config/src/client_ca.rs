@@ -1,19 +1,19 @@
 //! `[[client_ca]]`: the CAs of gRPC callers, and the accounts that each CA may authenticate.
 
 use anyhow::{Context, Result, bail};
-use keystead_net::client_certificate::ClientAuthority;
-use keystead_net::workloads::Workload;
+use keystead_net::client_certificate::ClientCaConfig;
+use keystead_net::workloads::WorkloadMapping;
 use keystead_types::{AccountId, IamArn};
 use toml::{Table, Value};
 
 use super::read::{Reader, string_list};
 
 /// Reads all `[[client_ca]]` tables.
-pub fn authorities(read: &Reader) -> Result<Vec<ClientAuthority>> {
-    read.list("client_ca").map(authority).collect()
+pub fn read_client_cas(read: &Reader) -> Result<Vec<ClientCaConfig>> {
+    read.tables("client_ca").map(parse_client_ca).collect()
 }
 
-fn authority(table: &Table) -> Result<ClientAuthority> {
+fn parse_client_ca(table: &Table) -> Result<ClientCaConfig> {
     let file = table.get("file").and_then(Value::as_str);
     let file = file.context("client_ca.file is missing")?.into();
     let accounts = table.get("accounts").context("client_ca.accounts is missing")?;
@@ -24,13 +24,13 @@ fn authority(table: &Table) -> Result<ClientAuthority> {
     let accounts = accounts.collect::<Result<Vec<_>>>()?;
     let workloads = table.get("spiffe").map_or_else(
         || Ok(Vec::new()),
-        |list| workloads(list, &accounts).context("client_ca.spiffe"),
+        |list| parse_workloads(list, &accounts).context("client_ca.spiffe"),
     )?;
-    Ok(ClientAuthority { file, accounts, workloads })
+    Ok(ClientCaConfig { file, accounts, workloads })
 }
 
 /// Reads a list of `{ id = "spiffe://…", role = "arn:…" }`. Each role must be in `accounts`.
-fn workloads(list: &Value, accounts: &[AccountId]) -> Result<Vec<Workload>> {
+fn parse_workloads(list: &Value, accounts: &[AccountId]) -> Result<Vec<WorkloadMapping>> {
     let wrong = "it is a list of { id = \"spiffe://…\", role = \"arn:…\" }";
     let workload = |item: &Value| {
         let item = item.as_table().filter(|item| item.len() == 2).context(wrong)?;
@@ -42,7 +42,7 @@ fn workloads(list: &Value, accounts: &[AccountId]) -> Result<Vec<Workload>> {
         if !accounts.contains(&arn.account) {
             bail!("{role} belongs to an account that is not in client_ca.accounts");
         }
-        Ok(Workload::new(id, arn)?)
+        Ok(WorkloadMapping::new(id, arn)?)
     };
     list.as_array().context(wrong)?.iter().map(workload).collect()
 }

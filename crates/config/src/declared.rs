@@ -10,7 +10,7 @@ use keystead_admin_api::proto::{
 };
 use serde::Deserialize;
 
-use crate::read::duration;
+use crate::read::parse_duration;
 
 /// Reads a file and the policy documents that it names. Their paths are relative to the file.
 pub fn read(path: &Path) -> Result<DeclaredState> {
@@ -158,7 +158,7 @@ impl Provider {
 impl ManagedPolicy {
     fn into_declared(self, folder: &Path) -> Result<DeclaredPolicy> {
         let Self { name, path, description, document, document_file, tags } = self;
-        let document = inline_or_file("document", document, document_file.as_deref(), folder);
+        let document = read_document("document", document, document_file.as_deref(), folder);
         let document = document.with_context(|| format!("policy {name}"))?;
         Ok(DeclaredPolicy { name, path, description, document, tags })
     }
@@ -167,7 +167,7 @@ impl ManagedPolicy {
 impl Group {
     fn into_declared(self, folder: &Path) -> Result<DeclaredGroup> {
         let Self { name, path, attached_policies, policies } = self;
-        let permissions = permissions(attached_policies, policies, folder);
+        let permissions = read_permissions(attached_policies, policies, folder);
         let permissions = Some(permissions.with_context(|| format!("group {name}"))?);
         Ok(DeclaredGroup { name, path, permissions })
     }
@@ -176,7 +176,7 @@ impl Group {
 impl User {
     fn into_declared(self, folder: &Path) -> Result<DeclaredUser> {
         let Self { name, path, groups, attached_policies, policies, boundary, tags } = self;
-        let permissions = permissions(attached_policies, policies, folder);
+        let permissions = read_permissions(attached_policies, policies, folder);
         let permissions = Some(permissions.with_context(|| format!("user {name}"))?);
         Ok(DeclaredUser { name, path, groups, permissions, boundary, tags })
     }
@@ -186,7 +186,7 @@ impl Role {
     fn into_declared(self, folder: &Path) -> Result<DeclaredRole> {
         let at = || format!("role {}", self.name);
         let trust_file = self.trust_policy_file.as_deref();
-        let trust_policy = inline_or_file("trust_policy", self.trust_policy, trust_file, folder);
+        let trust_policy = read_document("trust_policy", self.trust_policy, trust_file, folder);
         let max_session_seconds = match &self.max_session_duration {
             None => 0,
             Some(text) => parse_seconds(text)
@@ -199,7 +199,7 @@ impl Role {
             max_session_seconds,
             trust_policy: trust_policy.with_context(at)?,
             permissions: Some(
-                permissions(self.attached_policies, self.policies, folder).with_context(at)?,
+                read_permissions(self.attached_policies, self.policies, folder).with_context(at)?,
             ),
             boundary: self.boundary,
             tags: self.tags,
@@ -208,13 +208,13 @@ impl Role {
     }
 }
 
-fn permissions(
+fn read_permissions(
     attached: Vec<String>,
     policies: Vec<InlinePolicy>,
     folder: &Path,
 ) -> Result<DeclaredPermissions> {
     let inline = policies.into_iter().map(|InlinePolicy { name, document, document_file }| {
-        let document = inline_or_file("document", document, document_file.as_deref(), folder);
+        let document = read_document("document", document, document_file.as_deref(), folder);
         let document = document.with_context(|| format!("inline policy {name}"))?;
         Ok(DeclaredInlinePolicy { name, document })
     });
@@ -222,7 +222,7 @@ fn permissions(
 }
 
 /// Returns a document that is given either inline or as a file name.
-fn inline_or_file(
+fn read_document(
     key: &str,
     text: Option<String>,
     file: Option<&Path>,
@@ -240,7 +240,7 @@ fn inline_or_file(
 }
 
 fn parse_seconds(text: &str) -> Result<u32> {
-    let duration = duration(text)?;
+    let duration = parse_duration(text)?;
     if duration.subsec_nanos() != 0 || duration.is_zero() {
         bail!("must be a whole number of seconds greater than zero");
     }

@@ -8,17 +8,17 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use http::uri::Authority;
 use keystead_hsm::Token;
-use keystead_key_stores::{Accounts, Backends, Hsm, Proxy};
+use keystead_key_stores::{AllowedAccounts, Backends, Hsm, Proxy};
 use keystead_net::client::PooledClient;
-use keystead_net::roots;
-use keystead_nitro::Roots;
+use keystead_net::trusted_cas;
+use keystead_nitro::TrustedCas;
 use keystead_types::Region;
 use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{Key, Reader, duration, env_var, expand_home, string_list};
-use super::settings::{KEYS, LISTS};
+use super::read::{Reader, Setting, env_var, expand_home, parse_duration, string_list};
+use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
 const DEFAULT_PROXY_TIMEOUT: Duration = Duration::from_millis(250);
@@ -29,34 +29,37 @@ const DEFAULT_HSM_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct ExternalConfig {
     proxies: Vec<Table>,
     hsms: Vec<Table>,
-    attestation: Option<PathBuf>,
+    attestation_ca_file: Option<PathBuf>,
 }
 
 impl ExternalConfig {
     pub(super) fn read(read: &Reader) -> Result<Self> {
         Ok(Self {
-            proxies: read.list("xks_proxy").cloned().collect(),
-            hsms: read.list("hsm").cloned().collect(),
-            attestation: read.path("attestation", "ca_file")?,
+            proxies: read.tables("xks_proxy").cloned().collect(),
+            hsms: read.tables("hsm").cloned().collect(),
+            attestation_ca_file: read.path("attestation", "ca_file")?,
         })
     }
 
     /// Loads the settings from environment variables and an optional file with only `SECTIONS`.
     pub fn load(path: Option<&Path>) -> Result<Self> {
-        let own = |keys: &[Key]| -> Vec<Key> {
+        let own = |keys: &[Setting]| -> Vec<Setting> {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
         };
         let text = path.map(std::fs::read_to_string).transpose()?.unwrap_or_default();
-        Self::read(&Reader::new(&text, &own(KEYS), &own(LISTS), env_var)?)
+        Self::read(&Reader::new(&text, &own(SETTINGS), &own(TABLE_ARRAY_SETTINGS), env_var)?)
     }
 
     /// Builds the XKS proxies and HSMs for the key stores of a Region.
-    pub fn backends(&self, region: &Region) -> Result<Backends> {
+    pub fn key_store_backends(&self, region: &Region) -> Result<Backends> {
         let proxies =
-            self.proxies.iter().map(|table| proxy(&NamedTable("xks_proxy", table), region));
+            self.proxies.iter().map(|table| parse_proxy(&NamedTable("xks_proxy", table), region));
         let proxies: Vec<_> = proxies.collect::<Result<_>>()?;
-        let hsms: Vec<_> =
-            self.hsms.iter().map(|table| hsm(&NamedTable("hsm", table))).collect::<Result<_>>()?;
+        let hsms: Vec<_> = self
+            .hsms
+            .iter()
+            .map(|table| parse_hsm(&NamedTable("hsm", table)))
+            .collect::<Result<_>>()?;
         ensure_unique("xks_proxy.endpoint", proxies.iter().map(|proxy| &proxy.host))?;
         ensure_unique(
             "xks_proxy.vpc_endpoint_service",
@@ -67,14 +70,14 @@ impl ExternalConfig {
     }
 
     /// Loads the root CAs of attestation documents.
-    pub fn attestation(&self) -> Result<Option<Arc<Roots>>> {
-        let Some(path) = &self.attestation else { return Ok(None) };
-        Ok(Some(Arc::new(Roots(load_root_certs("attestation.ca_file", path)?.roots))))
+    pub fn load_attestation_cas(&self) -> Result<Option<Arc<TrustedCas>>> {
+        let Some(path) = &self.attestation_ca_file else { return Ok(None) };
+        Ok(Some(Arc::new(TrustedCas(load_root_certs("attestation.ca_file", path)?.roots))))
     }
 }
 
-fn proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
-    let endpoint = entry.required("endpoint")?.to_ascii_lowercase();
+fn parse_proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
+    let endpoint = entry.required_text("endpoint")?.to_ascii_lowercase();
     let host = endpoint.trim_end_matches('/').strip_prefix("https://").unwrap_or_default();
     // The value is not shown: it may contain a password.
     let name = ServerName::try_from(host.to_owned()).ok().context(
@@ -87,21 +90,21 @@ fn proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
     };
     let trusted = match entry.path("ca_file")? {
         Some(path) => load_root_certs("xks_proxy.ca_file", &path)?,
-        None => roots::from_system(),
+        None => trusted_cas::from_system(),
     };
     Ok(Proxy {
         host: host.to_owned(),
         address: address.filter(is_whole).context("xks_proxy.address must be HOST:PORT")?,
         vpc_service: entry.text("vpc_endpoint_service")?.map(str::to_owned),
-        client: PooledClient::new(roots::client_config(trusted)?, Some(name)),
+        client: PooledClient::new(trusted_cas::client_config(trusted)?, Some(name)),
         region: region.clone(),
         timeout: entry.timeout(DEFAULT_PROXY_TIMEOUT)?,
         accounts: entry.accounts()?,
     })
 }
 
-fn hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
-    let cluster_id = entry.required("cluster_id")?;
+fn parse_hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
+    let cluster_id = entry.required_text("cluster_id")?;
     let name = cluster_id.strip_prefix("cluster-").unwrap_or_default();
     let allowed = |letter: char| letter.is_ascii_alphabetic() || ('2'..='7').contains(&letter);
     ensure!(
@@ -112,10 +115,10 @@ fn hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
         std::fs::read_to_string(&path)
             .with_context(|| format!("read hsm.trust_anchor_file {}", path.display()))
     });
-    let module = expand_home(entry.required("module")?)?;
+    let module = expand_home(entry.required_text("module")?)?;
     Ok(Hsm {
         cluster_id: cluster_id.to_owned(),
-        token: Token { module, label: entry.required("token")?.to_owned() },
+        token: Token { module, label: entry.required_text("token")?.to_owned() },
         trust_anchor: trust_anchor.transpose()?,
         timeout: entry.timeout(DEFAULT_HSM_TIMEOUT)?,
         accounts: entry.accounts()?,
@@ -124,7 +127,7 @@ fn hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
 
 fn load_root_certs(setting: &str, path: &Path) -> Result<RootCertStore> {
     let failed = || format!("{setting}: cannot read PEM certificates from {}", path.display());
-    roots::from_file(path).with_context(failed)
+    trusted_cas::from_file(path).with_context(failed)
 }
 
 fn ensure_unique<'a>(setting: &str, values: impl Iterator<Item = &'a String>) -> Result<()> {
@@ -145,7 +148,7 @@ impl NamedTable<'_> {
         Ok(Some(text.trim()))
     }
 
-    fn required(&self, name: &str) -> Result<&str> {
+    fn required_text(&self, name: &str) -> Result<&str> {
         self.text(name)?.with_context(|| format!("{}.{name} is missing", self.0))
     }
 
@@ -155,19 +158,20 @@ impl NamedTable<'_> {
 
     fn timeout(&self, default: Duration) -> Result<Duration> {
         let name = format!("{}.timeout", self.0);
-        let timeout = self.text("timeout")?.map_or(Ok(default), duration).context(name.clone())?;
+        let timeout =
+            self.text("timeout")?.map_or(Ok(default), parse_duration).context(name.clone())?;
         ensure!((10..=5000).contains(&timeout.as_millis()), "{name} must be between 10ms and 5s");
         Ok(timeout)
     }
 
-    fn accounts(&self) -> Result<Accounts> {
+    fn accounts(&self) -> Result<AllowedAccounts> {
         let name = format!("{}.accounts", self.0);
         let missing = || format!("{name} is missing: list account ids, or write \"*\" for all");
         let ids = string_list(self.1.get("accounts").with_context(missing)?, &name)?;
         if ids == ["*"] {
-            return Ok(Accounts::All);
+            return Ok(AllowedAccounts::All);
         }
         let ids = ids.iter().map(|id| id.parse().with_context(|| format!("{name}: {id:?}")));
-        ids.collect::<Result<_>>().map(Accounts::Only)
+        ids.collect::<Result<_>>().map(AllowedAccounts::Only)
     }
 }

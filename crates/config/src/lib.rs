@@ -27,20 +27,20 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use keystead_lifecycle::backup::CopyDestination;
 use keystead_lifecycle::seals::AutomaticSeals;
-use keystead_net::client_certificate::ClientAuthority;
+use keystead_net::client_certificate::ClientCaConfig;
 use keystead_net::proxies::ProxyOptions;
-use keystead_oidc::{IssuerConfig, secure_url};
-use keystead_raft::Reads;
+use keystead_oidc::{IssuerConfig, parse_secure_url};
+use keystead_raft::ReadConsistency;
 use keystead_region::quotas::Quotas;
-use keystead_region::security::Security;
-use keystead_telemetry::Otlp;
+use keystead_region::security::SecuritySettings;
+use keystead_telemetry::OtlpSettings;
 use keystead_types::{AccountId, Region};
 
-use read::{Reader, env_var, expand_home, misspelt_variables, size};
-use settings::{KEYS, LISTS};
+use read::{Reader, env_var, expand_home, misspelt_variables, parse_size};
+use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 pub use external::ExternalConfig;
-pub use read::{duration, is_plausible_path};
+pub use read::{is_plausible_path, parse_duration};
 pub use redacted::RedactedConfig;
 
 /// The configuration file that commands look for first.
@@ -49,11 +49,11 @@ pub const LOCAL_CONFIG: &str = "keystead.toml";
 pub const SYSTEM_CONFIG: &str = "/etc/keystead/keystead.toml";
 
 const DEFAULT_SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
-const DEFAULT_USE_INTERVAL: Duration = Duration::from_secs(60);
+const DEFAULT_USAGE_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
 const DEFAULT_BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_BACKUPS_KEPT: usize = 7;
-const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
+const DEFAULT_READ_STALENESS_BOUND: Duration = Duration::from_millis(100);
 
 /// A validated configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,22 +64,22 @@ pub struct Config {
     /// How long running requests may take to finish after SIGTERM.
     pub shutdown_grace: Duration,
     /// The listen address for clients.
-    pub clients: SocketAddr,
+    pub client_addr: SocketAddr,
     /// The listen address for health, readiness and metrics.
-    pub operations: SocketAddr,
+    pub monitoring_addr: SocketAddr,
     /// The listen address for other members. `None` for a single-node cluster.
-    pub peers: Option<SocketAddr>,
+    pub member_addr: Option<SocketAddr>,
     /// The listen address for other Regions. `None` if no other Region connects.
-    pub regions: Option<SocketAddr>,
+    pub region_addr: Option<SocketAddr>,
     pub cluster: ClusterConfig,
     /// The consistency of reads: strict or bounded.
-    pub reads: Reads,
+    pub read_consistency: ReadConsistency,
     /// The trusted proxies in front of the node.
     pub proxies: ProxyOptions,
     /// The certificate chain and private key files. `None` for plain HTTP.
     pub tls: Option<(PathBuf, PathBuf)>,
     /// The CAs of gRPC callers, and the accounts that each CA may authenticate.
-    pub client_authorities: Vec<ClientAuthority>,
+    pub client_cas: Vec<ClientCaConfig>,
     /// The admin listener for remote operators, if there is one.
     pub admin: Option<AdminConfig>,
     /// The seals that the node opens automatically; empty if operators must unseal it.
@@ -87,23 +87,23 @@ pub struct Config {
     /// The schedule of backups.
     pub backups: Option<BackupConfig>,
     /// The file of the audit trail.
-    pub audit: PathBuf,
+    pub audit_file: PathBuf,
     /// The interval at which the last use of keys is written to the replicated state.
-    pub use_interval: Duration,
+    pub usage_report_interval: Duration,
     /// The time within which deleted key material is erased from the disk.
     pub erase_within: Duration,
     /// The free disk space in bytes below which writes are rejected. `None` for the default.
-    pub min_free: Option<u64>,
+    pub min_free_bytes: Option<u64>,
     /// Resource quotas and request quotas.
     pub quotas: Quotas,
     /// OIDC issuers with a configured source of keys.
-    pub issuers: Vec<IssuerConfig>,
+    pub oidc_issuers: Vec<IssuerConfig>,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
     /// Optional security checks, which earlier releases did not have.
-    pub security: Security,
+    pub security: SecuritySettings,
     /// The collector of metrics and traces.
-    pub otlp: Option<Otlp>,
+    pub otlp: Option<OtlpSettings>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: ExternalConfig,
 }
@@ -111,12 +111,12 @@ pub struct Config {
 /// The settings of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupConfig {
-    pub folder: PathBuf,
-    pub every: Duration,
+    pub dir: PathBuf,
+    pub interval: Duration,
     /// The number of backups to keep.
     pub keep: usize,
     /// The destinations of copies.
-    pub copies: Vec<CopyDestination>,
+    pub copy_destinations: Vec<CopyDestination>,
 }
 
 /// The settings of the admin listener for remote operators.
@@ -137,13 +137,13 @@ pub struct ClusterConfig {
     /// The hosts and ports to contact to find the cluster's members.
     pub seeds: Vec<String>,
     /// The file with the join secret.
-    pub join_secret: Option<PathBuf>,
+    pub join_secret_file: Option<PathBuf>,
     /// The number of new nodes to wait for before a cluster is bootstrapped automatically.
-    pub expect: Option<usize>,
+    pub bootstrap_expect: Option<usize>,
     /// Whether to join as a learner, which does not vote.
     pub learner: bool,
     /// Whether operators may unseal other members with tokens that this node issues.
-    pub unseal_members: bool,
+    pub may_unseal_members: bool,
 }
 
 impl Config {
@@ -157,7 +157,7 @@ impl Config {
     /// Returns warnings about likely mistakes that do not prevent the node from starting.
     pub fn warnings(&self) -> Vec<String> {
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-        let mut warnings: Vec<_> = misspelt_variables(KEYS, names)
+        let mut warnings: Vec<_> = misspelt_variables(SETTINGS, names)
             .into_iter()
             .map(|(name, known)| format!("{name} is not a setting; did you mean {known}?"))
             .collect();
@@ -167,7 +167,7 @@ impl Config {
                 warnings.push(format!("{seed:?} is not HOST:PORT, such as kms-0.example:9471"));
             }
         }
-        let everywhere = self.peers.is_some_and(|address| address.ip().is_unspecified());
+        let everywhere = self.member_addr.is_some_and(|address| address.ip().is_unspecified());
         if everywhere && self.cluster.advertise.is_none() {
             warnings.push(
                 "set cluster.advertise to the host and port at which other members reach this node"
@@ -186,46 +186,58 @@ impl Config {
     }
 
     fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let read = Reader::new(text, KEYS, LISTS, variable)?;
+        let read = Reader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
         let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let tls = certificate_and_key(&read, "tls")?;
+        let tls = read_certificate_and_key_paths(&read, "tls")?;
         let clients = read.address("listen", "clients")?.unwrap_or_else(|| loopback(9470));
         refuse_plain_http(clients, tls.is_some(), read.flag("listen", "allow_plain_http")?)?;
-        let client_authorities = client_ca::authorities(&read)?;
+        let client_authorities = client_ca::read_client_cas(&read)?;
         if tls.is_none() && !client_authorities.is_empty() {
             bail!("client_ca requires [tls]: client certificates are sent over TLS");
         }
         Ok(Self {
-            region: read.required("", "region")?.parse()?,
-            data_dir: expand_home(&read.required("", "data_dir")?)?,
+            region: read.required_text("", "region")?.parse()?,
+            data_dir: expand_home(&read.required_text("", "data_dir")?)?,
             name: read.text("", "name")?.map_or_else(host_name, Ok)?,
             shutdown_grace: read
-                .parsed("", "shutdown_grace", duration)?
+                .parse_with("", "shutdown_grace", parse_duration)?
                 .unwrap_or(DEFAULT_SHUTDOWN_GRACE),
-            clients,
-            operations: read.address("listen", "operations")?.unwrap_or_else(|| loopback(9472)),
-            peers: read.address("listen", "peers")?,
-            regions: read.address("listen", "regions")?,
+            client_addr: clients,
+            monitoring_addr: read
+                .address("listen", "operations")?
+                .unwrap_or_else(|| loopback(9472)),
+            member_addr: read.address("listen", "peers")?,
+            region_addr: read.address("listen", "regions")?,
             cluster: read_cluster(&read)?,
-            reads: read_consistency(&read)?,
-            proxies: proxies::proxies(&read)?,
+            read_consistency: read_consistency(&read)?,
+            proxies: proxies::read_proxies(&read)?,
             admin: read_admin(&read, tls.as_ref())?,
             tls,
-            client_authorities,
-            seals: seals::seals(&read)?,
+            client_cas: client_authorities,
+            seals: seals::read_seals(&read)?,
             backups: read_backups(&read)?,
-            audit: expand_home(&read.required("audit", "path")?)?,
-            use_interval: keys_duration(&read, "use_interval", 1, DEFAULT_USE_INTERVAL)?,
-            erase_within: keys_duration(&read, "erase_within", 4, DEFAULT_ERASE_WITHIN)?,
-            min_free: read.parsed("storage", "min_free", size)?,
-            quotas: quotas::quotas(&read)?,
-            issuers: oidc::issuers(&read)?,
-            jwks_account: read.parsed("jwks", "account", |id| Ok(id.parse()?))?,
-            security: Security {
+            audit_file: expand_home(&read.required_text("audit", "path")?)?,
+            usage_report_interval: read_keys_section_duration(
+                &read,
+                "use_interval",
+                1,
+                DEFAULT_USAGE_REPORT_INTERVAL,
+            )?,
+            erase_within: read_keys_section_duration(
+                &read,
+                "erase_within",
+                4,
+                DEFAULT_ERASE_WITHIN,
+            )?,
+            min_free_bytes: read.parse_with("storage", "min_free", parse_size)?,
+            quotas: quotas::read_quotas(&read)?,
+            oidc_issuers: oidc::read_issuers(&read)?,
+            jwks_account: read.parse_with("jwks", "account", |id| Ok(id.parse()?))?,
+            security: SecuritySettings {
                 require_token_proof: read.flag("security", "require_token_proof")?,
                 require_publish_permission: read.flag("security", "require_publish_permission")?,
             },
-            otlp: otlp::otlp(&read)?,
+            otlp: otlp::read_otlp(&read)?,
             external: ExternalConfig::read(&read)?,
         })
     }
@@ -237,7 +249,8 @@ pub fn path_exists(path: &str) -> bool {
 }
 
 fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
-    let every = read.parsed("backup", "every", duration)?.unwrap_or(DEFAULT_BACKUP_INTERVAL);
+    let every =
+        read.parse_with("backup", "every", parse_duration)?.unwrap_or(DEFAULT_BACKUP_INTERVAL);
     let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_BACKUPS_KEPT);
     if every.is_zero() || keep == 0 {
         bail!("backup.every and backup.keep must be greater than zero");
@@ -245,7 +258,7 @@ fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
     let folder = read.path("backup", "folder")?;
     let (region, endpoint) =
         (read.text("backup", "s3_region")?, read.text("backup", "s3_endpoint")?);
-    if let Some(url) = endpoint.as_ref().filter(|url| secure_url(url).is_none()) {
+    if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
         bail!("backup.s3_endpoint = {url:?} must use https, or http on the loopback address");
     }
     let place = |text: String| {
@@ -268,19 +281,24 @@ fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
     if folder.is_none() && !copies.is_empty() {
         bail!("backup.copy_to needs backup.folder, where the backups are created and tested");
     }
-    Ok(folder.map(|folder| BackupConfig { folder, every, keep, copies }))
+    Ok(folder.map(|folder| BackupConfig {
+        dir: folder,
+        interval: every,
+        keep,
+        copy_destinations: copies,
+    }))
 }
 
 fn read_cluster(read: &Reader) -> Result<ClusterConfig> {
     let cluster = ClusterConfig {
         advertise: read.text("cluster", "advertise")?,
         seeds: read.string_list("cluster", "seeds")?,
-        join_secret: read.path("cluster", "join_secret")?,
-        expect: read.number("cluster", "expect")?,
+        join_secret_file: read.path("cluster", "join_secret")?,
+        bootstrap_expect: read.number("cluster", "expect")?,
         learner: read.flag("cluster", "learner")?,
-        unseal_members: read.flag("cluster", "unseal_members")?,
+        may_unseal_members: read.flag("cluster", "unseal_members")?,
     };
-    if cluster.expect.is_some() && cluster.join_secret.is_none() {
+    if cluster.bootstrap_expect.is_some() && cluster.join_secret_file.is_none() {
         bail!(
             "cluster.expect requires cluster.join_secret, by which new nodes authenticate each \
             other"
@@ -289,19 +307,26 @@ fn read_cluster(read: &Reader) -> Result<ClusterConfig> {
     Ok(cluster)
 }
 
-fn read_consistency(read: &Reader) -> Result<Reads> {
-    let bound = read.parsed("reads", "bound", duration)?;
+fn read_consistency(read: &Reader) -> Result<ReadConsistency> {
+    let bound = read.parse_with("reads", "bound", parse_duration)?;
     match read.text("reads", "mode")?.as_deref() {
-        None | Some("strict") if bound.is_none() => Ok(Reads::Strict),
+        None | Some("strict") if bound.is_none() => Ok(ReadConsistency::Strict),
         None | Some("strict") => bail!("reads.bound requires reads.mode = \"bounded\""),
-        Some("bounded") => Ok(Reads::Bounded(bound.unwrap_or(DEFAULT_READ_BOUND))),
+        Some("bounded") => {
+            Ok(ReadConsistency::Bounded(bound.unwrap_or(DEFAULT_READ_STALENESS_BOUND)))
+        }
         Some(other) => bail!("invalid reads.mode {other:?}: must be strict or bounded"),
     }
 }
 
 /// Reads a duration in `[keys]`, which must be between `least` seconds and one day.
-fn keys_duration(read: &Reader, name: &str, least: u64, default: Duration) -> Result<Duration> {
-    let given = read.parsed("keys", name, duration)?.unwrap_or(default);
+fn read_keys_section_duration(
+    read: &Reader,
+    name: &str,
+    least: u64,
+    default: Duration,
+) -> Result<Duration> {
+    let given = read.parse_with("keys", name, parse_duration)?.unwrap_or(default);
     if !(Duration::from_secs(least)..=Duration::from_secs(24 * 3600)).contains(&given) {
         bail!("keys.{name} must be between {least}s and 24h");
     }
@@ -309,7 +334,10 @@ fn keys_duration(read: &Reader, name: &str, least: u64, default: Duration) -> Re
 }
 
 /// Reads the paths of a certificate chain and its private key.
-fn certificate_and_key(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
+fn read_certificate_and_key_paths(
+    read: &Reader,
+    section: &str,
+) -> Result<Option<(PathBuf, PathBuf)>> {
     match (read.path(section, "certificate")?, read.path(section, "key")?) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
@@ -318,7 +346,8 @@ fn certificate_and_key(read: &Reader, section: &str) -> Result<Option<(PathBuf, 
 }
 
 fn read_admin(read: &Reader, tls: Option<&(PathBuf, PathBuf)>) -> Result<Option<AdminConfig>> {
-    let (client_ca, own) = (read.path("admin", "client_ca")?, certificate_and_key(read, "admin")?);
+    let (client_ca, own) =
+        (read.path("admin", "client_ca")?, read_certificate_and_key_paths(read, "admin")?);
     let Some(listen) = read.address("admin", "listen")? else {
         if client_ca.is_some() || own.is_some() {
             bail!("[admin] requires admin.listen, such as listen = \"0.0.0.0:9473\"");

@@ -21,8 +21,8 @@ const KUBERNETES_JWKS_URL: &str = "https://kubernetes.default.svc/openid/v1/jwks
 const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Reads the issuers and rejects duplicates.
-pub fn issuers(read: &Reader) -> Result<Vec<IssuerConfig>> {
-    let issuers = read.list(ISSUER_LIST).map(issuer).collect::<Result<Vec<_>>>()?;
+pub fn read_issuers(read: &Reader) -> Result<Vec<IssuerConfig>> {
+    let issuers = read.tables(ISSUER_LIST).map(read_issuer).collect::<Result<Vec<_>>>()?;
     for (at, one) in issuers.iter().enumerate() {
         if issuers[..at].iter().any(|other| other.issuer == one.issuer) {
             bail!("{ISSUER_LIST}.url = {:?} is set twice", one.issuer.url());
@@ -31,7 +31,7 @@ pub fn issuers(read: &Reader) -> Result<Vec<IssuerConfig>> {
     Ok(issuers)
 }
 
-fn issuer(table: &Table) -> Result<IssuerConfig> {
+fn read_issuer(table: &Table) -> Result<IssuerConfig> {
     let text = |name: &str| match table.get(name) {
         None => Ok(None),
         Some(value) => {

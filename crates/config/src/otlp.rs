@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use http::Uri;
-use keystead_oidc::secure_url;
-use keystead_telemetry::Otlp;
+use keystead_oidc::parse_secure_url;
+use keystead_telemetry::OtlpSettings;
 
-use super::read::{Reader, duration};
+use super::read::{Reader, parse_duration};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
 const DEFAULT_TRACE_ONE_IN: usize = 100;
 
 /// Reads `[otlp]`. Returns `None` if it has no endpoint.
-pub fn otlp(read: &Reader) -> Result<Option<Otlp>> {
+pub fn read_otlp(read: &Reader) -> Result<Option<OtlpSettings>> {
     let (ca_file, headers_file) =
         (read.path("otlp", "ca_file")?, read.path("otlp", "headers_file")?);
-    let interval = read.parsed("otlp", "interval", duration)?.unwrap_or(DEFAULT_INTERVAL);
+    let interval = read.parse_with("otlp", "interval", parse_duration)?.unwrap_or(DEFAULT_INTERVAL);
     ensure!((1..=3600).contains(&interval.as_secs()), "otlp.interval must be between 1s and 1h");
     let trace_one_in = read.number("otlp", "trace_one_in")?.unwrap_or(DEFAULT_TRACE_ONE_IN);
     let Some(endpoint) = read.text("otlp", "endpoint")? else { return Ok(None) };
@@ -31,10 +31,10 @@ pub fn otlp(read: &Reader) -> Result<Option<Otlp>> {
         "otlp.endpoint = {endpoint:?} is not a URL such as http://collector:4318"
     );
     ensure!(
-        headers_file.is_none() || secure_url(endpoint).is_some(),
+        headers_file.is_none() || parse_secure_url(endpoint).is_some(),
         "otlp.headers_file requires an otlp.endpoint with https, or http on the loopback address"
     );
     // Also accept the URL for traces or for metrics alone, as other programs do.
     let endpoint = endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into();
-    Ok(Some(Otlp { endpoint, ca_file, headers_file, interval, trace_one_in }))
+    Ok(Some(OtlpSettings { endpoint, ca_file, headers_file, interval, trace_one_in }))
 }

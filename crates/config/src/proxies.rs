@@ -6,7 +6,7 @@ use keystead_net::proxies::ProxyOptions;
 use super::read::Reader;
 
 /// Reads the trusted proxies. By default there are none.
-pub fn proxies(read: &Reader) -> Result<ProxyOptions> {
+pub fn read_proxies(read: &Reader) -> Result<ProxyOptions> {
     let trusted = read.string_list("proxies", "trusted")?;
     let trusted = trusted.iter().map(|text| {
         text.parse().with_context(|| {
@@ -14,17 +14,17 @@ pub fn proxies(read: &Reader) -> Result<ProxyOptions> {
         })
     });
     let options = ProxyOptions {
-        trusted: trusted.collect::<Result<_>>()?,
-        protocol: read.flag("proxies", "protocol")?,
-        forwarded: read.flag("proxies", "forwarded")?,
+        trusted_networks: trusted.collect::<Result<_>>()?,
+        proxy_protocol: read.flag("proxies", "protocol")?,
+        forwarded_headers: read.flag("proxies", "forwarded")?,
     };
-    let forwards_address = options.protocol || options.forwarded;
+    let forwards_address = options.proxy_protocol || options.forwarded_headers;
     ensure!(
-        forwards_address || options.trusted.is_empty(),
+        forwards_address || options.trusted_networks.is_empty(),
         "proxies.trusted requires proxies.protocol = true or proxies.forwarded = true"
     );
     ensure!(
-        !forwards_address || !options.trusted.is_empty(),
+        !forwards_address || !options.trusted_networks.is_empty(),
         "[proxies] requires proxies.trusted, such as [\"10.0.0.0/8\"]: other clients are not \
         believed"
     );
@@ -47,7 +47,10 @@ mod tests {
         assert_eq!(parse("").unwrap(), ProxyOptions::default());
         let some = "[proxies]\ntrusted = [\"10.0.0.0/8\", \"2001:db8::1\"]";
         let proxies = parse(&format!("{some}\nprotocol = true")).unwrap();
-        assert_eq!((proxies.trusted.len(), proxies.protocol, proxies.forwarded), (2, true, false));
+        assert_eq!(
+            (proxies.trusted_networks.len(), proxies.proxy_protocol, proxies.forwarded_headers),
+            (2, true, false)
+        );
         for (bad, told) in [
             (some, "proxies.forwarded = true"),
             ("[proxies]\nforwarded = true", "requires proxies.trusted"),

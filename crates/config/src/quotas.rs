@@ -15,7 +15,7 @@ use super::read::Reader;
 const MAX_KEYS: usize = 1_000_000;
 
 /// Reads the quotas. Resource quotas default to those of AWS, request quotas to generous rates.
-pub fn quotas(read: &Reader) -> Result<Quotas> {
+pub fn read_quotas(read: &Reader) -> Result<Quotas> {
     let aws = ResourceQuotas::default();
     let quota = |name, unless_set, most| {
         let quota = read.number("quotas", name)?.unwrap_or(unless_set);
@@ -31,13 +31,13 @@ pub fn quotas(read: &Reader) -> Result<Quotas> {
             tags_per_key: at_most("tags_per_key", aws.tags_per_key)?,
         },
         max_policy_bytes: at_most("policy_size", MAX_KEY_POLICY_BYTES)?,
-        requests: request_quotas(read)?,
+        requests: read_request_quotas(read)?,
     })
 }
 
-fn request_quotas(read: &Reader) -> Result<RequestQuotas> {
+fn read_request_quotas(read: &Reader) -> Result<RequestQuotas> {
     let (named, unnamed): (Vec<_>, Vec<_>) =
-        read.list("request_quota").partition(|table| table.contains_key("account"));
+        read.tables("request_quota").partition(|table| table.contains_key("account"));
     ensure!(
         unnamed.len() <= 1,
         "request_quota: only one table may omit the account; it applies to all other accounts"
@@ -70,7 +70,7 @@ fn parse_rates(table: &Table, mut rates: Rates) -> Result<Rates> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Config, LISTS};
+    use super::super::{Config, TABLE_ARRAY_SETTINGS};
     use super::*;
 
     fn parse(more: &str) -> Result<Quotas> {
@@ -100,7 +100,7 @@ mod tests {
         let text = "[[request_quota]]\nrsa = 7\nsymmetric = 9\n[[request_quota]]\n\
                     account = \"111122223333\"\nrsa = 5\n";
         let requests = parse(text).unwrap().requests;
-        let of = |account: &str| *requests.of(account.parse().unwrap());
+        let of = |account: &str| *requests.rates_of(account.parse().unwrap());
         assert_eq!(of("111122223333").get(Class::Rsa), 5);
         assert_eq!(of("111122223333").get(Class::Symmetric), 9);
         assert_eq!(of("444455556666").get(Class::Rsa), 7);
@@ -121,7 +121,7 @@ mod tests {
             let known = |(list, name, _): &(&str, &str, &str)| {
                 (*list, *name) == ("request_quota", class.name())
             };
-            assert!(LISTS.iter().any(known), "{}", class.name());
+            assert!(TABLE_ARRAY_SETTINGS.iter().any(known), "{}", class.name());
         }
     }
 }

@@ -25,7 +25,7 @@ const MIN_PASTED_SECRET_LEN: usize = 16;
 const MAX_EXTENSION_LEN: usize = 8;
 
 /// A setting's section, name and description.
-pub type Key = (&'static str, &'static str, &'static str);
+pub type Setting = (&'static str, &'static str, &'static str);
 
 /// A configuration that contains no unknown settings.
 pub struct Reader(Table);
@@ -35,12 +35,12 @@ impl Reader {
     /// arrays of tables, which environment variables cannot set.
     pub fn new(
         text: &str,
-        keys: &[Key],
-        lists: &[Key],
+        keys: &[Setting],
+        lists: &[Setting],
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self> {
         let mut table = parse_toml(text)?;
-        refuse_unknown(&table, keys, lists)?;
+        reject_unknown_settings(&table, keys, lists)?;
         apply_env_overrides(&mut table, keys, variable);
         table.iter().try_for_each(|(name, value)| check_pasted_secrets(name, value))?;
         Ok(Self(table))
@@ -60,7 +60,7 @@ impl Reader {
         }
     }
 
-    pub fn required(&self, section: &str, name: &str) -> Result<String> {
+    pub fn required_text(&self, section: &str, name: &str) -> Result<String> {
         self.text(section, name)?
             .with_context(|| format!("{} is missing", full_name(section, name)))
     }
@@ -71,7 +71,7 @@ impl Reader {
     }
 
     /// Parses an optional string with `read`.
-    pub fn parsed<T>(
+    pub fn parse_with<T>(
         &self,
         section: &str,
         name: &str,
@@ -84,7 +84,7 @@ impl Reader {
 
     /// Returns an optional socket address.
     pub fn address(&self, section: &str, name: &str) -> Result<Option<SocketAddr>> {
-        self.parsed(section, name, |text| {
+        self.parse_with(section, name, |text| {
             text.parse().context("expected an address such as 127.0.0.1:9470")
         })
     }
@@ -119,7 +119,7 @@ impl Reader {
     }
 
     /// Returns the tables of an array of tables. `name` may include a section: `section.list`.
-    pub fn list(&self, name: &str) -> impl Iterator<Item = &Table> {
+    pub fn tables(&self, name: &str) -> impl Iterator<Item = &Table> {
         let (section, name) = name.split_once('.').unwrap_or(("", name));
         let list = self.get(section, name).and_then(Value::as_array);
         list.into_iter().flatten().filter_map(Value::as_table)
@@ -152,7 +152,7 @@ fn check_pasted_secrets(setting: &str, value: &Value) -> Result<()> {
         }
         Value::String(text) => {
             if looks_secret(setting, text) {
-                redact::hide(text);
+                redact::register_secret(text);
             }
             Ok(())
         }
@@ -178,7 +178,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
 
 /// Whether `text` is a path that exists, or that lies below an existing directory.
 pub fn is_plausible_path(text: &str) -> bool {
-    expand_home(text).is_ok_and(|path| redact::is_in_directory(&path))
+    expand_home(text).is_ok_and(|path| redact::is_in_existing_dir(&path))
 }
 
 /// Converts a string to a path, and expands `~/` to the home directory.
@@ -202,7 +202,7 @@ pub fn env_var(name: &str) -> Option<String> {
 
 /// Returns the environment variables that look misspelt, each with the correct name.
 pub fn misspelt_variables(
-    keys: &[Key],
+    keys: &[Setting],
     names: impl Iterator<Item = String>,
 ) -> Vec<(String, String)> {
     let known: Vec<_> =
@@ -237,14 +237,14 @@ pub fn full_name(section: &str, name: &str) -> String {
     if section.is_empty() { name.to_owned() } else { format!("{section}.{name}") }
 }
 
-fn refuse_unknown(table: &Table, keys: &[Key], lists: &[Key]) -> Result<()> {
+fn reject_unknown_settings(table: &Table, keys: &[Setting], lists: &[Setting]) -> Result<()> {
     let known: Vec<String> =
         keys.iter().chain(lists).map(|(section, name, _)| full_name(section, name)).collect();
     check_section("", table, lists, &known)
 }
 
 /// Checks the names in a section. `section` is empty at the top level.
-fn check_section(section: &str, table: &Table, lists: &[Key], known: &[String]) -> Result<()> {
+fn check_section(section: &str, table: &Table, lists: &[Setting], known: &[String]) -> Result<()> {
     for (name, value) in table {
         let path = full_name(section, name);
         if !value.is_array() && lists.iter().any(|(list, ..)| **list == *path) {
@@ -276,7 +276,7 @@ fn check_name(name: &str, known: &[String]) -> Result<()> {
 /// Overrides settings with the values of their environment variables.
 pub fn apply_env_overrides(
     table: &mut Table,
-    keys: &[Key],
+    keys: &[Setting],
     value: impl Fn(&str) -> Option<String>,
 ) {
     for (section, name, _) in keys {
@@ -310,13 +310,13 @@ fn edit_distance(a: &str, b: &str) -> usize {
 }
 
 /// Parses a duration with a unit.
-pub fn duration(text: &str) -> Result<Duration> {
+pub fn parse_duration(text: &str) -> Result<Duration> {
     let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
     parse_with_unit(text, &units).map(Duration::from_millis)
 }
 
 /// Parses a size with a unit, and returns bytes.
-pub fn size(text: &str) -> Result<u64> {
+pub fn parse_size(text: &str) -> Result<u64> {
     let units = [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40), ("B", 1)];
     parse_with_unit(text, &units)
 }
@@ -338,9 +338,9 @@ mod tests {
 
     #[test]
     fn durations_need_a_whole_number_and_a_unit() {
-        assert_eq!(duration("250ms").unwrap(), Duration::from_millis(250));
+        assert_eq!(parse_duration("250ms").unwrap(), Duration::from_millis(250));
         for text in ["10", "s", "1.5s", "-1s", "99999999999999999999h", "5 fortnights"] {
-            assert!(duration(text).is_err(), "{text}");
+            assert!(parse_duration(text).is_err(), "{text}");
         }
     }
 }

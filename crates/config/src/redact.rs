@@ -33,13 +33,13 @@ pub fn looks_like_key(text: &str) -> bool {
         run.len() >= MIN_KEY_LEN && classes.iter().all(|class| run.as_bytes().iter().any(class))
     };
     let is_name =
-        || text.contains("://") || text.starts_with("arn:") || is_in_directory(Path::new(text));
+        || text.contains("://") || text.starts_with("arn:") || is_in_existing_dir(Path::new(text));
     text.split(|letter| !is_base64(letter)).any(is_key) && !is_name()
 }
 
 /// Whether a path exists or is below a directory that does. Base64 may begin with a slash, so the root
 /// directory does not count.
-pub fn is_in_directory(path: &Path) -> bool {
+pub fn is_in_existing_dir(path: &Path) -> bool {
     path.exists() || path.ancestors().any(|folder| folder.file_name().is_some() && folder.exists())
 }
 
@@ -48,7 +48,7 @@ fn is_base64(letter: char) -> bool {
 }
 
 /// Removes a value from all later errors and log lines.
-pub fn hide(value: &str) {
+pub fn register_secret(value: &str) {
     let mut hidden = HIDDEN_SECRETS.write().unwrap_or_else(PoisonError::into_inner);
     // Errors may quote a value plain or escaped, and a JSON log line escapes it once more.
     let escape = |text: &str| {
@@ -60,18 +60,18 @@ pub fn hide(value: &str) {
 }
 
 /// Registers the command line arguments that look like keys for redaction.
-pub fn hide_arguments() {
+pub fn register_secret_arguments() {
     for argument in std::env::args_os().skip(1).filter_map(|text| text.into_string().ok()) {
         let flag = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
         let value = flag.map_or(argument.as_str(), |(_, value)| value);
         if !has_pem(value) && looks_like_key(value) {
-            hide(value);
+            register_secret(value);
         }
     }
 }
 
 /// Removes PEM and the hidden values from a text. JSON stays valid.
-pub fn text(text: &str) -> String {
+pub fn redact_text(text: &str) -> String {
     let hidden = HIDDEN_SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
     let text = redact_spans(&text, PEM_BEGIN, pem_length);
@@ -111,11 +111,11 @@ fn prefix_length(text: &str, belongs: impl Fn(char) -> bool) -> usize {
 }
 
 /// Standard error with redaction. Each write must be one whole message.
-pub struct Stderr;
+pub struct RedactingStderr;
 
-impl Write for Stderr {
+impl Write for RedactingStderr {
     fn write(&mut self, message: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(text(&String::from_utf8_lossy(message)).as_bytes())?;
+        io::stderr().write_all(redact_text(&String::from_utf8_lossy(message)).as_bytes())?;
         Ok(message.len())
     }
 

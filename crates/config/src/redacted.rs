@@ -9,7 +9,7 @@ use toml::{Table, Value};
 use super::read::{
     SECRET_FILE_SETTINGS, apply_env_overrides, env_var, full_name, is_plausible_path, parse_toml,
 };
-use super::settings::{KEYS, LISTS};
+use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 use crate::redact::{self, REDACTED};
 
 /// Shorter values are not removed from messages, because they would match too much other text.
@@ -28,7 +28,7 @@ impl RedactedConfig {
         let read = || format!("read configuration {}", path.display());
         let text = std::fs::read_to_string(path).with_context(read)?;
         let (mut settings, mut secrets) = (parse_toml(&text).with_context(read)?, Vec::new());
-        apply_env_overrides(&mut settings, KEYS, env_var);
+        apply_env_overrides(&mut settings, SETTINGS, env_var);
         settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut secrets));
         // Errors may quote a value plain or escaped, or only one line or list item of it.
         let parts = secrets.iter().flat_map(|value| value.split(['\n', ',']).map(str::trim));
@@ -39,7 +39,9 @@ impl RedactedConfig {
 
     /// Removes PEM and the redacted values from a text, such as an error message.
     pub fn scrub(&self, text: &str) -> String {
-        self.secrets.iter().fold(redact::text(text), |text, value| text.replace(value, REDACTED))
+        self.secrets
+            .iter()
+            .fold(redact::redact_text(text), |text, value| text.replace(value, REDACTED))
     }
 }
 
@@ -62,8 +64,10 @@ fn redact(setting: &str, value: &mut Value, secrets: &mut Vec<String>) {
 }
 
 fn may_be_secret(setting: &str, value: &str) -> bool {
-    let is_known =
-        KEYS.iter().chain(LISTS).any(|(section, name, _)| full_name(section, name) == setting);
+    let is_known = SETTINGS
+        .iter()
+        .chain(TABLE_ARRAY_SETTINGS)
+        .any(|(section, name, _)| full_name(section, name) == setting);
     // A URL may have a password before `@` or a token after `?`.
     !is_known
         || value.contains(['@', '?'])

@@ -5,39 +5,39 @@ use std::path::PathBuf;
 use anyhow::{Result, anyhow, ensure};
 use keystead_hsm::Pkcs11Key;
 use keystead_lifecycle::seals::{AutomaticSeals, KmsKey};
-use keystead_oidc::secure_url;
+use keystead_oidc::parse_secure_url;
 
 use super::read::Reader;
 
 /// Reads all configured seals. Empty entries in `seal.path` are ignored.
-pub fn seals(read: &Reader) -> Result<AutomaticSeals> {
+pub fn read_seals(read: &Reader) -> Result<AutomaticSeals> {
     let files = read.string_list("seal", "path")?.into_iter().filter(|path| !path.is_empty());
     let files = files.map(PathBuf::from).collect();
-    Ok(AutomaticSeals { files, pkcs11: pkcs11(read)?, kms: kms(read)? })
+    Ok(AutomaticSeals { files, pkcs11: read_pkcs11_key(read)?, kms: read_kms_key(read)? })
 }
 
-fn pkcs11(read: &Reader) -> Result<Option<Pkcs11Key>> {
+fn read_pkcs11_key(read: &Reader) -> Result<Option<Pkcs11Key>> {
     let Some(module) = read.path("seal", "pkcs11_module")? else { return Ok(None) };
     Ok(Some(Pkcs11Key {
         module,
-        token: read.required("seal", "pkcs11_token")?,
-        key: read.required("seal", "pkcs11_key")?,
-        pin_file: read.required("seal", "pkcs11_pin_file")?.into(),
+        token_label: read.required_text("seal", "pkcs11_token")?,
+        key_label: read.required_text("seal", "pkcs11_key")?,
+        pin_file: read.required_text("seal", "pkcs11_pin_file")?.into(),
     }))
 }
 
-fn kms(read: &Reader) -> Result<Option<KmsKey>> {
+fn read_kms_key(read: &Reader) -> Result<Option<KmsKey>> {
     let Some(key) = read.text("seal", "kms_key")? else { return Ok(None) };
     ensure!(
         !key.contains("alias/"),
         "seal.kms_key = {key:?} is an alias, which may point to another key later: use the key's \
         id or ARN"
     );
-    let region = read.required("seal", "kms_region")?;
+    let region = read.required_text("seal", "kms_region")?;
     let endpoint = read.text("seal", "kms_endpoint")?;
     if let Some(url) = &endpoint {
         ensure!(
-            secure_url(url).is_some(),
+            parse_secure_url(url).is_some(),
             "seal.kms_endpoint = {url:?} must use https, or http on the loopback address"
         );
     }

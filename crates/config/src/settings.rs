@@ -1,9 +1,9 @@
 //! The names and descriptions of all settings.
 
-use super::read::Key;
+use super::read::Setting;
 
 /// All settings: section, name, description. `scripts/reference` generates the manual from them.
-pub const KEYS: &[Key] = &[
+pub const SETTINGS: &[Setting] = &[
     ("", "region", "Region that this node serves; required"),
     ("", "data_dir", "data directory; required"),
     ("", "name", "name of this node; default: the host name"),
@@ -109,7 +109,7 @@ pub const KEYS: &[Key] = &[
 ];
 
 /// The settings in arrays of tables, which environment variables cannot set.
-pub const LISTS: &[Key] = &[
+pub const TABLE_ARRAY_SETTINGS: &[Setting] = &[
     ("client_ca", "file", "PEM file with a CA of gRPC callers' certificates; required"),
     ("client_ca", "accounts", "accounts of these callers; required"),
     ("client_ca", "spiffe", "SPIFFE ids and the role of each"),

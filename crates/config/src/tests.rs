@@ -2,7 +2,7 @@ use keystead_oidc::KeySource;
 
 use super::*;
 
-const MINIMAL: &str = r#"
+const MINIMAL_CONFIG: &str = r#"
         region = "eu-central-1"
         data_dir = "/var/lib/keystead"
         [seal]
@@ -17,14 +17,14 @@ fn parse(text: &str) -> Result<Config> {
 
 #[test]
 fn minimal_config_listens_on_loopback() {
-    let config = parse(MINIMAL).unwrap();
-    assert!(config.clients.ip().is_loopback());
+    let config = parse(MINIMAL_CONFIG).unwrap();
+    assert!(config.client_addr.ip().is_loopback());
     assert_eq!(config.shutdown_grace, Duration::from_secs(10));
 }
 
 #[test]
 fn plain_http_on_non_loopback_address_needs_allow_plain_http() {
-    let open = format!("{MINIMAL}\n[listen]\nclients = \"0.0.0.0:9470\"");
+    let open = format!("{MINIMAL_CONFIG}\n[listen]\nclients = \"0.0.0.0:9470\"");
     let error = format!("{:#}", parse(&open).unwrap_err());
     assert!(error.contains("listen.allow_plain_http = true"), "{error}");
     assert!(parse(&format!("{open}\nallow_plain_http = true")).is_ok());
@@ -34,53 +34,53 @@ fn plain_http_on_non_loopback_address_needs_allow_plain_http() {
 
 #[test]
 fn unknown_setting_error_suggests_the_nearest_name() {
-    let error = parse(&format!("{MINIMAL}\n[tls]\ncertifcate = \"c\"")).unwrap_err();
+    let error = parse(&format!("{MINIMAL_CONFIG}\n[tls]\ncertifcate = \"c\"")).unwrap_err();
     assert!(format!("{error:#}").contains("\"tls.certificate\""), "{error:#}");
 }
 
 #[test]
 fn environment_variables_override_the_file() {
     let variable = |name: &str| (name == "KEYSTEAD_STORAGE_MIN_FREE").then(|| "5GiB".into());
-    let config = Config::parse(MINIMAL, variable).unwrap();
-    assert_eq!(config.min_free, Some(5 << 30));
+    let config = Config::parse(MINIMAL_CONFIG, variable).unwrap();
+    assert_eq!(config.min_free_bytes, Some(5 << 30));
 }
 
 #[test]
 fn cluster_seeds_are_parsed_and_expect_requires_a_join_secret() {
     let text = format!(
-        "{MINIMAL}\n[cluster]\nseeds = [\"a:1\", \"b:2\"]\njoin_secret = \"s\"\nexpect = 3"
+        "{MINIMAL_CONFIG}\n[cluster]\nseeds = [\"a:1\", \"b:2\"]\njoin_secret = \"s\"\nexpect = 3"
     );
     let config = parse(&text).unwrap();
     assert_eq!(config.cluster.seeds, ["a:1", "b:2"]);
-    assert_eq!(config.cluster.expect, Some(3));
+    assert_eq!(config.cluster.bootstrap_expect, Some(3));
     let variable = |name: &str| (name == "KEYSTEAD_CLUSTER_SEEDS").then(|| "c:3, d:4".into());
     assert_eq!(Config::parse(&text, variable).unwrap().cluster.seeds, ["c:3", "d:4"]);
-    assert!(parse(&format!("{MINIMAL}\n[cluster]\nexpect = 3")).is_err());
+    assert!(parse(&format!("{MINIMAL_CONFIG}\n[cluster]\nexpect = 3")).is_err());
 }
 
 #[test]
 fn client_ca_tables_are_parsed_and_require_tls() {
     let authority = "[[client_ca]]\nfile = \"a.pem\"\naccounts = [\"111122223333\"]";
-    assert!(parse(&format!("{MINIMAL}\n{authority}")).is_err());
+    assert!(parse(&format!("{MINIMAL_CONFIG}\n{authority}")).is_err());
     let tls = "[tls]\ncertificate = \"c\"\nkey = \"k\"";
-    let config = parse(&format!("{MINIMAL}\n{tls}\n{authority}")).unwrap();
-    assert_eq!(config.client_authorities[0].accounts[0].to_string(), "111122223333");
+    let config = parse(&format!("{MINIMAL_CONFIG}\n{tls}\n{authority}")).unwrap();
+    assert_eq!(config.client_cas[0].accounts[0].to_string(), "111122223333");
     let misspelt = authority.replace("accounts", "acounts");
-    let error = parse(&format!("{MINIMAL}\n{tls}\n{misspelt}")).unwrap_err();
+    let error = parse(&format!("{MINIMAL_CONFIG}\n{tls}\n{misspelt}")).unwrap_err();
     assert!(format!("{error:#}").contains("client_ca.accounts"), "{error:#}");
 }
 
 #[test]
 fn admin_listener_requires_a_client_ca_and_a_certificate() {
     let refused = |text: &str| format!("{:#}", parse(text).unwrap_err());
-    assert_eq!(parse(MINIMAL).unwrap().admin, None);
-    let open = format!("{MINIMAL}\n[admin]\nlisten = \"0.0.0.0:9473\"");
+    assert_eq!(parse(MINIMAL_CONFIG).unwrap().admin, None);
+    let open = format!("{MINIMAL_CONFIG}\n[admin]\nlisten = \"0.0.0.0:9473\"");
     assert!(refused(&open).contains("admin.listen requires admin.client_ca"));
     let trusting = format!("{open}\nclient_ca = \"ops.pem\"");
     assert!(refused(&trusting).contains("set admin.certificate and admin.key, or [tls]"));
     assert!(refused(&format!("{trusting}\nkey = \"k\"")).contains("or neither"));
     assert!(refused(&trusting.replace("listen =", "liston =")).contains("\"admin.listen\""));
-    let closed = format!("{MINIMAL}\n[admin]\nclient_ca = \"ops.pem\"");
+    let closed = format!("{MINIMAL_CONFIG}\n[admin]\nclient_ca = \"ops.pem\"");
     assert!(refused(&closed).contains("admin.listen"));
 
     let own = format!("{trusting}\ncertificate = \"c\"\nkey = \"k\"");
@@ -99,7 +99,10 @@ fn admin_listener_requires_a_client_ca_and_a_certificate() {
 #[test]
 fn kms_seal_accepts_a_key_id_and_rejects_an_alias() {
     let seal = |key: &str| {
-        parse(&MINIMAL.replace("[seal]", &format!("[seal]\nkms_key = {key:?}\nkms_region = \"r\"")))
+        parse(
+            &MINIMAL_CONFIG
+                .replace("[seal]", &format!("[seal]\nkms_key = {key:?}\nkms_region = \"r\"")),
+        )
     };
     assert!(seal("1234abcd-12ab-34cd-56ef-1234567890ab").is_ok());
     for alias in ["alias/seal", "arn:aws:kms:r:111122223333:alias/seal"] {
@@ -109,11 +112,12 @@ fn kms_seal_accepts_a_key_id_and_rejects_an_alias() {
 }
 
 #[test]
-fn use_interval_defaults_to_60s_and_is_range_checked() {
+fn keys_use_interval_defaults_to_60s_and_is_range_checked() {
     let interval = |text: &str| {
-        parse(&format!("{MINIMAL}\n[keys]\nuse_interval = \"{text}\"")).map(|c| c.use_interval)
+        parse(&format!("{MINIMAL_CONFIG}\n[keys]\nuse_interval = \"{text}\""))
+            .map(|c| c.usage_report_interval)
     };
-    assert_eq!(parse(MINIMAL).unwrap().use_interval, Duration::from_secs(60));
+    assert_eq!(parse(MINIMAL_CONFIG).unwrap().usage_report_interval, Duration::from_secs(60));
     assert_eq!(interval("1s").unwrap(), Duration::from_secs(1));
     for odd in ["999ms", "0s", "25h"] {
         assert!(interval(odd).is_err(), "{odd}");
@@ -123,9 +127,10 @@ fn use_interval_defaults_to_60s_and_is_range_checked() {
 #[test]
 fn erase_within_defaults_to_one_hour_and_is_range_checked() {
     let within = |text: &str| {
-        parse(&format!("{MINIMAL}\n[keys]\nerase_within = \"{text}\"")).map(|c| c.erase_within)
+        parse(&format!("{MINIMAL_CONFIG}\n[keys]\nerase_within = \"{text}\""))
+            .map(|c| c.erase_within)
     };
-    assert_eq!(parse(MINIMAL).unwrap().erase_within, Duration::from_secs(3600));
+    assert_eq!(parse(MINIMAL_CONFIG).unwrap().erase_within, Duration::from_secs(3600));
     assert_eq!(within("4s").unwrap(), Duration::from_secs(4));
     for odd in ["3s", "25h"] {
         assert!(within(odd).is_err(), "{odd}");
@@ -134,7 +139,7 @@ fn erase_within_defaults_to_one_hour_and_is_range_checked() {
 
 #[test]
 fn oidc_issuer_key_sources_are_parsed_and_validated() {
-    let issuers = |text: &str| parse(&format!("{MINIMAL}\n{text}")).map(|c| c.issuers);
+    let issuers = |text: &str| parse(&format!("{MINIMAL_CONFIG}\n{text}")).map(|c| c.oidc_issuers);
     let one = "[[oidc.issuer]]\nurl = \"https://idp.example.com/a\"";
     let found = issuers(&format!("{one}\n[[oidc.issuer]]\nurl = \"https://b\"")).unwrap();
     assert_eq!(
@@ -161,8 +166,11 @@ fn oidc_issuer_key_sources_are_parsed_and_validated() {
 
 #[test]
 fn read_mode_defaults_to_strict_and_can_be_bounded() {
-    assert_eq!(parse(MINIMAL).unwrap().reads, Reads::Strict);
-    let bounded = format!("{MINIMAL}\n[reads]\nmode = \"bounded\"\nbound = \"50ms\"");
-    assert_eq!(parse(&bounded).unwrap().reads, Reads::Bounded(Duration::from_millis(50)));
-    assert!(parse(&format!("{MINIMAL}\n[reads]\nmode = \"stale\"")).is_err());
+    assert_eq!(parse(MINIMAL_CONFIG).unwrap().read_consistency, ReadConsistency::Strict);
+    let bounded = format!("{MINIMAL_CONFIG}\n[reads]\nmode = \"bounded\"\nbound = \"50ms\"");
+    assert_eq!(
+        parse(&bounded).unwrap().read_consistency,
+        ReadConsistency::Bounded(Duration::from_millis(50))
+    );
+    assert!(parse(&format!("{MINIMAL_CONFIG}\n[reads]\nmode = \"stale\"")).is_err());
 }

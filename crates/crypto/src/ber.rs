@@ -40,10 +40,10 @@ pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         return None;
     }
     let octets = private_key.octets()?;
-    let private_key = encode_der(OCTET_STRING, &Element::parse_exact(&octets)?.der()?);
-    let mut contents = vec![version.der()?, algorithm.der()?, private_key];
+    let private_key = encode_der(OCTET_STRING, &Element::parse_exact(&octets)?.to_der()?);
+    let mut contents = vec![version.to_der()?, algorithm.to_der()?, private_key];
     for attribute in attributes {
-        contents.push(attribute.der()?);
+        contents.push(attribute.to_der()?);
     }
     Some(encode_der(SEQUENCE, &concat_parts(&contents)))
 }
@@ -117,7 +117,7 @@ impl<'a> Element<'a> {
     }
 
     /// Encodes the element in DER.
-    fn der(&self) -> Option<Zeroizing<Vec<u8>>> {
+    fn to_der(&self) -> Option<Zeroizing<Vec<u8>>> {
         let parts = match &self.contents {
             Contents::Bytes(bytes) => return Some(encode_der(self.tag, bytes)),
             Contents::Elements(parts) => parts,
@@ -126,7 +126,7 @@ impl<'a> Element<'a> {
             OCTET_STRING => Some(encode_der(OCTET_STRING, &self.octets()?)),
             BIT_STRING => Some(encode_der(BIT_STRING, &self.bits()?)),
             _ => {
-                let parts: Option<Vec<_>> = parts.iter().map(Self::der).collect();
+                let parts: Option<Vec<_>> = parts.iter().map(Self::to_der).collect();
                 Some(encode_der(self.tag, &concat_parts(&parts?)))
             }
         }

@@ -17,12 +17,12 @@
 use keystead_types::{KeyId, MaterialId};
 use zeroize::Zeroizing;
 
-use crate::committing;
+use crate::committing_aead;
 use crate::context::CanonicalContext;
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 use crate::material::KeyMaterial;
 
-pub use crate::spec::{MAX_PLAINTEXT_LEN, OVERHEAD};
+pub use crate::spec::{CIPHERTEXT_OVERHEAD, MAX_PLAINTEXT_LEN};
 
 const LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
@@ -31,7 +31,7 @@ const SUITE: u8 = 0x01;
 pub(crate) const DOUBLE_ENCRYPTION_SUITE: u8 = 0x02;
 const MULTI_REGION_FLAG: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
-const _: () = assert!(OVERHEAD == HEADER_LEN + committing::OVERHEAD);
+const _: () = assert!(CIPHERTEXT_OVERHEAD == HEADER_LEN + committing_aead::OVERHEAD);
 /// The minimum and maximum number of bytes that the outer layer of double encryption adds.
 const OUTER_LAYER_OVERHEAD: (usize, usize) = (78, 102);
 const ID_LEN: usize = 16;
@@ -62,20 +62,22 @@ impl<'a> ParsedBlob<'a> {
     /// Reads the header.
     ///
     /// # Errors
-    /// [`OpenError`] if `bytes` is not a ciphertext of version 1.
-    pub fn parse(bytes: &'a [u8]) -> Result<Self, OpenError> {
+    /// [`DecryptError`] if `bytes` is not a ciphertext of version 1.
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, DecryptError> {
         let (flags, ids, (least, most)) = match bytes {
             [VERSION, SUITE, flags @ (0 | MULTI_REGION_FLAG), 0, ids @ ..] => (flags, ids, (0, 0)),
             [VERSION, DOUBLE_ENCRYPTION_SUITE, flags @ 0, 0, ids @ ..] => {
                 (flags, ids, OUTER_LAYER_OVERHEAD)
             }
-            _ => return Err(OpenError),
+            _ => return Err(DecryptError),
         };
-        if !(OVERHEAD + least + 1..=OVERHEAD + most + MAX_PLAINTEXT_LEN).contains(&bytes.len()) {
-            return Err(OpenError);
+        if !(CIPHERTEXT_OVERHEAD + least + 1..=CIPHERTEXT_OVERHEAD + most + MAX_PLAINTEXT_LEN)
+            .contains(&bytes.len())
+        {
+            return Err(DecryptError);
         }
-        let (key_id, rest) = ids.split_first_chunk::<ID_LEN>().ok_or(OpenError)?;
-        let material_id_prefix = rest.first_chunk().ok_or(OpenError)?;
+        let (key_id, rest) = ids.split_first_chunk::<ID_LEN>().ok_or(DecryptError)?;
+        let material_id_prefix = rest.first_chunk().ok_or(DecryptError)?;
         let key_id = KeyId::new(*key_id, *flags == MULTI_REGION_FLAG);
         Ok(Self { bytes, key_id, material_id_prefix })
     }
@@ -92,9 +94,6 @@ impl<'a> ParsedBlob<'a> {
 }
 
 /// Encrypts `plaintext` under `material`, and writes `key_id` and `material_id` to the header.
-///
-/// # Errors
-/// [`EncryptError`].
 pub fn encrypt(
     material: &KeyMaterial,
     key_id: &KeyId,
@@ -105,9 +104,9 @@ pub fn encrypt(
     if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
         return Err(EncryptError::Length);
     }
-    let key = material.symmetric().ok_or(EncryptError::NotSymmetric)?;
+    let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
     let header = header(SUITE, key_id, material_id);
-    Ok(committing::seal(key.expose(), LABEL, &header, context.bytes(), plaintext)?)
+    Ok(committing_aead::encrypt(key.expose(), LABEL, &header, context.bytes(), plaintext)?)
 }
 
 pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8; HEADER_LEN] {
@@ -121,12 +120,12 @@ pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8
 /// Decrypts a ciphertext with the key material that its header names.
 ///
 /// # Errors
-/// [`OpenError`] for every failure: a wrong key, a wrong context or a changed bit.
+/// [`DecryptError`] for every failure: a wrong key, a wrong context or a changed bit.
 pub fn decrypt(
     material: &KeyMaterial,
     blob: &ParsedBlob<'_>,
     context: &CanonicalContext,
-) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-    let key = material.symmetric().ok_or(OpenError)?;
-    committing::open(key.expose(), LABEL, HEADER_LEN, context.bytes(), blob.bytes)
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+    let key = material.symmetric_key().ok_or(DecryptError)?;
+    committing_aead::decrypt(key.expose(), LABEL, HEADER_LEN, context.bytes(), blob.bytes)
 }

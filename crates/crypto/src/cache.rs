@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    fn generate() -> Result<KeyMaterial, crate::material::MaterialError> {
+    fn generate_material() -> Result<KeyMaterial, crate::material::MaterialError> {
         KeyMaterial::generate(KeySpec::SymmetricDefault)
     }
 
@@ -89,13 +89,13 @@ mod tests {
         let (key, material) = ids(1);
         assert_eq!(cache.get_or_insert_with(key, material, || Err(())).unwrap_err(), ());
         assert!(cache.is_empty());
-        let first = cache.get_or_insert_with(key, material, generate).unwrap();
+        let first = cache.get_or_insert_with(key, material, generate_material).unwrap();
         let second = cache.get_or_insert_with(key, material, || Err(())).unwrap();
         assert!(Arc::ptr_eq(&first, &second));
         cache.remove(key, material);
         assert!(cache.get_or_insert_with(key, material, || Err(())).is_err());
         // A running request keeps its key material after the entry is removed.
-        assert!(first.symmetric().is_some());
+        assert!(first.symmetric_key().is_some());
     }
 
     #[test]
@@ -103,11 +103,11 @@ mod tests {
         let cache = MaterialCache::new(10);
         for n in 0..200 {
             let (key, material) = ids(n);
-            cache.get_or_insert_with(key, material, generate).unwrap();
+            cache.get_or_insert_with(key, material, generate_material).unwrap();
         }
         assert!(cache.len() <= 10, "{cache:?}");
         let (key, material) = ids(201);
-        cache.get_or_insert_with(key, material, generate).unwrap();
+        cache.get_or_insert_with(key, material, generate_material).unwrap();
         cache.retain(|other, _| *other == key);
         assert_eq!(cache.len(), 1);
         cache.get_or_insert_with(key, material, || Err(())).unwrap();

@@ -28,24 +28,24 @@ pub struct StreamContext<'a> {
     /// Selects the purpose key.
     pub purpose: Purpose,
     /// The associated data of the stream. It is not stored, so the reader must supply it.
-    pub binding: &'a [u8],
+    pub aad: &'a [u8],
 }
 
 impl StreamContext<'_> {
-    fn chunk_binding(&self, chunk_index: u64, last: bool) -> Vec<u8> {
-        [self.binding, &chunk_index.to_be_bytes(), &[u8::from(last)]].concat()
+    fn chunk_aad(&self, chunk_index: u64, last: bool) -> Vec<u8> {
+        [self.aad, &chunk_index.to_be_bytes(), &[u8::from(last)]].concat()
     }
 }
 
-/// Encrypts a stream. The output is unreadable until [`SealingWriter::finish`] is called.
-pub struct SealingWriter<'a, W> {
+/// Encrypts a stream. The output is unreadable until [`EncryptingWriter::finish`] is called.
+pub struct EncryptingWriter<'a, W> {
     stream: StreamContext<'a>,
     inner: W,
     chunk_index: u64,
     chunk: Zeroizing<Vec<u8>>,
 }
 
-impl<'a, W: Write> SealingWriter<'a, W> {
+impl<'a, W: Write> EncryptingWriter<'a, W> {
     /// Creates a writer that writes chunks to `inner`.
     pub fn new(stream: StreamContext<'a>, inner: W) -> Self {
         Self { stream, inner, chunk_index: 0, chunk: Zeroizing::new(Vec::with_capacity(CHUNK_LEN)) }
@@ -62,9 +62,9 @@ impl<'a, W: Write> SealingWriter<'a, W> {
 
     fn write_chunk(&mut self, last: bool) -> io::Result<()> {
         let StreamContext { keyring, purpose, .. } = self.stream;
-        let binding = self.stream.chunk_binding(self.chunk_index, last);
+        let binding = self.stream.chunk_aad(self.chunk_index, last);
         let sealed =
-            keyring.seal_value(purpose, &binding, &self.chunk).map_err(io::Error::other)?;
+            keyring.encrypt_value(purpose, &binding, &self.chunk).map_err(io::Error::other)?;
         let length = u32::try_from(sealed.len()).map_err(io::Error::other)?;
         self.inner.write_all(&[u8::from(last)])?;
         self.inner.write_all(&length.to_be_bytes())?;
@@ -75,7 +75,7 @@ impl<'a, W: Write> SealingWriter<'a, W> {
     }
 }
 
-impl<W: Write> Write for SealingWriter<'_, W> {
+impl<W: Write> Write for EncryptingWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // Only `finish` knows which chunk is last, so a full chunk is written when more data comes.
         if self.chunk.len() == CHUNK_LEN {
@@ -91,9 +91,9 @@ impl<W: Write> Write for SealingWriter<'_, W> {
     }
 }
 
-/// Decrypts the output of a [`SealingWriter`]. Reading fails if the last chunk is missing or is
+/// Decrypts the output of a [`EncryptingWriter`]. Reading fails if the last chunk is missing or is
 /// followed by more data.
-pub struct OpeningReader<'a, R> {
+pub struct DecryptingReader<'a, R> {
     stream: StreamContext<'a>,
     inner: R,
     chunk_index: u64,
@@ -102,7 +102,7 @@ pub struct OpeningReader<'a, R> {
     ended: bool,
 }
 
-impl<'a, R: Read> OpeningReader<'a, R> {
+impl<'a, R: Read> DecryptingReader<'a, R> {
     /// Creates a reader that reads chunks from `inner`.
     pub fn new(stream: StreamContext<'a>, inner: R) -> Self {
         Self {
@@ -125,9 +125,9 @@ impl<'a, R: Read> OpeningReader<'a, R> {
         }
         let mut sealed = vec![0; length];
         self.inner.read_exact(&mut sealed).map_err(|_| corrupt_stream_error())?;
-        let binding = self.stream.chunk_binding(self.chunk_index, last == 1);
+        let binding = self.stream.chunk_aad(self.chunk_index, last == 1);
         let StreamContext { keyring, purpose, .. } = self.stream;
-        let opened = keyring.open_value(purpose, &binding, &sealed);
+        let opened = keyring.decrypt_value(purpose, &binding, &sealed);
         (self.chunk, self.position) = (opened.map_err(|_| corrupt_stream_error())?, 0);
         self.chunk_index += 1;
         self.ended = last == 1;
@@ -138,7 +138,7 @@ impl<'a, R: Read> OpeningReader<'a, R> {
     }
 }
 
-impl<R: Read> Read for OpeningReader<'_, R> {
+impl<R: Read> Read for DecryptingReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.position == self.chunk.len() {
             if self.ended {
@@ -163,16 +163,16 @@ mod tests {
     use crate::keyring::RootKey;
 
     fn encrypt(keyring: &Keyring, binding: &[u8], plaintext: &[u8]) -> Vec<u8> {
-        let stream = StreamContext { keyring, purpose: Purpose::Backup, binding };
-        let mut writer = SealingWriter::new(stream, Vec::new());
+        let stream = StreamContext { keyring, purpose: Purpose::Backup, aad: binding };
+        let mut writer = EncryptingWriter::new(stream, Vec::new());
         writer.write_all(plaintext).unwrap();
         writer.finish().unwrap()
     }
 
     fn decrypt(keyring: &Keyring, binding: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
-        let stream = StreamContext { keyring, purpose: Purpose::Backup, binding };
+        let stream = StreamContext { keyring, purpose: Purpose::Backup, aad: binding };
         let mut plaintext = Vec::new();
-        OpeningReader::new(stream, sealed).read_to_end(&mut plaintext)?;
+        DecryptingReader::new(stream, sealed).read_to_end(&mut plaintext)?;
         Ok(plaintext)
     }
 

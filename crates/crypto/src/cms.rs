@@ -42,24 +42,36 @@ impl RecipientKey {
     ///
     /// # Errors
     /// The library failed.
-    pub fn envelop(&self, secret: &[u8]) -> Result<Vec<u8>, OperationError> {
+    pub fn encrypt(&self, secret: &[u8]) -> Result<Vec<u8>, OperationError> {
         let key = Zeroizing::new(random::bytes::<32>()?);
-        let recipients = definite(SET, &[&self.recipient_info(&*key)?]);
-        let enveloped = indefinite(
+        let recipients = encode_definite_length(SET, &[&self.recipient_info(&*key)?]);
+        let enveloped = encode_indefinite_length(
             SEQUENCE,
             &[VERSION_2, &recipients, &encrypted_content_info(&*key, secret)?],
         );
-        Ok(indefinite(SEQUENCE, &[ID_ENVELOPED_DATA, &indefinite(CONTEXT_0, &[&enveloped])]))
+        Ok(encode_indefinite_length(
+            SEQUENCE,
+            &[ID_ENVELOPED_DATA, &encode_indefinite_length(CONTEXT_0, &[&enveloped])],
+        ))
     }
 
     fn recipient_info(&self, key: &[u8]) -> Result<Vec<u8>, OperationError> {
-        let hash = definite(SEQUENCE, &[ID_SHA256, NULL]);
-        let mask = definite(CONTEXT_1, &[&definite(SEQUENCE, &[ID_MGF1, &hash])]);
-        let parameters = definite(SEQUENCE, &[&definite(CONTEXT_0, &[&hash]), &mask]);
-        let algorithm = definite(SEQUENCE, &[ID_RSAES_OAEP, &parameters]);
-        let id = definite(KEY_IDENTIFIER, &[&sha256(self.0.der())]);
+        let hash = encode_definite_length(SEQUENCE, &[ID_SHA256, NULL]);
+        let mask = encode_definite_length(
+            CONTEXT_1,
+            &[&encode_definite_length(SEQUENCE, &[ID_MGF1, &hash])],
+        );
+        let parameters = encode_definite_length(
+            SEQUENCE,
+            &[&encode_definite_length(CONTEXT_0, &[&hash]), &mask],
+        );
+        let algorithm = encode_definite_length(SEQUENCE, &[ID_RSAES_OAEP, &parameters]);
+        let id = encode_definite_length(KEY_IDENTIFIER, &[&sha256(self.0.der())]);
         let wrapped = self.0.encrypt(EncryptionAlgorithm::RsaesOaepSha256, key)?;
-        Ok(definite(SEQUENCE, &[VERSION_2, &id, &algorithm, &definite(OCTETS, &[&wrapped])]))
+        Ok(encode_definite_length(
+            SEQUENCE,
+            &[VERSION_2, &id, &algorithm, &encode_definite_length(OCTETS, &[&wrapped])],
+        ))
     }
 }
 
@@ -71,12 +83,14 @@ fn encrypted_content_info(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoEr
         .and_then(|key| key.encrypt(&mut *text))
         .or(Err(CryptoError::Library))?;
     let iv: &[u8] = (&context).try_into().or(Err(CryptoError::Library))?;
-    let algorithm = definite(SEQUENCE, &[ID_AES256_CBC, &definite(OCTETS, &[iv])]);
-    let encrypted = indefinite(CONTEXT_0, &[&definite(OCTETS, &[&text])]);
-    Ok(indefinite(SEQUENCE, &[ID_DATA, &algorithm, &encrypted]))
+    let algorithm =
+        encode_definite_length(SEQUENCE, &[ID_AES256_CBC, &encode_definite_length(OCTETS, &[iv])]);
+    let encrypted =
+        encode_indefinite_length(CONTEXT_0, &[&encode_definite_length(OCTETS, &[&text])]);
+    Ok(encode_indefinite_length(SEQUENCE, &[ID_DATA, &algorithm, &encrypted]))
 }
 
-fn definite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+fn encode_definite_length(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let contents = parts.concat();
     let length = contents.len().to_be_bytes();
     let mut element = vec![tag];
@@ -89,6 +103,6 @@ fn definite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     element
 }
 
-fn indefinite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+fn encode_indefinite_length(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     [&[tag, 0x80], &parts.concat()[..], &[0, 0]].concat()
 }

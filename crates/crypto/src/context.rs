@@ -23,9 +23,6 @@ pub struct ContextTooLong;
 
 impl CanonicalContext {
     /// Returns the canonical form of `pairs`.
-    ///
-    /// # Errors
-    /// [`ContextTooLong`].
     pub fn from_map(pairs: &BTreeMap<String, String>) -> Result<Self, ContextTooLong> {
         let characters: usize =
             pairs.iter().map(|(key, value)| key.chars().count() + value.chars().count()).sum();
@@ -85,14 +82,14 @@ mod tests {
             *bytes = tail;
             Some(head)
         }
-        fn text(bytes: &mut &[u8]) -> Option<String> {
+        fn take_string(bytes: &mut &[u8]) -> Option<String> {
             let len = u16::from_be_bytes(take(bytes, 2)?.try_into().ok()?);
             String::from_utf8(take(bytes, len.into())?.to_vec()).ok()
         }
         let count = u32::from_be_bytes(take(&mut bytes, 4)?.try_into().ok()?);
         let mut pairs = BTreeMap::new();
         for _ in 0..count {
-            pairs.insert(text(&mut bytes)?, text(&mut bytes)?);
+            pairs.insert(take_string(&mut bytes)?, take_string(&mut bytes)?);
         }
         bytes.is_empty().then_some(pairs)
     }

@@ -1,7 +1,7 @@
 //! A minimal DER reader, needed because the cryptographic library accepts more than AWS does.
 
 /// Returns the contents of a SEQUENCE, if `bytes` is exactly one SEQUENCE.
-pub(crate) fn sequence(bytes: &[u8]) -> Option<&[u8]> {
+pub(crate) fn parse_sequence(bytes: &[u8]) -> Option<&[u8]> {
     let (len, contents) = match bytes {
         [0x30, len @ 0..=0x7f, contents @ ..] => (usize::from(*len), contents),
         [0x30, 0x81, len @ 0x80..=0xff, contents @ ..] => (usize::from(*len), contents),
@@ -14,7 +14,7 @@ pub(crate) fn sequence(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// Returns the tag and the contents of the first element, and the remaining bytes.
-pub(crate) fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+pub(crate) fn parse_element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (len, rest) = match bytes {
         [_, len @ 0..=0x7f, rest @ ..] => (usize::from(*len), rest),
         [_, 0x81, len, rest @ ..] => (usize::from(*len), rest),
@@ -27,22 +27,23 @@ pub(crate) fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
 
 #[cfg(test)]
 mod tests {
-    use super::{element, sequence};
+    use super::{parse_element, parse_sequence};
 
     #[test]
     fn consecutive_elements_are_parsed_in_order() {
         let two = [&[0x02, 1, 7][..], &[0x04, 0x81, 130], &[9; 130]].concat();
-        let (tag, contents, rest) = element(&two).unwrap();
+        let (tag, contents, rest) = parse_element(&two).unwrap();
         assert_eq!((tag, contents), (0x02, &[7][..]));
-        assert_eq!(element(rest), Some((0x04, &[9; 130][..], &[][..])));
+        assert_eq!(parse_element(rest), Some((0x04, &[9; 130][..], &[][..])));
         for bad in [&[][..], &[0x02], &[0x02, 2, 7], &[0x02, 0x80, 7], &[0x04, 0x82, 1]] {
-            assert_eq!(element(bad), None);
+            assert_eq!(parse_element(bad), None);
         }
     }
 
     #[test]
     fn sequence_rejects_trailing_bytes_and_non_minimal_lengths() {
-        let of = |header: &[u8], len| sequence(&[header, &vec![7; len]].concat()).map(<[u8]>::len);
+        let of =
+            |header: &[u8], len| parse_sequence(&[header, &vec![7; len]].concat()).map(<[u8]>::len);
         assert_eq!(of(&[0x30, 0], 0), Some(0));
         assert_eq!(of(&[0x30, 127], 127), Some(127));
         assert_eq!(of(&[0x30, 0x81, 128], 128), Some(128));

@@ -4,20 +4,20 @@ use aws_lc_rs::{digest, hmac};
 
 /// SHA-256 of `data`.
 pub fn sha256(data: &[u8]) -> [u8; 32] {
-    array(digest::digest(&digest::SHA256, data).as_ref())
+    to_array(digest::digest(&digest::SHA256, data).as_ref())
 }
 
 /// SHA-384 of `data`.
 pub fn sha384(data: &[u8]) -> [u8; 48] {
-    array(digest::digest(&digest::SHA384, data).as_ref())
+    to_array(digest::digest(&digest::SHA384, data).as_ref())
 }
 
 /// HMAC-SHA-256 of `data` under `key`, which may have any length.
 pub fn hmac_sha256(key: &[u8], data: &[u8]) -> [u8; 32] {
-    array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), data).as_ref())
+    to_array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), data).as_ref())
 }
 
-fn array<const N: usize>(digest: &[u8]) -> [u8; N] {
+fn to_array<const N: usize>(digest: &[u8]) -> [u8; N] {
     digest.try_into().expect("invariant: a digest has its algorithm's length")
 }
 

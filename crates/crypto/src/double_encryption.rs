@@ -10,11 +10,11 @@ use zeroize::Zeroizing;
 use crate::blob::{self, DOUBLE_ENCRYPTION_SUITE, EncryptError, HEADER_LEN, MAX_PLAINTEXT_LEN};
 use crate::context::CanonicalContext;
 use crate::digest::sha256;
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 use crate::gcm::TAG_LEN;
 use crate::material::KeyMaterial;
 use crate::secret::Key32;
-use crate::{committing, constant_time_eq, kbkdf, random};
+use crate::{committing_aead, constant_time_eq, kbkdf, random};
 
 const LABEL: &str = "keystead.v1.store";
 const MAC_LABEL: &str = "keystead.v1.store-mac";
@@ -42,10 +42,7 @@ pub struct DoubleEncryption<'a> {
 
 impl<'a> DoubleEncryption<'a> {
     /// Begins an encryption. Also returns the inner layer, which the store must encrypt.
-    ///
-    /// # Errors
-    /// [`EncryptError`].
-    pub fn encrypt(
+    pub fn begin_encryption(
         material: &'a KeyMaterial,
         key_id: &KeyId,
         material_id: &MaterialId,
@@ -55,11 +52,11 @@ impl<'a> DoubleEncryption<'a> {
         if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
             return Err(EncryptError::Length);
         }
-        let key = material.symmetric().ok_or(EncryptError::NotSymmetric)?;
+        let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
         let mut header = blob::header(DOUBLE_ENCRYPTION_SUITE, key_id, material_id).to_vec();
         header.extend(random::bytes::<NONCE_LEN>()?);
         let mut sealed =
-            committing::seal(key.expose(), LABEL, &header, context.bytes(), plaintext)?;
+            committing_aead::encrypt(key.expose(), LABEL, &header, context.bytes(), plaintext)?;
         let inner = sealed.split_off(header.len());
         Ok((Self { key, header, context }, inner))
     }
@@ -68,7 +65,7 @@ impl<'a> DoubleEncryption<'a> {
     ///
     /// # Errors
     /// The library failed, or the outer layer has lengths that no store may return.
-    pub fn finish(self, outer: &OuterLayer) -> Result<Vec<u8>, CryptoError> {
+    pub fn finish_encryption(self, outer: &OuterLayer) -> Result<Vec<u8>, CryptoError> {
         let OuterLayer { iv, metadata, ciphertext, tag } = outer;
         let length = |part: &[u8]| u8::try_from(part.len()).or(Err(CryptoError::Library));
         let lengths = [length(iv)?, length(metadata)?];
@@ -80,29 +77,36 @@ impl<'a> DoubleEncryption<'a> {
     /// Verifies the MAC and begins a decryption. Also returns the outer layer for the store.
     ///
     /// # Errors
-    /// [`OpenError`] for every failure: a wrong key, a wrong context or a changed bit.
-    pub fn verify(
+    /// [`DecryptError`] for every failure: a wrong key, a wrong context or a changed bit.
+    pub fn begin_decryption(
         material: &'a KeyMaterial,
         blob: &[u8],
         context: &'a CanonicalContext,
-    ) -> Result<(Self, OuterLayer), OpenError> {
-        let (covered, mac) = blob.split_last_chunk::<MAC_LEN>().ok_or(OpenError)?;
-        let (header, outer) = covered.split_at_checked(HEADER_LEN + NONCE_LEN).ok_or(OpenError)?;
-        let key = material.symmetric().ok_or(OpenError)?;
+    ) -> Result<(Self, OuterLayer), DecryptError> {
+        let (covered, mac) = blob.split_last_chunk::<MAC_LEN>().ok_or(DecryptError)?;
+        let (header, outer) =
+            covered.split_at_checked(HEADER_LEN + NONCE_LEN).ok_or(DecryptError)?;
+        let key = material.symmetric_key().ok_or(DecryptError)?;
         let layers = Self { key, header: header.to_vec(), context };
-        if !constant_time_eq(mac, &layers.mac(covered).or(Err(OpenError))?) {
-            return Err(OpenError);
+        if !constant_time_eq(mac, &layers.mac(covered).or(Err(DecryptError))?) {
+            return Err(DecryptError);
         }
-        Ok((layers, parse_outer(outer).ok_or(OpenError)?))
+        Ok((layers, parse_outer(outer).ok_or(DecryptError)?))
     }
 
     /// Ends a decryption with the inner layer that the store returned.
     ///
     /// # Errors
     /// `inner` is not the inner layer of this ciphertext.
-    pub fn decrypt(self, inner: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+    pub fn finish_decryption(self, inner: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
         let sealed = [&self.header[..], inner].concat();
-        committing::open(self.key.expose(), LABEL, self.header.len(), self.context.bytes(), &sealed)
+        committing_aead::decrypt(
+            self.key.expose(),
+            LABEL,
+            self.header.len(),
+            self.context.bytes(),
+            &sealed,
+        )
     }
 
     /// Returns the AAD for the store. It is hashed, as a context may exceed an XKS proxy's limit.

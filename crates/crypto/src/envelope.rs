@@ -16,12 +16,12 @@
 
 use zeroize::Zeroizing;
 
-use crate::committing;
-use crate::error::{CryptoError, OpenError};
+use crate::committing_aead;
+use crate::error::{CryptoError, DecryptError};
 use crate::secret::Key32;
 
 /// The number of bytes that an envelope adds to its plaintext.
-pub const OVERHEAD: usize = HEADER_LEN + committing::OVERHEAD;
+pub const OVERHEAD: usize = HEADER_LEN + committing_aead::OVERHEAD;
 const VERSION: u8 = 0x57;
 const SUITE: u8 = 0x01;
 const HEADER_LEN: usize = 8;
@@ -30,7 +30,7 @@ const HEADER_LEN: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Label {
     /// The root key under a seal.
-    Root,
+    RootKey,
     /// A domain key under the root key.
     DomainKey,
     /// Key material under a domain key.
@@ -42,7 +42,7 @@ pub enum Label {
 impl Label {
     fn text(self) -> &'static str {
         match self {
-            Self::Root => "keystead.v1.root",
+            Self::RootKey => "keystead.v1.root",
             Self::DomainKey => "keystead.v1.domain-key",
             Self::Material => "keystead.v1.material",
             Self::Value => "keystead.v1.value",
@@ -54,7 +54,7 @@ impl Label {
 ///
 /// # Errors
 /// The random generator or the library failed.
-pub fn seal(
+pub fn encrypt(
     label: Label,
     key: &Key32,
     epoch: u32,
@@ -63,34 +63,34 @@ pub fn seal(
 ) -> Result<Vec<u8>, CryptoError> {
     let [a, b, c, d] = epoch.to_be_bytes();
     let header = [VERSION, SUITE, 0, 0, a, b, c, d];
-    committing::seal(key.expose(), label.text(), &header, binding, plaintext)
+    committing_aead::encrypt(key.expose(), label.text(), &header, binding, plaintext)
 }
 
 /// Decrypts an envelope that was sealed with the same label, key and binding.
 ///
 /// # Errors
-/// [`OpenError`] for every failure.
-pub fn open(
+/// [`DecryptError`] for every failure.
+pub fn decrypt(
     label: Label,
     key: &Key32,
     binding: &[u8],
     envelope: &[u8],
-) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     epoch(envelope)?;
-    committing::open(key.expose(), label.text(), HEADER_LEN, binding, envelope)
+    committing_aead::decrypt(key.expose(), label.text(), HEADER_LEN, binding, envelope)
 }
 
 /// Returns the epoch in the header, which selects the key. The epoch is not authenticated until the
 /// envelope is decrypted.
 ///
 /// # Errors
-/// [`OpenError`] if the bytes are not an envelope.
-pub fn epoch(envelope: &[u8]) -> Result<u32, OpenError> {
+/// [`DecryptError`] if the bytes are not an envelope.
+pub fn epoch(envelope: &[u8]) -> Result<u32, DecryptError> {
     if envelope.len() < OVERHEAD {
-        return Err(OpenError);
+        return Err(DecryptError);
     }
     match envelope {
         [VERSION, SUITE, 0, 0, a, b, c, d, ..] => Ok(u32::from_be_bytes([*a, *b, *c, *d])),
-        _ => Err(OpenError),
+        _ => Err(DecryptError),
     }
 }

@@ -33,7 +33,7 @@ pub enum MaterialError {
 /// Decryption or unwrapping failed. The reason is deliberately omitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("cannot be opened")]
-pub struct OpenError;
+pub struct DecryptError;
 
 /// Why a cryptographic operation with a key failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -44,7 +44,7 @@ pub enum OperationError {
     Unsupported,
     /// The plaintext is too long, or the digest has the wrong length. See [`spec`](crate::spec).
     #[error("the input does not have the length that the algorithm requires")]
-    Length,
+    InvalidLength,
     /// The signature does not match the message and the key.
     #[error("the signature is invalid")]
     InvalidSignature,

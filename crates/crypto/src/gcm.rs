@@ -2,7 +2,7 @@
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 use crate::random;
 
 /// The length of an authentication tag, in bytes.
@@ -22,18 +22,18 @@ pub fn encrypt(key: &[u8], aad: &[u8], text: &mut [u8]) -> Result<(Vec<u8>, Vec<
 /// Decrypts the output of [`encrypt`].
 ///
 /// # Errors
-/// [`OpenError`] for every failure.
+/// [`DecryptError`] for every failure.
 pub fn decrypt(
     key: &[u8],
     aad: &[u8],
     iv: &[u8],
     ciphertext: &[u8],
     tag: &[u8; TAG_LEN],
-) -> Result<Vec<u8>, OpenError> {
-    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(OpenError))?);
-    let iv = Nonce::try_assume_unique_for_key(iv).or(Err(OpenError))?;
+) -> Result<Vec<u8>, DecryptError> {
+    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(DecryptError))?);
+    let iv = Nonce::try_assume_unique_for_key(iv).or(Err(DecryptError))?;
     let mut text = [ciphertext, tag].concat();
-    key.open_in_place(iv, Aad::from(aad), &mut text).or(Err(OpenError))?;
+    key.open_in_place(iv, Aad::from(aad), &mut text).or(Err(DecryptError))?;
     text.truncate(ciphertext.len());
     Ok(text)
 }

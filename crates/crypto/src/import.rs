@@ -10,7 +10,7 @@ use std::str::FromStr;
 use keystead_types::{EncryptionAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
-use crate::error::{OpenError, OperationError};
+use crate::error::{DecryptError, OperationError};
 use crate::key_types::RsaKey;
 use crate::material::MaterialError;
 use crate::public::PublicKey;
@@ -57,10 +57,10 @@ impl WrappingAlgorithm {
 
     /// Returns the default algorithm for a key spec: OAEP alone if the key material is short.
     pub fn for_material(material: KeySpec) -> Self {
-        if spec::of(material).public_key { Self::AesSha256 } else { Self::OaepSha256 }
+        if spec::of(material).has_public_key { Self::AesSha256 } else { Self::OaepSha256 }
     }
 
-    fn oaep(self) -> EncryptionAlgorithm {
+    fn oaep_algorithm(self) -> EncryptionAlgorithm {
         match self {
             Self::OaepSha1 | Self::AesSha1 => EncryptionAlgorithm::RsaesOaepSha1,
             Self::OaepSha256 | Self::AesSha256 => EncryptionAlgorithm::RsaesOaepSha256,
@@ -90,7 +90,7 @@ pub fn wrap(
     algorithm: WrappingAlgorithm,
     material: &[u8],
 ) -> Result<Vec<u8>, OperationError> {
-    let oaep = algorithm.oaep();
+    let oaep = algorithm.oaep_algorithm();
     if !algorithm.has_aes_key() {
         return public.encrypt(oaep, material);
     }
@@ -114,9 +114,9 @@ impl WrappingKey {
     /// Restores a key from the output of [`secret`](Self::secret).
     ///
     /// # Errors
-    /// [`OpenError`] for every failure.
-    pub fn from_secret(spec: KeySpec, secret: &[u8]) -> Result<Self, OpenError> {
-        RsaKey::from_stored(spec, secret).map(Self).map_err(|_| OpenError)
+    /// [`DecryptError`] for every failure.
+    pub fn from_secret(spec: KeySpec, secret: &[u8]) -> Result<Self, DecryptError> {
+        RsaKey::from_stored(spec, secret).map(Self).map_err(|_| DecryptError)
     }
 
     /// The private key, PKCS#8 in DER.
@@ -132,24 +132,24 @@ impl WrappingKey {
     /// Unwraps key material.
     ///
     /// # Errors
-    /// [`OpenError`] for every failure, without revealing which step failed.
+    /// [`DecryptError`] for every failure, without revealing which step failed.
     pub fn unwrap(
         &self,
         algorithm: WrappingAlgorithm,
         wrapped: &[u8],
-    ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-        let oaep = algorithm.oaep();
-        let entry = spec::of(self.0.public().spec()).encryption(oaep).ok_or(OpenError)?;
+    ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        let oaep = algorithm.oaep_algorithm();
+        let entry = spec::of(self.0.public().spec()).encryption(oaep).ok_or(DecryptError)?;
         let (by_rsa, by_aes) =
-            wrapped.split_at_checked(entry.max_ciphertext_len).ok_or(OpenError)?;
+            wrapped.split_at_checked(entry.max_ciphertext_len).ok_or(DecryptError)?;
         if algorithm.has_aes_key() == by_aes.is_empty() {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
-        let opened = self.0.decrypt(oaep, by_rsa).map_err(|_| OpenError)?;
+        let opened = self.0.decrypt(oaep, by_rsa).map_err(|_| DecryptError)?;
         if !algorithm.has_aes_key() {
             return Ok(opened);
         }
-        let key = opened.as_slice().try_into().map_err(|_| OpenError)?;
+        let key = opened.as_slice().try_into().map_err(|_| DecryptError)?;
         wrap::unwrap_padded(key, by_aes)
     }
 }

@@ -12,7 +12,7 @@ const MODULUS_LEN: std::ops::RangeInclusive<usize> = 256..=1024;
 /// The maximum length of a public exponent, in bytes. A larger one would only slow verification.
 const MAX_EXPONENT_LEN: usize = 4;
 /// The first byte of an uncompressed point.
-const UNCOMPRESSED: u8 = 4;
+const UNCOMPRESSED_POINT_TAG: u8 = 4;
 
 /// The signature algorithms that tokens may use. Algorithms with a shared secret are excluded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl JwsAlgorithm {
         }
     }
 
-    fn rsa(self) -> Option<&'static RsaParameters> {
+    fn rsa_parameters(self) -> Option<&'static RsaParameters> {
         match self {
             Self::Rs256 => Some(&signature::RSA_PKCS1_2048_8192_SHA256),
             Self::Rs384 => Some(&signature::RSA_PKCS1_2048_8192_SHA384),
@@ -88,7 +88,7 @@ impl JwsKey {
         if (x.len(), y.len()) != (width, width) {
             return None;
         }
-        let point = [&[UNCOMPRESSED], x, y].concat();
+        let point = [&[UNCOMPRESSED_POINT_TAG], x, y].concat();
         let key = ParsedPublicKey::new(verification, point).ok()?;
         Some(Self(Kind::Ec { algorithm, key }))
     }
@@ -96,7 +96,7 @@ impl JwsKey {
     /// Whether this key can verify signatures of `algorithm`.
     pub fn supports(&self, algorithm: JwsAlgorithm) -> bool {
         match &self.0 {
-            Kind::Rsa { .. } => algorithm.rsa().is_some(),
+            Kind::Rsa { .. } => algorithm.rsa_parameters().is_some(),
             Kind::Ec { algorithm: own, .. } => *own == algorithm,
         }
     }
@@ -104,10 +104,12 @@ impl JwsKey {
     /// Whether `signature` is valid for `message`, under this key and a supported algorithm.
     pub fn verifies(&self, algorithm: JwsAlgorithm, message: &[u8], signature: &[u8]) -> bool {
         match &self.0 {
-            Kind::Rsa { modulus, exponent } => algorithm.rsa().is_some_and(|parameters| {
-                let key = RsaPublicKeyComponents { n: modulus, e: exponent };
-                key.verify(parameters, message, signature).is_ok()
-            }),
+            Kind::Rsa { modulus, exponent } => {
+                algorithm.rsa_parameters().is_some_and(|parameters| {
+                    let key = RsaPublicKeyComponents { n: modulus, e: exponent };
+                    key.verify(parameters, message, signature).is_ok()
+                })
+            }
             Kind::Ec { algorithm: own, key } => {
                 *own == algorithm && key.verify_sig(message, signature).is_ok()
             }
@@ -139,12 +141,12 @@ mod tests {
 
     /// Modulus and exponent of a SubjectPublicKeyInfo.
     fn rsa_components(spki: &[u8]) -> (Vec<u8>, Vec<u8>) {
-        let (_, info, _) = der::element(spki).unwrap();
-        let (_, _algorithm, rest) = der::element(info).unwrap();
-        let (_, bits, _) = der::element(rest).unwrap();
-        let (_, key, _) = der::element(&bits[1..]).unwrap();
-        let (_, modulus, rest) = der::element(key).unwrap();
-        (modulus.to_vec(), der::element(rest).unwrap().1.to_vec())
+        let (_, info, _) = der::parse_element(spki).unwrap();
+        let (_, _algorithm, rest) = der::parse_element(info).unwrap();
+        let (_, bits, _) = der::parse_element(rest).unwrap();
+        let (_, key, _) = der::parse_element(&bits[1..]).unwrap();
+        let (_, modulus, rest) = der::parse_element(key).unwrap();
+        (modulus.to_vec(), der::parse_element(rest).unwrap().1.to_vec())
     }
 
     #[test]

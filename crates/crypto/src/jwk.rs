@@ -16,10 +16,10 @@ pub struct Jwk<'a> {
 
 impl<'a> Jwk<'a> {
     /// Returns the JWK members of a key, or `None` for ML-DSA and ML-KEM.
-    pub fn of(key: &'a PublicKey) -> Option<Self> {
-        let (_, _algorithm, rest) = der::element(der::sequence(key.der())?)?;
+    pub fn from_public_key(key: &'a PublicKey) -> Option<Self> {
+        let (_, _algorithm, rest) = der::parse_element(der::parse_sequence(key.der())?)?;
         // A BIT STRING starts with the number of its unused bits.
-        let bits = der::element(rest)?.1.get(1..)?;
+        let bits = der::parse_element(rest)?.1.get(1..)?;
         match key.spec() {
             KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096 => Self::rsa(bits),
             KeySpec::EccNistP256 => Self::ec("P-256", "ES256", bits),
@@ -35,8 +35,8 @@ impl<'a> Jwk<'a> {
     }
 
     fn rsa(sequence: &'a [u8]) -> Option<Self> {
-        let (_, n, rest) = der::element(der::sequence(sequence)?)?;
-        let (_, e, _) = der::element(rest)?;
+        let (_, n, rest) = der::parse_element(der::parse_sequence(sequence)?)?;
+        let (_, e, _) = der::parse_element(rest)?;
         let unsigned = |integer: &'a [u8]| integer.strip_prefix(&[0]).unwrap_or(integer);
         let binary_members = vec![("n", unsigned(n)), ("e", unsigned(e))];
         Some(Self { string_members: vec![("kty", "RSA")], binary_members })

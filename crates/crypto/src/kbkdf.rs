@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     /// SP 800-108 by hand: K(i) = HMAC(key, u32(i) ‖ info).
-    fn reference(key: &[u8], info: &[u8], len: usize) -> Vec<u8> {
+    fn reference_kbkdf(key: &[u8], info: &[u8], len: usize) -> Vec<u8> {
         let key = hmac::Key::new(hmac::HMAC_SHA512, key);
         let mut output = Vec::new();
         for counter in 1u32.. {
@@ -62,7 +62,7 @@ mod tests {
             derive(&[7; 32], "label", &[b"con", b"text"], &mut output).unwrap();
             let bits = u32::try_from(len * 8).unwrap().to_be_bytes();
             let info = [b"label\0context", &bits[..]].concat();
-            assert_eq!(output, reference(&[7; 32], &info, len));
+            assert_eq!(output, reference_kbkdf(&[7; 32], &info, len));
         }
     }
 

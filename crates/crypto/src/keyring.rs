@@ -16,10 +16,10 @@ use keystead_types::ClusterId;
 use zeroize::Zeroizing;
 
 use crate::envelope::{self, Label};
-use crate::error::{CryptoError, OpenError, OperationError};
+use crate::error::{CryptoError, DecryptError, OperationError};
 use crate::material::{KeyMaterial, MaterialBinding};
-use crate::region::seal_message;
-use crate::seal::{self, Seal, SealedRoot};
+use crate::region::encrypt_message;
+use crate::seal::{self, Seal, WrappedRootKey};
 use crate::secret::Key32;
 use crate::{constant_time_eq, kbkdf};
 
@@ -31,7 +31,7 @@ const JOIN_SECRET_LABEL: &str = "keystead.v1.join-secret";
 /// The length of a session's secret access key in bytes, before base64 encoding.
 pub const SESSION_SECRET_LEN: usize = 30;
 /// The maximum number of announced root keys that are kept until one takes effect.
-const MAX_PENDING_ROOTS: usize = 8;
+const MAX_PENDING_ROOT_KEYS: usize = 8;
 /// Names the key that wraps domain keys. Not in [`Purpose`], so only the keyring can use that key.
 const DOMAIN_KEY_PURPOSE: &str = "domain-key";
 
@@ -112,26 +112,26 @@ pub enum WrapError {
 /// The keys of a running node. Share it by `Arc`.
 pub struct Keyring {
     /// The root keys, indexed by epoch. Never empty.
-    roots: RwLock<Vec<Arc<RootKeys>>>,
-    domain: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
-    rotation: Mutex<RootRotation>,
+    root_keys: RwLock<Vec<Arc<RootKeys>>>,
+    domain_keys: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
+    rotation: Mutex<RootKeyRotation>,
 }
 
 /// A root key and the keys derived from it.
 struct RootKeys {
-    root: Key32,
+    root_key: Key32,
     purpose_keys: [Key32; Purpose::ALL.len()],
     domain_kek: Key32,
 }
 
 /// The sources from which the keyring can get the next root key.
 #[derive(Default)]
-struct RootRotation {
+struct RootKeyRotation {
     /// The seals whose keys this node holds. The keyring tries them to unwrap the next root key.
     seals: Vec<Seal>,
     /// Announced root keys that are not in effect yet, each with its sealed forms, newest last. A
     /// rotation may still take effect after its caller has stopped waiting.
-    pending_roots: VecDeque<(Arc<RootKey>, Vec<SealedRoot>)>,
+    pending_root_keys: VecDeque<(Arc<RootKey>, Vec<WrappedRootKey>)>,
 }
 
 impl Keyring {
@@ -142,8 +142,8 @@ impl Keyring {
     pub fn new(root: &RootKey) -> Result<Self, CryptoError> {
         let roots = root.keys.iter().map(RootKeys::derive).collect::<Result<_, _>>()?;
         Ok(Self {
-            roots: RwLock::new(roots),
-            domain: RwLock::default(),
+            root_keys: RwLock::new(roots),
+            domain_keys: RwLock::default(),
             rotation: Mutex::default(),
         })
     }
@@ -169,55 +169,51 @@ impl Keyring {
     }
 
     /// Wraps the root key with `seal`.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
-    pub fn seal_root(&self, seal: &Seal, cluster: ClusterId) -> Result<SealedRoot, CryptoError> {
-        seal.wrap(&self.root()?, cluster)
+    pub fn wrap_root_key(
+        &self,
+        seal: &Seal,
+        cluster: ClusterId,
+    ) -> Result<WrappedRootKey, CryptoError> {
+        seal.wrap(&self.root_key()?, cluster)
     }
 
     /// Encrypts the root key for the node whose public keys are `receiver`.
-    ///
-    /// # Errors
-    /// [`OperationError`].
-    pub fn seal_root_for_receiver(
+    pub fn encrypt_root_key_for(
         &self,
         receiver: &[u8],
         binding: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        seal_message(receiver, binding, &self.root()?.encode())
+        encrypt_message(receiver, binding, &self.root_key()?.encode())
     }
 
     /// Generates the next root key, without putting it into effect.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
-    pub fn next_root(&self) -> Result<RootKey, CryptoError> {
-        let mut next = self.root()?;
+    pub fn generate_next_root_key(&self) -> Result<RootKey, CryptoError> {
+        let mut next = self.root_key()?;
         next.keys.push(Key32::generate()?);
         Ok(next)
     }
 
     /// Returns a copy without the root keys after `epoch`. Use it to encrypt state from before a
     /// root key rotation, because the seals stored in that state unwrap only the older root key.
-    pub fn until_epoch(&self, epoch: u32) -> Self {
-        let mut roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
+    pub fn copy_up_to_epoch(&self, epoch: u32) -> Self {
+        let mut roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner).clone();
         roots.truncate((epoch as usize).saturating_add(1));
-        let domain = self.domain.read().unwrap_or_else(PoisonError::into_inner).clone();
-        Self { roots: RwLock::new(roots), domain: RwLock::new(domain), rotation: Mutex::default() }
+        let domain = self.domain_keys.read().unwrap_or_else(PoisonError::into_inner).clone();
+        Self {
+            root_keys: RwLock::new(roots),
+            domain_keys: RwLock::new(domain),
+            rotation: Mutex::default(),
+        }
     }
 
     /// Wraps `root` with each seal of `current` whose key this node holds. Skips passphrases and
     /// shares: they are replaced, so that the old ones cannot unwrap the new root key.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
     pub fn wrap_with_open_seals(
         &self,
         root: &RootKey,
         cluster: ClusterId,
-        current: &[SealedRoot],
-    ) -> Result<Vec<SealedRoot>, CryptoError> {
+        current: &[WrappedRootKey],
+    ) -> Result<Vec<WrappedRootKey>, CryptoError> {
         let rotation = self.rotation();
         let staying = rotation.seals.iter().filter(|seal| !seal.kind().is_manual());
         let staying = staying.filter(|seal| current.iter().any(|sealed| seal.matches(sealed)));
@@ -225,15 +221,15 @@ impl Keyring {
     }
 
     /// Whether this node holds the key of the seal that wrapped `sealed`.
-    pub fn has_open_seal(&self, sealed: &SealedRoot) -> bool {
+    pub fn has_open_seal(&self, sealed: &WrappedRootKey) -> bool {
         self.rotation().seals.iter().any(|seal| seal.matches(sealed))
     }
 
     /// Stores an announced root key, with its sealed forms, until it takes effect.
-    pub fn add_pending_root(&self, root: Arc<RootKey>, sealed: Vec<SealedRoot>) {
-        let pending_roots = &mut self.rotation().pending_roots;
+    pub fn add_pending_root_key(&self, root: Arc<RootKey>, sealed: Vec<WrappedRootKey>) {
+        let pending_roots = &mut self.rotation().pending_root_keys;
         pending_roots.push_back((root, sealed));
-        if pending_roots.len() > MAX_PENDING_ROOTS {
+        if pending_roots.len() > MAX_PENDING_ROOT_KEYS {
             pending_roots.pop_front();
         }
     }
@@ -242,36 +238,41 @@ impl Keyring {
     /// if that key is not newer than the current one.
     ///
     /// # Errors
-    /// [`OpenError`] if the key is neither pending nor unwrappable with this node's seals, or if it
+    /// [`DecryptError`] if the key is neither pending nor unwrappable with this node's seals, or if it
     /// does not extend the current root key.
-    pub fn switch_root(&self, sealed: &[SealedRoot], cluster: ClusterId) -> Result<(), OpenError> {
+    pub fn switch_root_key(
+        &self,
+        sealed: &[WrappedRootKey],
+        cluster: ClusterId,
+    ) -> Result<(), DecryptError> {
         if seal::newest_epoch(sealed) <= self.root_epoch() {
             return Ok(());
         }
         let mut rotation = self.rotation();
-        let is_announced = |under: &[SealedRoot]| sealed.iter().any(|root| under.contains(root));
-        let root = match rotation.pending_roots.iter().find(|(_, under)| is_announced(under)) {
+        let is_announced =
+            |under: &[WrappedRootKey]| sealed.iter().any(|root| under.contains(root));
+        let root = match rotation.pending_root_keys.iter().find(|(_, under)| is_announced(under)) {
             Some((root, _)) => Arc::clone(root),
             None => {
                 let opened = seal::unseal(&rotation.seals, sealed, cluster);
-                Arc::new(opened.map_err(|_| OpenError)?)
+                Arc::new(opened.map_err(|_| DecryptError)?)
             }
         };
-        let own = self.root().map_err(|_| OpenError)?.encode();
+        let own = self.root_key().map_err(|_| DecryptError)?.encode();
         if !root.encode().get(..own.len()).is_some_and(|known| constant_time_eq(known, &own)) {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
         let new = root.keys[own.len() / 32..].iter().map(RootKeys::derive);
-        let new: Vec<_> = new.collect::<Result<_, _>>().map_err(|_| OpenError)?;
-        self.roots.write().unwrap_or_else(PoisonError::into_inner).extend(new);
+        let new: Vec<_> = new.collect::<Result<_, _>>().map_err(|_| DecryptError)?;
+        self.root_keys.write().unwrap_or_else(PoisonError::into_inner).extend(new);
         let epoch = self.root_epoch();
-        rotation.pending_roots.retain(|(pending, _)| pending.epoch() > epoch);
+        rotation.pending_root_keys.retain(|(pending, _)| pending.epoch() > epoch);
         Ok(())
     }
 
     /// Returns the epoch of the current root key, which is the number of rotations.
     pub fn root_epoch(&self) -> u32 {
-        let replaced = self.roots.read().unwrap_or_else(PoisonError::into_inner).len() - 1;
+        let replaced = self.root_keys.read().unwrap_or_else(PoisonError::into_inner).len() - 1;
         u32::try_from(replaced).unwrap_or(u32::MAX)
     }
 
@@ -279,36 +280,36 @@ impl Keyring {
     ///
     /// # Errors
     /// The random generator or the library failed.
-    pub fn seal_value(
+    pub fn encrypt_value(
         &self,
         purpose: Purpose,
         binding: &[u8],
         plaintext: &[u8],
     ) -> Result<Vec<u8>, CryptoError> {
         let (epoch, keys) = self.current_root_keys();
-        envelope::seal(Label::Value, keys.purpose_key(purpose), epoch, binding, plaintext)
+        envelope::encrypt(Label::Value, keys.purpose_key(purpose), epoch, binding, plaintext)
     }
 
     /// Decrypts a value that was sealed with this purpose and binding. Tokens of earlier root keys
     /// are rejected, because anyone who knows such a key could forge them.
     ///
     /// # Errors
-    /// [`OpenError`] for every failure.
-    pub fn open_value(
+    /// [`DecryptError`] for every failure.
+    pub fn decrypt_value(
         &self,
         purpose: Purpose,
         binding: &[u8],
         sealed: &[u8],
-    ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+    ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
         let epoch = envelope::epoch(sealed)?;
         if purpose == Purpose::Token && epoch != self.root_epoch() {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
         let keys = {
-            let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
-            roots.get(epoch as usize).cloned().ok_or(OpenError)?
+            let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
+            roots.get(epoch as usize).cloned().ok_or(DecryptError)?
         };
-        envelope::open(Label::Value, keys.purpose_key(purpose), binding, sealed)
+        envelope::decrypt(Label::Value, keys.purpose_key(purpose), binding, sealed)
     }
 
     /// Derives the secret access key of a sealed session token. The secret is never stored.
@@ -344,27 +345,26 @@ impl Keyring {
     /// The random generator or the library failed.
     pub fn wrap_domain_key(&self, key: &DomainKey) -> Result<Vec<u8>, CryptoError> {
         let (_, keys) = self.current_root_keys();
-        envelope::seal(Label::DomainKey, &keys.domain_kek, key.epoch, &[], key.key.expose())
+        envelope::encrypt(Label::DomainKey, &keys.domain_kek, key.epoch, &[], key.key.expose())
     }
 
     /// Unwraps a domain key and adds it. The domain key with the highest epoch wraps key material.
     ///
     /// # Errors
-    /// [`OpenError`] if `wrapped` is not a domain key of this epoch under a known root key.
-    pub fn add_domain_key(&self, epoch: u32, wrapped: &[u8]) -> Result<(), OpenError> {
+    /// [`DecryptError`] if `wrapped` is not a domain key of this epoch under a known root key.
+    pub fn add_domain_key(&self, epoch: u32, wrapped: &[u8]) -> Result<(), DecryptError> {
         if envelope::epoch(wrapped)? != epoch {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
-        let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner).clone();
         // The envelope has the domain key's epoch, not the root key's, so try every root key.
-        let opened = roots
-            .iter()
-            .rev()
-            .find_map(|keys| envelope::open(Label::DomainKey, &keys.domain_kek, &[], wrapped).ok());
-        let key = opened.ok_or(OpenError)?;
-        let key = key.as_slice().try_into().map_err(|_| OpenError)?;
-        let key = Key32::from_bytes(key).map_err(|_| OpenError)?;
-        let mut domain = self.domain.write().unwrap_or_else(PoisonError::into_inner);
+        let opened = roots.iter().rev().find_map(|keys| {
+            envelope::decrypt(Label::DomainKey, &keys.domain_kek, &[], wrapped).ok()
+        });
+        let key = opened.ok_or(DecryptError)?;
+        let key = key.as_slice().try_into().map_err(|_| DecryptError)?;
+        let key = Key32::from_bytes(key).map_err(|_| DecryptError)?;
+        let mut domain = self.domain_keys.write().unwrap_or_else(PoisonError::into_inner);
         domain.insert(epoch, Arc::new(DomainKey { epoch, key }));
         Ok(())
     }
@@ -374,7 +374,7 @@ impl Keyring {
     /// # Errors
     /// The random generator or the library failed.
     pub fn wrapped_domain_keys(&self) -> Result<Vec<(u32, Vec<u8>)>, CryptoError> {
-        let domain = self.domain.read().unwrap_or_else(PoisonError::into_inner);
+        let domain = self.domain_keys.read().unwrap_or_else(PoisonError::into_inner);
         let wrap = |(epoch, key): (&u32, &Arc<DomainKey>)| Ok((*epoch, self.wrap_domain_key(key)?));
         domain.iter().map(wrap).collect()
     }
@@ -385,9 +385,6 @@ impl Keyring {
     }
 
     /// Wraps key material under the current domain key.
-    ///
-    /// # Errors
-    /// [`WrapError`].
     pub fn wrap_material(
         &self,
         binding: &MaterialBinding,
@@ -395,7 +392,7 @@ impl Keyring {
     ) -> Result<Vec<u8>, WrapError> {
         let domain = self.current_domain_key().ok_or(WrapError::NoDomainKey)?;
         let plaintext = material.encode();
-        Ok(envelope::seal(
+        Ok(envelope::encrypt(
             Label::Material,
             &domain.key,
             domain.epoch,
@@ -407,42 +404,42 @@ impl Keyring {
     /// Unwraps key material that was wrapped with the same binding.
     ///
     /// # Errors
-    /// [`OpenError`] for every failure, including an unknown epoch (see [`envelope::epoch`]).
+    /// [`DecryptError`] for every failure, including an unknown epoch (see [`envelope::epoch`]).
     pub fn unwrap_material(
         &self,
         binding: &MaterialBinding,
         wrapped: &[u8],
-    ) -> Result<KeyMaterial, OpenError> {
-        let domain = self.domain_key(envelope::epoch(wrapped)?).ok_or(OpenError)?;
-        let plaintext = envelope::open(Label::Material, &domain.key, &binding.bytes(), wrapped)?;
+    ) -> Result<KeyMaterial, DecryptError> {
+        let domain = self.domain_key(envelope::epoch(wrapped)?).ok_or(DecryptError)?;
+        let plaintext = envelope::decrypt(Label::Material, &domain.key, &binding.bytes(), wrapped)?;
         KeyMaterial::decode(binding.spec, &plaintext)
     }
 
     /// Returns a copy of the root key.
-    fn root(&self) -> Result<RootKey, CryptoError> {
-        let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
-        let keys = roots.iter().map(|keys| Key32::from_bytes(keys.root.expose()));
+    fn root_key(&self) -> Result<RootKey, CryptoError> {
+        let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
+        let keys = roots.iter().map(|keys| Key32::from_bytes(keys.root_key.expose()));
         Ok(RootKey { keys: keys.collect::<Result<_, _>>()? })
     }
 
     /// Returns the epoch and the keys of the current root key.
     fn current_root_keys(&self) -> (u32, Arc<RootKeys>) {
-        let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
+        let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
         let newest = roots.last().expect("invariant: a keyring has a root key");
         (u32::try_from(roots.len() - 1).unwrap_or(u32::MAX), Arc::clone(newest))
     }
 
-    fn rotation(&self) -> MutexGuard<'_, RootRotation> {
+    fn rotation(&self) -> MutexGuard<'_, RootKeyRotation> {
         self.rotation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn current_domain_key(&self) -> Option<Arc<DomainKey>> {
-        let domain = self.domain.read().unwrap_or_else(PoisonError::into_inner);
+        let domain = self.domain_keys.read().unwrap_or_else(PoisonError::into_inner);
         domain.last_key_value().map(|(_, key)| Arc::clone(key))
     }
 
     fn domain_key(&self, epoch: u32) -> Option<Arc<DomainKey>> {
-        self.domain.read().unwrap_or_else(PoisonError::into_inner).get(&epoch).cloned()
+        self.domain_keys.read().unwrap_or_else(PoisonError::into_inner).get(&epoch).cloned()
     }
 }
 
@@ -452,7 +449,7 @@ impl RootKeys {
         let [log, state, snapshot, token, credential, backup] =
             Purpose::ALL.map(|p| derive(p.name()));
         Ok(Arc::new(Self {
-            root: Key32::from_bytes(root.expose())?,
+            root_key: Key32::from_bytes(root.expose())?,
             purpose_keys: [log?, state?, snapshot?, token?, credential?, backup?],
             domain_kek: derive(DOMAIN_KEY_PURPOSE)?,
         }))

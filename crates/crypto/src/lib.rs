@@ -10,7 +10,7 @@ pub mod blob;
 pub mod cache;
 pub mod chunked;
 pub mod cms;
-mod committing;
+mod committing_aead;
 pub mod context;
 mod der;
 pub mod digest;
@@ -38,7 +38,7 @@ mod secret;
 pub mod spec;
 pub mod wrap;
 
-pub use error::{CryptoError, OpenError, OperationError};
+pub use error::{CryptoError, DecryptError, OperationError};
 pub use secret::Key32;
 
 /// Whether two byte strings are equal, in a time that depends on their lengths only.

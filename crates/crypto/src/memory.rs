@@ -29,7 +29,7 @@ static ARENA: Mutex<Arena> = Mutex::new(Arena::new());
 pub struct LockedBytes {
     start: NonNull<u8>,
     len: usize,
-    class: usize,
+    size_class: usize,
 }
 
 // SAFETY: a slot belongs to one `LockedBytes` alone, and shared access only reads it.
@@ -46,7 +46,7 @@ impl LockedBytes {
     pub fn zeroed(len: usize) -> Result<Self, CryptoError> {
         let class = SLOT_SIZES.iter().position(|&slot| len <= slot).ok_or(CryptoError::Memory)?;
         let start = arena().take_slot(class)?;
-        Ok(Self { start, len, class })
+        Ok(Self { start, len, size_class: class })
     }
 
     /// Copies `bytes` into locked memory. The caller must erase the original.
@@ -75,7 +75,7 @@ impl LockedBytes {
 impl Drop for LockedBytes {
     fn drop(&mut self) {
         self.expose_mut().zeroize();
-        arena().free[self.class].push(Slot(self.start));
+        arena().free[self.size_class].push(Slot(self.start));
     }
 }
 
@@ -114,7 +114,7 @@ pub struct HardeningFailure {
 /// memory. Call this first in `main`. Returns the protections that could not be enabled.
 pub fn harden_process() -> Vec<HardeningFailure> {
     let no_core = Rlimit { current: Some(0), maximum: Some(0) };
-    let probe = Chunk::map().map(|chunk| arena().add(0, chunk));
+    let probe = Chunk::map().map(|chunk| arena().add_chunk(0, chunk));
     let locking = match probe {
         Ok(None) => Ok(()),
         Ok(Some(error)) => Err(error),
@@ -185,13 +185,13 @@ impl Arena {
         if self.free[class].is_empty() {
             let chunk = Chunk::map().map_err(|_| CryptoError::Memory)?;
             // A chunk that could not be locked is still used; `usage` reports it.
-            self.add(class, chunk);
+            self.add_chunk(class, chunk);
         }
         self.free[class].pop().map(|slot| slot.0).ok_or(CryptoError::Memory)
     }
 
     /// Splits a chunk into free slots. Returns the error if the chunk could not be locked.
-    fn add(&mut self, class: usize, chunk: Chunk) -> Option<io::Error> {
+    fn add_chunk(&mut self, class: usize, chunk: Chunk) -> Option<io::Error> {
         self.mapped_bytes += CHUNK_LEN;
         if chunk.lock_failure.is_none() {
             self.locked_bytes += CHUNK_LEN;

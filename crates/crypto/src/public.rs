@@ -22,18 +22,18 @@ use crate::{ml_kem, spec};
 pub struct PublicKey {
     spec: KeySpec,
     der: Vec<u8>,
-    parsed: Parsed,
+    parsed: ParsedKey,
 }
 
 /// A shared secret, and the ciphertext from which the private key recovers it.
-pub struct Encapsulated {
+pub struct EncapsulatedSecret {
     /// The ciphertext.
     pub ciphertext: Vec<u8>,
     /// The shared secret.
     pub shared_secret: Zeroizing<Vec<u8>>,
 }
 
-enum Parsed {
+enum ParsedKey {
     Rsa(OaepPublicEncryptingKey),
     /// An ECDSA, Ed25519 or ML-DSA key, which the library parses for a single algorithm.
     Signing(ParsedPublicKey),
@@ -51,8 +51,8 @@ impl PublicKey {
             KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096 => parse_rsa(spec, der),
             KeySpec::MlKem512 | KeySpec::MlKem768 | KeySpec::MlKem1024 => ml_kem::parameters(spec)
                 .and_then(|parameters| parameters.parse_spki(der))
-                .map(Parsed::MlKem),
-            _ => parse_signing(spec, der),
+                .map(ParsedKey::MlKem),
+            _ => parse_verifying_key(spec, der),
         };
         let parsed = parsed.ok_or(OperationError::InvalidPublicKey)?;
         Ok(Self { spec, der: der.to_vec(), parsed })
@@ -82,19 +82,23 @@ impl PublicKey {
     ) -> Result<(), OperationError> {
         spec::of(self.spec).check_signing_input(algorithm, message_type, message.len())?;
         let valid = match (&self.parsed, message_type) {
-            (Parsed::Rsa(_), _) => self.verify_rsa(algorithm, message_type, message, signature)?,
-            (Parsed::Signing(_), MessageType::ExternalMu) => {
+            (ParsedKey::Rsa(_), _) => {
+                self.verify_rsa(algorithm, message_type, message, signature)?
+            }
+            (ParsedKey::Signing(_), MessageType::ExternalMu) => {
                 Pkey::from_spki(&self.der)?.verify(message, signature)?
             }
-            (Parsed::Signing(key), _) if algorithm == SigningAlgorithm::Ed25519PhSha512 => {
+            (ParsedKey::Signing(key), _) if algorithm == SigningAlgorithm::Ed25519PhSha512 => {
                 verify_ed25519ph(key, message, signature)
             }
-            (Parsed::Signing(key), MessageType::Raw) => key.verify_sig(message, signature).is_ok(),
-            (Parsed::Signing(key), MessageType::Digest) => {
+            (ParsedKey::Signing(key), MessageType::Raw) => {
+                key.verify_sig(message, signature).is_ok()
+            }
+            (ParsedKey::Signing(key), MessageType::Digest) => {
                 let digest = import_digest(algorithm, message)?;
                 key.verify_digest_sig(&digest, signature).is_ok()
             }
-            (Parsed::MlKem(_), _) => return Err(OperationError::Unsupported),
+            (ParsedKey::MlKem(_), _) => return Err(OperationError::Unsupported),
         };
         if valid { Ok(()) } else { Err(OperationError::InvalidSignature) }
     }
@@ -111,9 +115,9 @@ impl PublicKey {
     ) -> Result<Vec<u8>, OperationError> {
         let entry = spec::of(self.spec).encryption(algorithm).ok_or(OperationError::Unsupported)?;
         if plaintext.len() > entry.max_plaintext_len {
-            return Err(OperationError::Length);
+            return Err(OperationError::InvalidLength);
         }
-        let (Parsed::Rsa(key), Some(oaep)) = (&self.parsed, oaep(algorithm)) else {
+        let (ParsedKey::Rsa(key), Some(oaep)) = (&self.parsed, oaep_algorithm(algorithm)) else {
             return Err(OperationError::Unsupported);
         };
         let mut ciphertext = vec![0; key.ciphertext_size()];
@@ -129,12 +133,12 @@ impl PublicKey {
     pub fn encapsulate(
         &self,
         algorithm: EncapsulationAlgorithm,
-    ) -> Result<Encapsulated, OperationError> {
+    ) -> Result<EncapsulatedSecret, OperationError> {
         spec::of(self.spec).encapsulation(algorithm).ok_or(OperationError::Unsupported)?;
-        let Parsed::MlKem(key) = &self.parsed else { return Err(OperationError::Unsupported) };
+        let ParsedKey::MlKem(key) = &self.parsed else { return Err(OperationError::Unsupported) };
         let (ciphertext, shared_secret) =
             key.encapsulate().map_err(|_| OperationError::InvalidPublicKey)?;
-        Ok(Encapsulated {
+        Ok(EncapsulatedSecret {
             ciphertext: ciphertext.as_ref().to_vec(),
             shared_secret: Zeroizing::new(shared_secret.as_ref().to_vec()),
         })
@@ -164,14 +168,14 @@ impl fmt::Debug for PublicKey {
     }
 }
 
-impl fmt::Debug for Encapsulated {
+impl fmt::Debug for EncapsulatedSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Encapsulated(..)")
     }
 }
 
 /// Returns the library's OAEP variant for an encryption algorithm.
-pub(crate) fn oaep(algorithm: EncryptionAlgorithm) -> Option<&'static OaepAlgorithm> {
+pub(crate) fn oaep_algorithm(algorithm: EncryptionAlgorithm) -> Option<&'static OaepAlgorithm> {
     match algorithm {
         EncryptionAlgorithm::RsaesOaepSha1 => Some(&rsa::OAEP_SHA1_MGF1SHA1),
         EncryptionAlgorithm::RsaesOaepSha256 => Some(&rsa::OAEP_SHA256_MGF1SHA256),
@@ -179,13 +183,13 @@ pub(crate) fn oaep(algorithm: EncryptionAlgorithm) -> Option<&'static OaepAlgori
     }
 }
 
-fn parse_rsa(spec: KeySpec, der: &[u8]) -> Option<Parsed> {
+fn parse_rsa(spec: KeySpec, der: &[u8]) -> Option<ParsedKey> {
     let key = PublicEncryptingKey::from_der(der).ok()?;
     let same_form = key.as_der().is_ok_and(|again| again.as_ref() == der);
     if !same_form || key.key_size_bits() != rsa_bits(spec)? {
         return None;
     }
-    OaepPublicEncryptingKey::new(key).ok().map(Parsed::Rsa)
+    OaepPublicEncryptingKey::new(key).ok().map(ParsedKey::Rsa)
 }
 
 fn rsa_bits(spec: KeySpec) -> Option<usize> {
@@ -194,7 +198,7 @@ fn rsa_bits(spec: KeySpec) -> Option<usize> {
 }
 
 /// Accepts only the library's own encoding, not other forms that it parses, such as bare points.
-fn parse_signing(spec: KeySpec, der: &[u8]) -> Option<Parsed> {
+fn parse_verifying_key(spec: KeySpec, der: &[u8]) -> Option<ParsedKey> {
     let algorithm: &dyn VerificationAlgorithm = match spec {
         KeySpec::EccNistP256 => &signature::ECDSA_P256_SHA256_ASN1,
         KeySpec::EccNistP384 => &signature::ECDSA_P384_SHA384_ASN1,
@@ -207,7 +211,7 @@ fn parse_signing(spec: KeySpec, der: &[u8]) -> Option<Parsed> {
         _ => return None,
     };
     let key = ParsedPublicKey::new(algorithm, der).ok()?;
-    key.as_der().is_ok_and(|again| again.as_ref() == der).then_some(Parsed::Signing(key))
+    key.as_der().is_ok_and(|again| again.as_ref() == der).then_some(ParsedKey::Signing(key))
 }
 
 fn rsa_parameters(algorithm: SigningAlgorithm) -> Option<&'static RsaParameters> {
@@ -227,11 +231,11 @@ pub(crate) fn import_digest(
     algorithm: SigningAlgorithm,
     message: &[u8],
 ) -> Result<Digest, OperationError> {
-    let hash = hash(algorithm).ok_or(OperationError::Unsupported)?;
-    Digest::import_less_safe(message, hash).map_err(|_| OperationError::Length)
+    let hash = hash_algorithm(algorithm).ok_or(OperationError::Unsupported)?;
+    Digest::import_less_safe(message, hash).map_err(|_| OperationError::InvalidLength)
 }
 
-fn hash(algorithm: SigningAlgorithm) -> Option<&'static digest::Algorithm> {
+fn hash_algorithm(algorithm: SigningAlgorithm) -> Option<&'static digest::Algorithm> {
     match algorithm {
         SigningAlgorithm::RsassaPkcs1V15Sha256
         | SigningAlgorithm::RsassaPssSha256

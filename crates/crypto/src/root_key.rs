@@ -2,7 +2,7 @@
 
 use zeroize::Zeroizing;
 
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 use crate::secret::Key32;
 
 /// The root key of a cluster and all earlier ones, in locked memory. It leaves a node only wrapped
@@ -38,13 +38,13 @@ impl RootKey {
     /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// [`OpenError`] if `bytes` is not an encoded root key.
-    pub fn decode(bytes: &[u8]) -> Result<Self, OpenError> {
-        let (keys, []) = bytes.as_chunks::<32>() else { return Err(OpenError) };
+    /// [`DecryptError`] if `bytes` is not an encoded root key.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecryptError> {
+        let (keys, []) = bytes.as_chunks::<32>() else { return Err(DecryptError) };
         if keys.is_empty() {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
         let keys = keys.iter().map(Key32::from_bytes).collect::<Result<_, _>>();
-        Ok(Self { keys: keys.map_err(|_| OpenError)? })
+        Ok(Self { keys: keys.map_err(|_| DecryptError)? })
     }
 }

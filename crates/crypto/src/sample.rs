@@ -44,7 +44,7 @@ impl KeyMaterial {
                 self.verify_mac(mac.algorithm, &MESSAGE, sample).is_ok()
             }
             [Usage::SignVerify([signing, ..]), ..] => {
-                let [message, ..] = signing.messages else { return Ok(false) };
+                let [message, ..] = signing.message_rules else { return Ok(false) };
                 let (algorithm, kind) = (signing.algorithm, message.message_type);
                 let text = vec![7; message.length.unwrap_or(MESSAGE.len())];
                 let signature = self.sign(algorithm, kind, &text)?;
@@ -55,7 +55,7 @@ impl KeyMaterial {
                 let found = self.decapsulate(kem.algorithm, &made.ciphertext)?;
                 *found == *made.shared_secret
             }
-            [Usage::EncryptDecrypt([encryption, ..]), ..] if spec.public_key => {
+            [Usage::EncryptDecrypt([encryption, ..]), ..] if spec.has_public_key => {
                 let ciphertext = public()?.encrypt(encryption.algorithm, &MESSAGE)?;
                 self.decrypt(encryption.algorithm, &ciphertext).is_ok_and(|text| *text == MESSAGE)
             }

@@ -13,7 +13,7 @@ use crate::error::OperationError;
 /// The longest plaintext of a `SYMMETRIC_DEFAULT` key.
 pub const MAX_PLAINTEXT_LEN: usize = 4096;
 /// The number of bytes that a `SYMMETRIC_DEFAULT` ciphertext adds to its plaintext.
-pub const OVERHEAD: usize = 120;
+pub const CIPHERTEXT_OVERHEAD: usize = 120;
 
 /// The properties of a key spec.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub struct Spec {
     /// The possible key usages. Empty for an unsupported spec. A key keeps one usage for life.
     pub usages: &'static [Usage],
     /// Whether keys have a public key that `GetPublicKey` can return.
-    pub public_key: bool,
+    pub has_public_key: bool,
     /// Whether `GenerateDataKeyPair` makes pairs of this spec.
     pub has_data_key_pair: bool,
     /// Whether generating and using private keys takes milliseconds or more, which is too long for
@@ -63,14 +63,14 @@ pub struct Signing {
     /// The algorithm.
     pub algorithm: SigningAlgorithm,
     /// The message types that the algorithm accepts.
-    pub messages: &'static [Message],
+    pub message_rules: &'static [MessageRule],
     /// The signature length, or its maximum if it varies.
     pub max_signature_len: usize,
 }
 
 /// A message type that a signing algorithm accepts, with its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Message {
+pub struct MessageRule {
     /// Whether the input is the raw message, its digest, or ML-DSA's mu.
     pub message_type: MessageType,
     /// The required length, or `None` if any length is allowed.
@@ -176,8 +176,8 @@ impl Spec {
         len: usize,
     ) -> Result<&'static Signing, OperationError> {
         let signing = self.signing(algorithm).ok_or(OperationError::Unsupported)?;
-        match signing.message(message_type).ok_or(OperationError::Unsupported)?.length {
-            Some(length) if length != len => Err(OperationError::Length),
+        match signing.message_rule(message_type).ok_or(OperationError::Unsupported)?.length {
+            Some(length) if length != len => Err(OperationError::InvalidLength),
             _ => Ok(signing),
         }
     }
@@ -240,13 +240,13 @@ impl Usage {
 
 impl Signing {
     /// Returns the entry for a message type, or `None` if the algorithm does not accept it.
-    pub fn message(&self, message_type: MessageType) -> Option<Message> {
-        self.messages.iter().copied().find(|one| one.message_type == message_type)
+    pub fn message_rule(&self, message_type: MessageType) -> Option<MessageRule> {
+        self.message_rules.iter().copied().find(|one| one.message_type == message_type)
     }
 
     /// Returns the required digest length, or `None` if the algorithm does not accept digests.
     pub fn digest_len(&self) -> Option<usize> {
-        self.message(MessageType::Digest)?.length
+        self.message_rule(MessageType::Digest)?.length
     }
 }
 
@@ -255,22 +255,22 @@ static SYMMETRIC_DEFAULT: Spec = Spec {
     usages: &[Usage::EncryptDecrypt(&[Encryption {
         algorithm: EncryptionAlgorithm::SymmetricDefault,
         max_plaintext_len: MAX_PLAINTEXT_LEN,
-        max_ciphertext_len: MAX_PLAINTEXT_LEN + OVERHEAD,
+        max_ciphertext_len: MAX_PLAINTEXT_LEN + CIPHERTEXT_OVERHEAD,
     }])],
-    public_key: false,
+    has_public_key: false,
     has_data_key_pair: false,
     is_slow: false,
 };
 
-const RAW: Message = Message { message_type: MessageType::Raw, length: None };
+const RAW: MessageRule = MessageRule { message_type: MessageType::Raw, length: None };
 
-const fn digest_message(length: usize) -> Message {
-    Message { message_type: MessageType::Digest, length: Some(length) }
+const fn digest_message(length: usize) -> MessageRule {
+    MessageRule { message_type: MessageType::Digest, length: Some(length) }
 }
 
-const SHA_256: &[Message] = &[RAW, digest_message(32)];
-const SHA_384: &[Message] = &[RAW, digest_message(48)];
-const SHA_512: &[Message] = &[RAW, digest_message(64)];
+const SHA_256_MESSAGES: &[MessageRule] = &[RAW, digest_message(32)];
+const SHA_384_MESSAGES: &[MessageRule] = &[RAW, digest_message(48)];
+const SHA_512_MESSAGES: &[MessageRule] = &[RAW, digest_message(64)];
 
 /// Builds the entry of an RSA spec with a modulus of `$modulus` bytes.
 macro_rules! rsa {
@@ -283,15 +283,15 @@ macro_rules! rsa {
                     oaep(EncryptionAlgorithm::RsaesOaepSha256, $modulus, 32),
                 ]),
                 Usage::SignVerify(&[
-                    signing(SigningAlgorithm::RsassaPkcs1V15Sha256, SHA_256, $modulus),
-                    signing(SigningAlgorithm::RsassaPkcs1V15Sha384, SHA_384, $modulus),
-                    signing(SigningAlgorithm::RsassaPkcs1V15Sha512, SHA_512, $modulus),
-                    signing(SigningAlgorithm::RsassaPssSha256, SHA_256, $modulus),
-                    signing(SigningAlgorithm::RsassaPssSha384, SHA_384, $modulus),
-                    signing(SigningAlgorithm::RsassaPssSha512, SHA_512, $modulus),
+                    signing(SigningAlgorithm::RsassaPkcs1V15Sha256, SHA_256_MESSAGES, $modulus),
+                    signing(SigningAlgorithm::RsassaPkcs1V15Sha384, SHA_384_MESSAGES, $modulus),
+                    signing(SigningAlgorithm::RsassaPkcs1V15Sha512, SHA_512_MESSAGES, $modulus),
+                    signing(SigningAlgorithm::RsassaPssSha256, SHA_256_MESSAGES, $modulus),
+                    signing(SigningAlgorithm::RsassaPssSha384, SHA_384_MESSAGES, $modulus),
+                    signing(SigningAlgorithm::RsassaPssSha512, SHA_512_MESSAGES, $modulus),
                 ]),
             ],
-            public_key: true,
+            has_public_key: true,
             has_data_key_pair: true,
             is_slow: true,
         }
@@ -305,10 +305,10 @@ const fn oaep(algorithm: EncryptionAlgorithm, modulus: usize, hash: usize) -> En
 
 const fn signing(
     algorithm: SigningAlgorithm,
-    messages: &'static [Message],
+    messages: &'static [MessageRule],
     max_signature_len: usize,
 ) -> Signing {
-    Signing { algorithm, messages, max_signature_len }
+    Signing { algorithm, message_rules: messages, max_signature_len }
 }
 
 static RSA_2048: Spec = rsa!(Rsa2048, 256);
@@ -330,23 +330,23 @@ macro_rules! nist_curve {
                     shared_secret_len: $secret,
                 }]),
             ],
-            public_key: true,
+            has_public_key: true,
             has_data_key_pair: true,
             is_slow: false,
         }
     };
 }
 
-static ECC_NIST_P256: Spec = nist_curve!(EccNistP256, EcdsaSha256, SHA_256, 72, 32);
+static ECC_NIST_P256: Spec = nist_curve!(EccNistP256, EcdsaSha256, SHA_256_MESSAGES, 72, 32);
 
-static ECC_NIST_P384: Spec = nist_curve!(EccNistP384, EcdsaSha384, SHA_384, 104, 48);
+static ECC_NIST_P384: Spec = nist_curve!(EccNistP384, EcdsaSha384, SHA_384_MESSAGES, 104, 48);
 
-static ECC_NIST_P521: Spec = nist_curve!(EccNistP521, EcdsaSha512, SHA_512, 139, 66);
+static ECC_NIST_P521: Spec = nist_curve!(EccNistP521, EcdsaSha512, SHA_512_MESSAGES, 139, 66);
 
 static ECC_SECG_P256K1: Spec = Spec {
     key_spec: KeySpec::EccSecgP256k1,
-    usages: &[Usage::SignVerify(&[signing(SigningAlgorithm::EcdsaSha256, SHA_256, 72)])],
-    public_key: true,
+    usages: &[Usage::SignVerify(&[signing(SigningAlgorithm::EcdsaSha256, SHA_256_MESSAGES, 72)])],
+    has_public_key: true,
     has_data_key_pair: true,
     is_slow: false,
 };
@@ -357,7 +357,7 @@ static ECC_NIST_EDWARDS25519: Spec = Spec {
         signing(SigningAlgorithm::Ed25519Sha512, &[RAW], 64),
         signing(SigningAlgorithm::Ed25519PhSha512, &[digest_message(64)], 64),
     ])],
-    public_key: true,
+    has_public_key: true,
     has_data_key_pair: true,
     is_slow: false,
 };
@@ -372,7 +372,7 @@ macro_rules! hmac {
                 key_len: $hash,
                 mac_len: $hash,
             }])],
-            public_key: false,
+            has_public_key: false,
             has_data_key_pair: false,
             is_slow: false,
         }
@@ -387,7 +387,8 @@ static HMAC_384: Spec = hmac!(Hmac384, HmacSha384, 48);
 
 static HMAC_512: Spec = hmac!(Hmac512, HmacSha512, 64);
 
-const EXTERNAL_MU: Message = Message { message_type: MessageType::ExternalMu, length: Some(64) };
+const EXTERNAL_MU: MessageRule =
+    MessageRule { message_type: MessageType::ExternalMu, length: Some(64) };
 
 /// Builds the entry of an ML-DSA spec (FIPS 204, table 2).
 macro_rules! ml_dsa {
@@ -399,7 +400,7 @@ macro_rules! ml_dsa {
                 &[RAW, EXTERNAL_MU],
                 $signature,
             )])],
-            public_key: true,
+            has_public_key: true,
             has_data_key_pair: false,
             is_slow: false,
         }
@@ -422,7 +423,7 @@ macro_rules! ml_kem {
                 ciphertext_len: $ciphertext,
                 shared_secret_len: 32,
             }])],
-            public_key: true,
+            has_public_key: true,
             has_data_key_pair: true,
             is_slow: false,
         }
@@ -439,7 +440,7 @@ static ML_KEM_1024: Spec = ml_kem!(MlKem1024, 1568);
 static SM2: Spec = Spec {
     key_spec: KeySpec::Sm2,
     usages: &[],
-    public_key: false,
+    has_public_key: false,
     has_data_key_pair: false,
     is_slow: false,
 };
@@ -476,7 +477,7 @@ mod tests {
     fn lookups_find_only_the_algorithms_of_the_key_spec() {
         let ecdsa = of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha384).unwrap();
         assert_eq!(ecdsa.digest_len(), Some(48));
-        assert_eq!(ecdsa.message(MessageType::ExternalMu), None);
+        assert_eq!(ecdsa.message_rule(MessageType::ExternalMu), None);
         assert!(of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha256).is_none());
         assert!(of(KeySpec::EccSecgP256k1).agreement(KeyAgreementAlgorithm::Ecdh).is_none());
         assert!(of(KeySpec::Hmac256).mac(MacAlgorithm::HmacSha384).is_none());

@@ -3,7 +3,7 @@
 use aws_lc_rs::key_wrap::{AES_256, AesKek, KeyWrapPadded as _};
 use zeroize::Zeroizing;
 
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 
 /// The longest wrapped key: AWS's limit for `EncryptedKeyMaterial`.
 const MAX_WRAPPED_LEN: usize = 6144;
@@ -11,18 +11,18 @@ const MAX_WRAPPED_LEN: usize = 6144;
 /// Unwraps a key that was wrapped with AES-256-KWP (RFC 5649), as in `RSA_AES_KEY_WRAP_SHA_256`.
 ///
 /// # Errors
-/// [`OpenError`] for every failure.
+/// [`DecryptError`] for every failure.
 pub fn unwrap_padded(
     wrapping_key: &[u8; 32],
     wrapped: &[u8],
-) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     // The shortest wrapped key has 16 bytes, and holds a key of 1 to 8 bytes.
     if wrapped.len() < 16 || wrapped.len() > MAX_WRAPPED_LEN || !wrapped.len().is_multiple_of(8) {
-        return Err(OpenError);
+        return Err(DecryptError);
     }
-    let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| OpenError)?;
+    let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| DecryptError)?;
     let mut key = Zeroizing::new(vec![0; wrapped.len()]);
-    let len = kek.unwrap_with_padding(wrapped, &mut key).map_err(|_| OpenError)?.len();
+    let len = kek.unwrap_with_padding(wrapped, &mut key).map_err(|_| DecryptError)?.len();
     key.truncate(len);
     Ok(key)
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::tls::Tls;
+use crate::tls::ClientTls;
 
 /// The default timeout for a response.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,7 +37,7 @@ pub struct Target {
     /// The session token of temporary credentials.
     pub session_token: Option<String>,
     /// The TLS configuration, or `None` for plain HTTP.
-    pub tls: Option<Tls>,
+    pub tls: Option<ClientTls>,
 }
 
 /// An HTTP response.
@@ -65,7 +65,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 impl Target {
     /// Creates a target without an access key.
-    pub(crate) fn new(address: SocketAddr, region: &str, tls: Option<Tls>) -> Self {
+    pub(crate) fn new(address: SocketAddr, region: &str, tls: Option<ClientTls>) -> Self {
         let (region, access_key_id, secret_access_key) = (region.into(), "".into(), "".into());
         Self { address, region, access_key_id, secret_access_key, session_token: None, tls }
     }
@@ -84,7 +84,7 @@ impl Target {
     ///
     /// # Errors
     /// A field of the target is not a valid header value.
-    pub fn signed(
+    pub fn signed_kms_request(
         &self,
         operation: &str,
         body: Bytes,
@@ -102,7 +102,7 @@ impl Target {
     ///
     /// # Errors
     /// The errors of [`Target::signed`].
-    pub(crate) fn signed_form(
+    pub(crate) fn signed_form_request(
         &self,
         service: &str,
         form: Bytes,
@@ -156,13 +156,13 @@ impl Client {
     ///
     /// # Errors
     /// There was no response, or the response is an error.
-    pub async fn ok(&mut self, operation: &str, input: &Value) -> Result<Value> {
-        self.call(operation, input).await?.ok().with_context(|| operation.to_owned())
+    pub async fn call_ok(&mut self, operation: &str, input: &Value) -> Result<Value> {
+        self.call(operation, input).await?.output().with_context(|| operation.to_owned())
     }
 
     /// Creates a key and returns its id.
     pub(crate) async fn create_key(&mut self, input: &Value) -> Result<String> {
-        let output = self.ok("CreateKey", input).await?;
+        let output = self.call_ok("CreateKey", input).await?;
         Ok(output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned())
     }
 
@@ -172,7 +172,7 @@ impl Client {
     /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn call(&mut self, operation: &str, input: &Value) -> Result<Reply> {
         let body = Bytes::from(serde_json::to_vec(input)?);
-        let request = self.target.signed(operation, body, &[])?;
+        let request = self.target.signed_kms_request(operation, body, &[])?;
         self.send(request).await
     }
 
@@ -233,7 +233,7 @@ impl Reply {
     ///
     /// # Errors
     /// The response is an error, or is not JSON.
-    pub fn ok(&self) -> Result<Value> {
+    pub fn output(&self) -> Result<Value> {
         if self.status != 200 {
             bail!("{} {}", self.status, String::from_utf8_lossy(&self.body));
         }
@@ -261,7 +261,7 @@ impl Reply {
     }
 
     /// Returns the log index at which the request was evaluated.
-    pub fn index(&self) -> Option<u64> {
+    pub fn log_index(&self) -> Option<u64> {
         self.header("x-keystead-index")?.parse().ok()
     }
 

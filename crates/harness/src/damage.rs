@@ -70,7 +70,7 @@ pub fn damage(rng: &mut Rng, request: &mut Vec<u8>) {
             let garbage: Vec<u8> = (0..rng.usize(1..200)).map(|_| rng.u8(..)).collect();
             request.splice(at..at, garbage);
         }
-        6 => insert_line(rng, request),
+        6 => insert_bad_header(rng, request),
         7 => {
             let many = b"x-a: b\r\n".repeat(rng.usize(90..3000));
             insert_after_first_line(request, &many);
@@ -126,7 +126,7 @@ async fn with_deadline(exchange: impl Future<Output = Result<Vec<u8>>>) -> Resul
     }
 }
 
-fn insert_line(rng: &mut Rng, request: &mut Vec<u8>) {
+fn insert_bad_header(rng: &mut Rng, request: &mut Vec<u8>) {
     let line = rng.choice(BAD_HEADER_LINES).copied().unwrap_or_default();
     insert_after_first_line(request, line);
 }

@@ -152,7 +152,7 @@ impl GrpcResponse {
     fn error_code(&self) -> Option<ErrorCode> {
         let mut bytes = self.status.as_ref()?.details();
         for number in [3, 2, 1] {
-            let fields = proto::fields(bytes);
+            let fields = proto::parse_fields(bytes);
             bytes = fields.into_iter().find(|field| field.number == number)?.value;
         }
         ErrorCode::ALL.iter().find(|code| code.as_str().as_bytes() == bytes).copied()

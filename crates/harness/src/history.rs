@@ -21,7 +21,7 @@ pub enum KeyState {
 
 /// The KMS operation that a client called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
+pub enum OperationKind {
     /// CreateKey.
     Create,
     /// EnableKey.
@@ -38,13 +38,13 @@ pub enum Kind {
 
 /// The result of an operation, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Observed {
+pub enum ObservedResult {
     /// The operation succeeded.
-    Done,
+    Success,
     /// The key's state, reported by DescribeKey or by an error that the state caused.
     State(KeyState),
     /// No response showed whether the operation took effect.
-    Nothing,
+    Unknown,
 }
 
 /// One operation of one client, including all its attempts.
@@ -55,22 +55,22 @@ pub struct Operation {
     /// The node that received the last attempt.
     pub node: usize,
     /// The KMS operation.
-    pub kind: Kind,
+    pub kind: OperationKind,
     /// The key id or, if CreateKey returned none, the unique description of the key.
     pub key: Arc<str>,
     /// When the first attempt began: nanoseconds on a clock that all clients share.
-    pub invoked: u64,
+    pub invoked_at: u64,
     /// When the response arrived, or the client gave up.
-    pub returned: u64,
+    pub returned_at: u64,
     /// The result that the client observed.
-    pub observed: Observed,
+    pub observed: ObservedResult,
     /// The log index in the response.
     pub index: Option<u64>,
     /// The number of times the request was sent.
     pub attempts: u32,
 }
 
-impl Kind {
+impl OperationKind {
     /// Returns the state that this operation puts a key in, or `None` if it changes nothing.
     pub fn effect(self) -> Option<KeyState> {
         match self {
@@ -81,7 +81,7 @@ impl Kind {
     }
 
     /// Returns whether the operation uses the key material.
-    pub fn is_use(self) -> bool {
+    pub fn uses_key_material(self) -> bool {
         matches!(self, Self::Encrypt | Self::Decrypt)
     }
 }
@@ -89,17 +89,17 @@ impl Kind {
 impl Operation {
     /// Returns the state that the operation may have put the key in.
     pub fn possible_effect(&self) -> Option<KeyState> {
-        self.kind.effect().filter(|_| !matches!(self.observed, Observed::State(_)))
+        self.kind.effect().filter(|_| !matches!(self.observed, ObservedResult::State(_)))
     }
 
     /// Returns the state that the operation is known to have put the key in.
-    pub fn effect(&self) -> Option<KeyState> {
-        self.kind.effect().filter(|_| self.observed == Observed::Done)
+    pub fn known_effect(&self) -> Option<KeyState> {
+        self.kind.effect().filter(|_| self.observed == ObservedResult::Success)
     }
 
     /// Returns the latest time at which the operation can have taken effect.
     pub fn latest_effect_time(&self) -> u64 {
-        if self.observed == Observed::Nothing { u64::MAX } else { self.returned }
+        if self.observed == ObservedResult::Unknown { u64::MAX } else { self.returned_at }
     }
 
     fn as_json(&self) -> Value {
@@ -108,8 +108,8 @@ impl Operation {
             "node": self.node,
             "operation": format!("{:?}", self.kind),
             "key": &*self.key,
-            "invoked": self.invoked,
-            "returned": self.returned,
+            "invoked": self.invoked_at,
+            "returned": self.returned_at,
             "told": format!("{:?}", self.observed),
             "index": self.index,
             "attempts": self.attempts,
@@ -127,8 +127,8 @@ impl fmt::Display for Operation {
             self.key,
             self.client,
             self.node,
-            milliseconds(self.invoked),
-            milliseconds(self.returned),
+            milliseconds(self.invoked_at),
+            milliseconds(self.returned_at),
             self.observed,
         )?;
         match self.index {

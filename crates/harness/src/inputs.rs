@@ -42,7 +42,7 @@ impl OperationCatalogue {
     }
 
     /// Generates an input that matches the operation's description. The service may reject it.
-    pub fn input(&self, rng: &mut Rng, operation: &str, known: &KnownResources) -> Value {
+    pub fn random_input(&self, rng: &mut Rng, operation: &str, known: &KnownResources) -> Value {
         // These members are marked optional, so random choice would hardly ever include them all.
         if operation == "CreateCustomKeyStore" && rng.bool() {
             return json!({
@@ -53,7 +53,7 @@ impl OperationCatalogue {
             });
         }
         let maker = InputGenerator { known, destructive: is_destructive(operation) };
-        maker.structure(rng, &self.operations[operation])
+        maker.random_structure(rng, &self.operations[operation])
     }
 }
 
@@ -67,7 +67,7 @@ struct InputGenerator<'a> {
 }
 
 impl InputGenerator<'_> {
-    fn structure(&self, rng: &mut Rng, shape: &Value) -> Value {
+    fn random_structure(&self, rng: &mut Rng, shape: &Value) -> Value {
         let required = |name: &str| {
             shape["required"].as_array().is_some_and(|names| names.iter().any(|n| n == name))
         };
@@ -75,21 +75,21 @@ impl InputGenerator<'_> {
         let mut object = Map::new();
         for (name, member) in members {
             if required(name) || rng.u8(..4) == 0 {
-                object.insert(name.clone(), self.value(rng, name, member));
+                object.insert(name.clone(), self.random_value(rng, name, member));
             }
         }
         Value::Object(object)
     }
 
-    fn value(&self, rng: &mut Rng, name: &str, shape: &Value) -> Value {
+    fn random_value(&self, rng: &mut Rng, name: &str, shape: &Value) -> Value {
         match shape["type"].as_str().unwrap_or_default() {
-            "blob" => Value::String(self.blob(rng, name, shape)),
+            "blob" => Value::String(self.random_blob(rng, name, shape)),
             "boolean" => rng.bool().into(),
             "integer" => random_integer(rng, shape).into(),
             "timestamp" => (1_800_000_000 + rng.u32(..1_000_000)).into(),
             "list" => {
                 let items = 0..rng.usize(1..4);
-                items.map(|_| self.value(rng, name, &shape["item"])).collect()
+                items.map(|_| self.random_value(rng, name, &shape["item"])).collect()
             }
             "map" => {
                 let pairs = 0..rng.usize(..4);
@@ -97,12 +97,12 @@ impl InputGenerator<'_> {
                     .map(|_| (random_text(rng, 1, 12), Value::String(random_text(rng, 1, 12))))
                     .collect()
             }
-            "structure" => self.structure(rng, shape),
-            _ => Value::String(self.string(rng, name, shape)),
+            "structure" => self.random_structure(rng, shape),
+            _ => Value::String(self.random_string(rng, name, shape)),
         }
     }
 
-    fn string(&self, rng: &mut Rng, name: &str, shape: &Value) -> String {
+    fn random_string(&self, rng: &mut Rng, name: &str, shape: &Value) -> String {
         if let Some(texts) = shape["enum"].as_array() {
             let mut choose = || rng.choice(texts).and_then(Value::as_str).unwrap_or_default();
             let mut text = choose();
@@ -135,7 +135,7 @@ impl InputGenerator<'_> {
         }
     }
 
-    fn blob(&self, rng: &mut Rng, name: &str, shape: &Value) -> String {
+    fn random_blob(&self, rng: &mut Rng, name: &str, shape: &Value) -> String {
         if name == "CiphertextBlob"
             && let Some(ciphertext) = rng.choice(&self.known.ciphertexts)
         {
@@ -172,14 +172,14 @@ mod tests {
         let catalogue = OperationCatalogue::new().unwrap();
         let known = KnownResources { keys: vec!["the key".into()], ..KnownResources::default() };
         for name in catalogue.names() {
-            let input = catalogue.input(&mut Rng::with_seed(7), name, &known);
-            let again = catalogue.input(&mut Rng::with_seed(7), name, &known);
+            let input = catalogue.random_input(&mut Rng::with_seed(7), name, &known);
+            let again = catalogue.random_input(&mut Rng::with_seed(7), name, &known);
             assert_eq!(input, again);
             for member in catalogue.operations[name]["required"].as_array().unwrap() {
                 assert!(input.get(member.as_str().unwrap()).is_some(), "{name} {member}");
             }
         }
-        let encrypt = catalogue.input(&mut Rng::with_seed(1), "UpdateAlias", &known);
+        let encrypt = catalogue.random_input(&mut Rng::with_seed(1), "UpdateAlias", &known);
         assert_eq!(encrypt["TargetKeyId"], "the key");
     }
 }

@@ -89,13 +89,14 @@ async fn call_json<I: Message, O: Message>(
     invocation: HeaderValue,
 ) -> Result<ApiResponse<O>> {
     let body = keystead_api::encode(Wire::AwsJson, input);
-    let request = client.target().signed(operation, body, &[(INVOCATION_ID, invocation)])?;
+    let request =
+        client.target().signed_kms_request(operation, body, &[(INVOCATION_ID, invocation)])?;
     let reply = client.send(request).await?;
     let result = match reply.status {
         200 => decode(Wire::AwsJson, &reply.body),
         status => Err(ServiceError::new(reply.code(), status >= 500)),
     };
-    Ok(ApiResponse { result, index: index(&reply.headers) })
+    Ok(ApiResponse { result, index: parse_log_index(&reply.headers) })
 }
 
 async fn call_grpc<I: Message, O: Message>(
@@ -110,7 +111,7 @@ async fn call_grpc<I: Message, O: Message>(
         code if code == "OK" => decode(Wire::Proto, &answer.payload()),
         code => Err(ServiceError::new(code, answer.is_server_error())),
     };
-    Ok(ApiResponse { result, index: index(&answer.headers) })
+    Ok(ApiResponse { result, index: parse_log_index(&answer.headers) })
 }
 
 fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, ServiceError> {
@@ -118,7 +119,7 @@ fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, ServiceError> {
     keystead_api::decode(wire, body).map_err(unreadable)
 }
 
-fn index(headers: &HeaderMap) -> Option<u64> {
+fn parse_log_index(headers: &HeaderMap) -> Option<u64> {
     headers.get(INDEX_HEADER)?.to_str().ok()?.parse().ok()
 }
 

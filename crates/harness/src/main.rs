@@ -14,7 +14,7 @@ use keystead_harness::checks::{
     memory, mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member, soak,
     stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
 };
-use keystead_harness::proxy::DropFirstReply;
+use keystead_harness::proxy::ReplyDroppingProxy;
 
 #[derive(Parser)]
 #[command(name = "keystead-harness", about = "Checks of real nodes")]
@@ -114,7 +114,7 @@ async fn main() -> ExitCode {
         Check::Timing(options) => timing::run(&options),
         Check::Wycheproof(options) => wycheproof::run(&options).await,
         Check::TlsGroup(options) => tls::run(&options).await,
-        Check::Proxy(options) => proxy(&options).await.map(|()| Outcome::default()),
+        Check::Proxy(options) => run_proxy(&options).await.map(|()| Outcome::default()),
         Check::Material => stdio_crypto::run().map(|()| Outcome::default()),
         Check::Materials(options) => {
             dump_materials::run(&options).await.map(|()| Outcome::default())
@@ -145,8 +145,8 @@ fn report(outcome: Result<Outcome>) -> ExitCode {
     }
 }
 
-async fn proxy(options: &ProxyOptions) -> Result<()> {
-    let proxy = DropFirstReply::start(options.target, &options.operation).await?;
+async fn run_proxy(options: &ProxyOptions) -> Result<()> {
+    let proxy = ReplyDroppingProxy::start(options.target, &options.operation).await?;
     writeln!(std::io::stdout(), "{}", proxy.address())?;
     std::future::pending().await
 }

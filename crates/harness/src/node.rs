@@ -41,7 +41,7 @@ pub struct Node {
     // Declared before `folder`, so that the process is killed before the folder is deleted.
     process: Process,
     folder: TempDir,
-    operations: SocketAddr,
+    monitoring_addr: SocketAddr,
     target: Target,
     binary: PathBuf,
     /// Extra sections to append to the configuration file.
@@ -54,7 +54,7 @@ impl Node {
     /// # Errors
     /// The node does not become ready. The error includes its log.
     pub async fn start(binary: &Path, mode: Mode) -> Result<Self> {
-        Self::start_wrapped(binary, mode, |_| Vec::new()).await
+        Self::start_with_wrapper(binary, mode, |_| Vec::new()).await
     }
 
     /// Starts a server with extra sections appended to its configuration.
@@ -81,7 +81,7 @@ impl Node {
     ///
     /// # Errors
     /// The node does not become ready. The error includes its log.
-    pub async fn start_wrapped(
+    pub async fn start_with_wrapper(
         binary: &Path,
         mode: Mode,
         wrapper: impl FnOnce(&Path) -> Vec<OsString>,
@@ -116,10 +116,18 @@ impl Node {
         }
         let process = Process::new(argv, folder.path());
         let (binary, extra_config) = (binary.to_path_buf(), extra_config.to_owned());
-        let mut node = Self { mode, process, folder, operations, target, binary, extra_config };
+        let mut node = Self {
+            mode,
+            process,
+            folder,
+            monitoring_addr: operations,
+            target,
+            binary,
+            extra_config,
+        };
         if mode == Mode::Server {
             fs::write(&config, node.configuration())?;
-            initialise(&node.binary, &config)?.apply_to(&mut node.target);
+            init_cluster(&node.binary, &config)?.apply_to(&mut node.target);
         }
         node.restart().await?;
         Ok(node)
@@ -131,7 +139,7 @@ impl Node {
     }
 
     /// Returns the path of the audit trail. In [`Mode::Ephemeral`] this is the log file.
-    pub fn audit(&self) -> PathBuf {
+    pub fn audit_path(&self) -> PathBuf {
         match self.mode {
             Mode::Ephemeral => self.log_path(),
             Mode::Server => self.path("audit.json"),
@@ -164,7 +172,7 @@ impl Node {
         self.kill()?;
         let deadline = Instant::now() + START_TIMEOUT;
         self.process.start()?;
-        while !self.ready().await {
+        while !self.poll_ready().await {
             if !self.is_alive() || Instant::now() > deadline {
                 bail!("the node does not get ready:\n{}", self.log_tail());
             }
@@ -214,22 +222,22 @@ impl Node {
              operations = \"{}\"\n[seal]\npath = {:?}\n[audit]\npath = {:?}\n{}",
             path("data"),
             self.target.address,
-            self.operations,
+            self.monitoring_addr,
             path("seal.key"),
             path("audit.json"),
             self.extra_config,
         )
     }
 
-    async fn ready(&mut self) -> bool {
+    async fn poll_ready(&mut self) -> bool {
         if self.mode == Mode::Ephemeral {
             let printed = self.process.read_stdout();
-            let Some(address) = operations_address(&printed) else { return false };
-            self.operations = address;
+            let Some(address) = parse_monitoring_addr(&printed) else { return false };
+            self.monitoring_addr = address;
             let Ok(access_key) = AccessKey::from_exports(&printed) else { return false };
             access_key.apply_to(&mut self.target);
         }
-        is_ready(self.operations).await.unwrap_or(false)
+        is_ready(self.monitoring_addr).await.unwrap_or(false)
     }
 }
 
@@ -238,7 +246,7 @@ impl Node {
 ///
 /// # Errors
 /// The command fails. The error includes its message.
-pub(crate) fn initialise(binary: &Path, config: &Path) -> Result<AccessKey> {
+pub(crate) fn init_cluster(binary: &Path, config: &Path) -> Result<AccessKey> {
     let arguments = ["cluster", "init", "--account", ACCOUNT, "--config"];
     AccessKey::from_exports(&run_cli(binary, &arguments, config)?)
 }
@@ -258,7 +266,7 @@ fn run_cli(binary: &Path, arguments: &[&str], path: &Path) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn operations_address(printed: &str) -> Option<SocketAddr> {
+fn parse_monitoring_addr(printed: &str) -> Option<SocketAddr> {
     let line = printed.lines().find(|line| line.starts_with("# Health"))?;
     let (_, rest) = line.split_once("http://")?;
     rest.split('/').next()?.parse().ok()

@@ -14,14 +14,14 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// A program that can be started repeatedly in one folder, which also receives its output.
 pub struct Process {
     argv: Vec<OsString>,
-    folder: PathBuf,
+    dir: PathBuf,
     child: Option<Child>,
 }
 
 impl Process {
     /// Prepares to run `argv` in `folder`, without starting the program.
     pub fn new(argv: Vec<OsString>, folder: &Path) -> Self {
-        Self { argv, folder: folder.to_owned(), child: None }
+        Self { argv, dir: folder.to_owned(), child: None }
     }
 
     /// Starts the program. Standard error is appended to the log; standard output replaces that of
@@ -33,7 +33,7 @@ impl Process {
         let (program, arguments) = self.argv.split_first().context("no program")?;
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
         let mut command = Command::new(program);
-        command.args(arguments).current_dir(&self.folder);
+        command.args(arguments).current_dir(&self.dir);
         command.stdin(Stdio::null()).stdout(File::create(self.stdout_path())?).stderr(log);
         let started = command.spawn();
         self.child = Some(started.with_context(|| format!("start {}", program.display()))?);
@@ -95,7 +95,7 @@ impl Process {
 
     /// Returns the path of the standard error output, accumulated over all starts.
     pub fn log_path(&self) -> PathBuf {
-        self.folder.join("stderr")
+        self.dir.join("stderr")
     }
 
     /// Returns the standard output since the last start.
@@ -134,7 +134,7 @@ impl Process {
     }
 
     fn stdout_path(&self) -> PathBuf {
-        self.folder.join("stdout")
+        self.dir.join("stdout")
     }
 }
 
@@ -157,7 +157,7 @@ pub fn own_cpu_seconds() -> Result<f64> {
 ///
 /// # Errors
 /// `/proc` cannot be read.
-pub fn idle_seconds() -> Result<f64> {
+pub fn idle_cpu_seconds() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
     // The totals over all CPUs: user, nice, system, idle, I/O wait.
     let total = stat.strip_prefix("cpu ").context("no processors in /proc")?;

@@ -20,7 +20,7 @@ use crate::client;
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 
 /// A proxy that drops the response to the first attempt of each call of one operation.
-pub struct DropFirstReply {
+pub struct ReplyDroppingProxy {
     address: SocketAddr,
     shared: Arc<Shared>,
 }
@@ -31,7 +31,7 @@ struct Shared {
     seen_ids: Mutex<HashSet<Bytes>>,
 }
 
-impl DropFirstReply {
+impl ReplyDroppingProxy {
     /// Listens on a free loopback port until the runtime shuts down.
     ///
     /// # Errors
@@ -41,7 +41,7 @@ impl DropFirstReply {
         let address = listener.local_addr()?;
         let amz_target = format!("TrentService.{operation}");
         let shared = Arc::new(Shared { upstream, amz_target, seen_ids: Mutex::default() });
-        tokio::spawn(accept(listener, shared.clone()));
+        tokio::spawn(accept_loop(listener, shared.clone()));
         Ok(Self { address, shared })
     }
 
@@ -51,12 +51,12 @@ impl DropFirstReply {
     }
 
     /// Returns the number of responses dropped.
-    pub fn dropped(&self) -> usize {
+    pub fn dropped_count(&self) -> usize {
         self.shared.seen_ids.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 }
 
-async fn accept(listener: TcpListener, shared: Arc<Shared>) {
+async fn accept_loop(listener: TcpListener, shared: Arc<Shared>) {
     while let Ok((stream, _)) = listener.accept().await {
         let shared = shared.clone();
         let service = service_fn(move |request| {

@@ -66,9 +66,9 @@ impl QueryClient {
         let extra_headers = [(INVOCATION_ID, HeaderValue::from_str(invocation)?)];
         let form = encode_form(self.service, action, parameters);
         let request =
-            self.client.target().signed_form(self.service.name(), form, &extra_headers)?;
+            self.client.target().signed_form_request(self.service.name(), form, &extra_headers)?;
         let reply = self.client.send(request).await?;
-        Ok(ApiResponse { result: parse_reply(&reply), index: reply.index() })
+        Ok(ApiResponse { result: parse_reply(&reply), index: reply.log_index() })
     }
 }
 

@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// A self-signed certificate authority.
-pub struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub struct TestCa(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate and its key.
 pub struct Identity {
@@ -30,9 +30,9 @@ pub struct Identity {
 
 /// A client's TLS configuration: the trusted authority and an optional client certificate.
 #[derive(Debug, Clone)]
-pub struct Tls(Arc<ClientConfig>);
+pub struct ClientTls(Arc<ClientConfig>);
 
-impl Authority {
+impl TestCa {
     /// Creates an authority with this common name.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ impl Authority {
     ///
     /// # Errors
     /// The key or the certificate cannot be generated.
-    pub fn issue_peer(&self, address: IpAddr) -> Result<Identity> {
+    pub fn issue_server_and_client(&self, address: IpAddr) -> Result<Identity> {
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(vec![SanType::IpAddress(address)], &usages)
     }
@@ -94,13 +94,13 @@ impl Authority {
     }
 }
 
-impl Tls {
+impl ClientTls {
     /// Creates a configuration that trusts only `authority`, offers `protocol` by ALPN, and
     /// presents `identity` if there is one.
     ///
     /// # Errors
     /// rustls rejects a certificate or the key.
-    pub fn new(authority: &Authority, protocol: &str, identity: Option<&Identity>) -> Result<Self> {
+    pub fn new(authority: &TestCa, protocol: &str, identity: Option<&Identity>) -> Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add(authority.0.der().clone())?;
         let provider = Arc::new(aws_lc_rs::default_provider());

@@ -17,8 +17,8 @@ pub enum Pkcs11Error {
         cause: io::Error,
     },
     /// The module is missing, or is not a PKCS#11 library.
-    #[error("{} cannot be loaded as a PKCS#11 module: {}", path.display(), reason(cause))]
-    Module {
+    #[error("{} cannot be loaded as a PKCS#11 module: {}", path.display(), short_message(cause))]
+    ModuleLoad {
         /// The path of the module.
         path: PathBuf,
         /// The error from loading the module.
@@ -79,7 +79,7 @@ pub enum Pkcs11Error {
     WeakKey(String),
     /// The token's AES-GCM does not behave as the standard says.
     #[error("token {0:?} cannot be used: it cannot decrypt its own AES-GCM ciphertext")]
-    Unusable(String),
+    BrokenAesGcm(String),
     /// The ciphertext has an unknown format.
     #[error("this is no ciphertext of a PKCS#11 token, or one of a later version of Keystead")]
     UnknownFormat,
@@ -87,7 +87,7 @@ pub enum Pkcs11Error {
     #[error(
         "key {key:?} does not decrypt this ({}): it was encrypted by another key or for another \
          cluster, or it is damaged",
-        reason(cause)
+        short_message(cause)
     )]
     DecryptionFailed {
         /// The label of the key.
@@ -96,8 +96,8 @@ pub enum Pkcs11Error {
         cause: Error,
     },
     /// Something else went wrong in the module or the token.
-    #[error("the PKCS#11 module reports an error: {}", reason(.0))]
-    Failed(#[from] Error),
+    #[error("the PKCS#11 module reports an error: {}", short_message(.0))]
+    Other(#[from] Error),
 }
 
 /// Formats the PIN file's path, or a placeholder if the setting may hold the PIN itself by mistake.
@@ -109,7 +109,7 @@ fn redacted_path(path: &Path) -> String {
 }
 
 /// Formats an error briefly. The library's own message quotes a paragraph of the standard.
-fn reason(error: &Error) -> String {
+fn short_message(error: &Error) -> String {
     match error {
         Error::Pkcs11(code, function) => format!("C_{function:?} failed with {code:?}"),
         Error::LibraryLoading(cause) => cause.to_string(),

@@ -10,7 +10,7 @@ mod token;
 mod worker;
 
 pub use error::Pkcs11Error;
-pub use pool::{LoginState, Pool, WORKER_COMMAND};
+pub use pool::{LastLoginFailure, Pool, WORKER_COMMAND};
 pub use protocol::{Failure, Request, Token};
 pub use seal_key::Pkcs11Key;
 pub use token::IV_LEN;

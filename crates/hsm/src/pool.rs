@@ -25,56 +25,56 @@ const MAX_WORKERS: usize = 4;
 const MIN_RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Loading a module and logging in may take this multiple of the call timeout.
-const START_FACTOR: u32 = 4;
+const START_TIMEOUT_FACTOR: u32 = 4;
 
 /// The last login failure for a PIN. The mutex is held during login, so a wrong PIN is tried once.
 #[derive(Clone, Default)]
-pub struct LoginState(Arc<Mutex<Option<(Instant, Failure)>>>);
+pub struct LastLoginFailure(Arc<Mutex<Option<(Instant, Failure)>>>);
 
 /// A pool of sessions with one token. Sessions start on demand and end when the pool is dropped.
 pub struct Pool {
     open_request: Arc<OpenSession>,
     call_timeout: Duration,
-    logins: LoginState,
+    last_login_failure: LastLoginFailure,
     permits: Semaphore,
-    idle: Arc<Mutex<Vec<Worker>>>,
+    idle_workers: Arc<Mutex<Vec<Worker>>>,
 }
 
 impl Pool {
     /// Creates a pool. A request waits up to `call_timeout` for a free session, and as long again
-    /// for the token's response (`START_FACTOR` times as long for requests that usually log in).
+    /// for the token's response (`START_TIMEOUT_FACTOR` times as long for requests that usually log in).
     pub fn new(
         token: Token,
         pin: Option<String>,
-        logins: LoginState,
+        logins: LastLoginFailure,
         call_timeout: Duration,
     ) -> Self {
         let open_request = Arc::new(OpenSession { token, pin });
         Self {
             open_request,
             call_timeout,
-            logins,
+            last_login_failure: logins,
             permits: Semaphore::new(MAX_WORKERS),
-            idle: Arc::default(),
+            idle_workers: Arc::default(),
         }
     }
 
     /// Whether the token has rejected the PIN. A rejected PIN is not tried again.
     pub fn has_wrong_pin(&self) -> bool {
-        self.logins.0.try_lock().is_ok_and(|failed| matches!(*failed, Some((_, Failure::WrongPin))))
+        self.last_login_failure
+            .0
+            .try_lock()
+            .is_ok_and(|failed| matches!(*failed, Some((_, Failure::WrongPin))))
     }
 
     /// Sends a request to the token.
-    ///
-    /// # Errors
-    /// See [`Failure`].
     pub async fn call(&self, request: &Request) -> Result<Vec<u8>, Failure> {
         let _permit =
             timeout(self.call_timeout, self.permits.acquire()).await.or(Err(Failure::TimedOut))?;
         let call_timeout = match request {
             // These requests usually have to start a worker and log in, so allow more time.
             Request::Check | Request::CountsWrongPins | Request::Find { .. } => {
-                self.call_timeout * START_FACTOR
+                self.call_timeout * START_TIMEOUT_FACTOR
             }
             _ => self.call_timeout,
         };
@@ -82,7 +82,7 @@ impl Pool {
     }
 
     async fn send(&self, request: &Request) -> Response {
-        let mut idle = self.idle.lock().await.pop();
+        let mut idle = self.idle_workers.lock().await.pop();
         let first = match &mut idle {
             Some(worker) => worker.send(request).await.ok(),
             None => None,
@@ -95,7 +95,7 @@ impl Pool {
             {
                 (Some(worker), response)
             }
-            doubted => match self.start().await {
+            doubted => match self.start_worker().await {
                 Ok(mut worker) => {
                     let response =
                         worker.send(request).await.map_err(|error| worker_failure(&error))?;
@@ -105,25 +105,27 @@ impl Pool {
                 Err(failure) => (doubted.map(|(worker, _)| worker), Err(failure)),
             },
         };
-        self.idle.lock().await.extend(kept);
+        self.idle_workers.lock().await.extend(kept);
         response
     }
 
-    async fn start(&self) -> Result<Worker, Failure> {
-        let mut failed = self.logins.0.clone().lock_owned().await;
+    async fn start_worker(&self) -> Result<Worker, Failure> {
+        let mut failed = self.last_login_failure.0.clone().lock_owned().await;
         if let Some((at, failure)) = &*failed
             && (*failure == Failure::WrongPin || at.elapsed() < MIN_RESTART_INTERVAL)
         {
             return Err(failure.clone());
         }
         let (open_request, idle, call_timeout) =
-            (self.open_request.clone(), self.idle.clone(), self.call_timeout);
+            (self.open_request.clone(), self.idle_workers.clone(), self.call_timeout);
         let (done, started) = oneshot::channel();
         // Log in on a separate task that outlives the request: the token counts a wrong PIN even if
         // the request times out.
         tokio::spawn(async move {
             let started =
-                match timeout(call_timeout * START_FACTOR, Worker::start(&open_request)).await {
+                match timeout(call_timeout * START_TIMEOUT_FACTOR, Worker::start(&open_request))
+                    .await
+                {
                     Ok(started) => started.unwrap_or_else(|error| Err(worker_failure(&error))),
                     Err(_) => Err(Failure::TimedOut),
                 };

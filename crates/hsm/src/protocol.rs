@@ -88,7 +88,7 @@ impl From<Pkcs11Error> for Failure {
 
 impl From<cryptoki::error::Error> for Failure {
     fn from(error: cryptoki::error::Error) -> Self {
-        Pkcs11Error::Failed(error).into()
+        Pkcs11Error::Other(error).into()
     }
 }
 

@@ -45,24 +45,21 @@ pub struct Pkcs11Key {
     /// The path of the token's PKCS#11 library.
     pub module: PathBuf,
     /// The label of the token.
-    pub token: String,
+    pub token_label: String,
     /// The label of an AES-256 key in the token.
-    pub key: String,
+    pub key_label: String,
     /// A file with the user PIN. Surrounding white space is ignored.
     pub pin_file: PathBuf,
 }
 
 impl Pkcs11Key {
     /// Creates the key unless the token has one with this label. Only one node should call this.
-    ///
-    /// # Errors
-    /// See [`Pkcs11Error`].
     pub fn ensure_key(&self) -> Result<(), Pkcs11Error> {
         self.with_session(Pkcs11::open_rw_session, |session| {
             if let Some(key) = self.find_key(session)? {
-                return reject_weak_key(session, key, &self.key);
+                return reject_weak_key(session, key, &self.key_label);
             }
-            token::generate_key(session, &self.key)?;
+            token::generate_key(session, &self.key_label)?;
             Ok(())
         })
     }
@@ -73,9 +70,9 @@ impl Pkcs11Key {
     /// See [`Pkcs11Error`].
     pub fn encrypt(&self, plaintext: &[u8; KEY_LEN], aad: &[u8]) -> Result<Vec<u8>, Pkcs11Error> {
         self.with_session(Pkcs11::open_ro_session, |session| {
-            let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
-            reject_weak_key(session, key, &self.key)?;
-            let encrypted = token::encrypt(session, &self.token, key, plaintext, aad)?;
+            let key = self.find_key(session)?.ok_or_else(|| self.no_key_error())?;
+            reject_weak_key(session, key, &self.key_label)?;
+            let encrypted = token::encrypt(session, &self.token_label, key, plaintext, aad)?;
             Ok([&[VERSION], &encrypted[..]].concat())
         })
     }
@@ -89,12 +86,12 @@ impl Pkcs11Key {
         ciphertext: &[u8],
         aad: &[u8],
     ) -> Result<Zeroizing<[u8; KEY_LEN]>, Pkcs11Error> {
-        let (iv, encrypted) = parse(ciphertext).ok_or(Pkcs11Error::UnknownFormat)?;
+        let (iv, encrypted) = parse_ciphertext(ciphertext).ok_or(Pkcs11Error::UnknownFormat)?;
         self.with_session(Pkcs11::open_ro_session, |session| {
-            let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
+            let key = self.find_key(session)?.ok_or_else(|| self.no_key_error())?;
             let decrypted = decrypt(session, key, iv, encrypted, aad).map_err(|cause| {
                 if is_decryption_failure(&cause) {
-                    Pkcs11Error::DecryptionFailed { key: self.key.clone(), cause }
+                    Pkcs11Error::DecryptionFailed { key: self.key_label.clone(), cause }
                 } else {
                     cause.into()
                 }
@@ -117,18 +114,19 @@ impl Pkcs11Key {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(Module::load(&self.module)?),
         };
-        if module.is_rejected_pin(&self.token, &pin) {
-            return Err(self.wrong_pin());
+        if module.is_rejected_pin(&self.token_label, &pin) {
+            return Err(self.wrong_pin_error());
         }
-        let done = token::find_token(&module.library, &self.token).and_then(|(slot, found)| {
-            let session = open(&module.library, slot)?;
-            if !token::log_in(&session, &found, &pin)? {
-                module.remember_rejected_pin(&self.token, &pin);
-                return Err(self.wrong_pin());
-            }
-            // Closing the session also logs out, because it is the only session.
-            work(&session)
-        });
+        let done =
+            token::find_token(&module.library, &self.token_label).and_then(|(slot, found)| {
+                let session = open(&module.library, slot)?;
+                if !token::log_in(&session, &found, &pin)? {
+                    module.remember_rejected_pin(&self.token_label, &pin);
+                    return Err(self.wrong_pin_error());
+                }
+                // Closing the session also logs out, because it is the only session.
+                work(&session)
+            });
         if done.is_err() {
             // Modules remember lost connections and absent tokens, so reset the module for the next
             // attempt. Nothing more can be done if the reset fails.
@@ -138,15 +136,15 @@ impl Pkcs11Key {
     }
 
     fn find_key(&self, session: &Session) -> Result<Option<ObjectHandle>, Pkcs11Error> {
-        token::find_key(session, &self.token, &self.key)
+        token::find_key(session, &self.token_label, &self.key_label)
     }
 
-    fn no_key(&self) -> Pkcs11Error {
-        Pkcs11Error::NoKey { token: self.token.clone(), key: self.key.clone() }
+    fn no_key_error(&self) -> Pkcs11Error {
+        Pkcs11Error::NoKey { token: self.token_label.clone(), key: self.key_label.clone() }
     }
 
-    fn wrong_pin(&self) -> Pkcs11Error {
-        Pkcs11Error::WrongPin { token: self.token.clone(), pin_file: self.pin_file.clone() }
+    fn wrong_pin_error(&self) -> Pkcs11Error {
+        Pkcs11Error::WrongPin { token: self.token_label.clone(), pin_file: self.pin_file.clone() }
     }
 }
 
@@ -185,7 +183,7 @@ fn read_pin(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     Ok(Zeroizing::new(pin.to_vec()))
 }
 
-fn parse(ciphertext: &[u8]) -> Option<([u8; IV_LEN], &[u8])> {
+fn parse_ciphertext(ciphertext: &[u8]) -> Option<([u8; IV_LEN], &[u8])> {
     let (&version, rest) = ciphertext.split_first()?;
     let (&iv, encrypted) = rest.split_first_chunk()?;
     (version == VERSION && encrypted.len() == KEY_LEN + TAG_LEN).then_some((iv, encrypted))

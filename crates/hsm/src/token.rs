@@ -18,11 +18,11 @@ pub(crate) const KEY_LEN: usize = 32;
 /// The length of an IV, in bytes.
 pub const IV_LEN: usize = 12;
 /// The all-zero placeholder passed to a token that generates the IV itself. Never used as an IV.
-const NO_IV: [u8; IV_LEN] = [0; IV_LEN];
+const PLACEHOLDER_IV: [u8; IV_LEN] = [0; IV_LEN];
 pub(crate) const TAG_LEN: usize = 16;
 
 pub(crate) fn load_module(path: &Path) -> Result<Pkcs11, Pkcs11Error> {
-    Pkcs11::new(path).map_err(|cause| Pkcs11Error::Module { path: path.to_owned(), cause })
+    Pkcs11::new(path).map_err(|cause| Pkcs11Error::ModuleLoad { path: path.to_owned(), cause })
 }
 
 /// Finds the token with this label. Initialises the module first if necessary.
@@ -138,23 +138,23 @@ pub(crate) fn encrypt(
     plaintext: &[u8],
     aad: &[u8],
 ) -> Result<Vec<u8>, Pkcs11Error> {
-    let mut iv = NO_IV;
+    let mut iv = PLACEHOLDER_IV;
     session.generate_random_slice(&mut iv)?;
     let mut encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
     if let Err(Error::Pkcs11(RvError::MechanismParamInvalid | RvError::ArgumentsBad, _)) = encrypted
     {
         // Some tokens, such as AWS CloudHSM, reject a caller's IV. They replace zeros with their
         // own.
-        iv = NO_IV;
+        iv = PLACEHOLDER_IV;
         encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
     }
     let encrypted = encrypted?;
     match decrypt(session, key, iv, &encrypted, aad) {
-        Ok(decrypted) if *decrypted == plaintext && iv != NO_IV => {
+        Ok(decrypted) if *decrypted == plaintext && iv != PLACEHOLDER_IV => {
             Ok([&iv, &encrypted[..]].concat())
         }
         Err(error) if !is_decryption_failure(&error) => Err(error.into()),
-        _ => Err(Pkcs11Error::Unusable(token.to_owned())),
+        _ => Err(Pkcs11Error::BrokenAesGcm(token.to_owned())),
     }
 }
 

@@ -31,7 +31,7 @@ pub fn serve() -> io::Result<()> {
 }
 
 struct Worker {
-    token: String,
+    token_label: String,
     session: Session,
     has_failed_logins: bool,
     /// Key handles by label. They are cached because searches slow down with each key in the token.
@@ -49,7 +49,7 @@ impl Worker {
             return Err(Failure::WrongPin);
         }
         let has_failed_logins = found.user_pin_count_low() || found.user_pin_final_try();
-        Ok(Self { token: token.label, session, has_failed_logins, handles: HashMap::new() })
+        Ok(Self { token_label: token.label, session, has_failed_logins, handles: HashMap::new() })
     }
 
     fn answer(&mut self, request: Request) -> Response {
@@ -76,7 +76,13 @@ impl Worker {
             }
             Request::Encrypt { key, plaintext, aad } => {
                 let handle = self.find_key(&key)?.ok_or(Failure::NoKey)?;
-                return Ok(token::encrypt(&self.session, &self.token, handle, &plaintext, &aad)?);
+                return Ok(token::encrypt(
+                    &self.session,
+                    &self.token_label,
+                    handle,
+                    &plaintext,
+                    &aad,
+                )?);
             }
             Request::Decrypt { key, encrypted, aad } => {
                 let handle = self.find_key(&key)?.ok_or(Failure::NoKey)?;
@@ -97,7 +103,7 @@ impl Worker {
         if let Some(handle) = self.handles.get(key).copied().filter(has_label) {
             return Ok(Some(handle));
         }
-        let found = token::find_key(&self.session, &self.token, key)?;
+        let found = token::find_key(&self.session, &self.token_label, key)?;
         self.handles.extend(found.map(|handle| (key.to_owned(), handle)));
         Ok(found)
     }

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
 use keystead_access::context::RequestContext;
 use keystead_access::pipeline::Failure;
-use keystead_api::query::{Fault, Format, Params};
+use keystead_api::query::{Fault, Params, ResponseFormat};
 use keystead_audit::Event;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -21,9 +21,9 @@ pub type AttemptResult = Result<String, Failure<Fault>>;
 pub struct QueryCall<'a> {
     pub region: &'a RegionServer,
     pub request: &'a RequestContext,
-    pub id: &'a str,
-    pub format: Format,
-    pub form: &'a Params,
+    pub request_id: &'a str,
+    pub format: ResponseFormat,
+    pub params: &'a Params,
     pub view: Arc<View>,
     pub caller: Caller,
 }
@@ -35,8 +35,8 @@ pub type UnsignedHandler =
 pub struct UnsignedCall<'a> {
     pub region: &'a RegionServer,
     pub request: &'a RequestContext,
-    pub id: &'a str,
-    pub format: Format,
-    pub form: &'a Params,
+    pub request_id: &'a str,
+    pub format: ResponseFormat,
+    pub params: &'a Params,
     pub view: Arc<View>,
 }

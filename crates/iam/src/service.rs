@@ -5,7 +5,7 @@ use keystead_access::caller::Caller;
 use keystead_access::context::RequestContext;
 use keystead_access::credentials::AuthenticationError;
 use keystead_access::pipeline::{self, Attempt, RequestHandler};
-use keystead_api::query::{Fault, Format, IAM_NAMESPACE, Params, STS_NAMESPACE, messages};
+use keystead_api::query::{Fault, IAM_NAMESPACE, Params, ResponseFormat, STS_NAMESPACE, messages};
 use keystead_audit::{AuditTrail, Event};
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::Class;
@@ -30,7 +30,7 @@ type Action = (&'static str, ActionHandler);
 /// A service that uses the query protocol.
 pub struct Service {
     /// The service name in SigV4 credential scopes.
-    scope: &'static str,
+    signing_name: &'static str,
     /// The `eventSource` of audit records.
     event_source: &'static str,
     /// The XML namespace of responses.
@@ -44,7 +44,7 @@ pub struct Service {
 }
 
 pub static STS: Service = Service {
-    scope: "sts",
+    signing_name: "sts",
     event_source: "sts.amazonaws.com",
     namespace: STS_NAMESPACE,
     signed_actions: sts::OPERATIONS,
@@ -53,7 +53,7 @@ pub static STS: Service = Service {
 };
 
 static IAM: Service = Service {
-    scope: "iam",
+    signing_name: "iam",
     event_source: "iam.amazonaws.com",
     namespace: IAM_NAMESPACE,
     signed_actions: iam::OPERATIONS,
@@ -63,11 +63,11 @@ static IAM: Service = Service {
 
 impl Service {
     /// Selects the service by the credential scope or, failing that, by the action.
-    pub fn of(scope: Option<&str>, action: &str) -> &'static Self {
+    pub fn for_request(scope: Option<&str>, action: &str) -> &'static Self {
         match scope {
             Some("sts") => &STS,
             Some("iam") => &IAM,
-            _ if IAM.find(action).is_some() => &IAM,
+            _ if IAM.find_action(action).is_some() => &IAM,
             _ => &STS,
         }
     }
@@ -80,11 +80,11 @@ impl Service {
         audit: &AuditTrail,
         request: &RequestContext,
         form: Result<Params, Fault>,
-        format: Format,
+        format: ResponseFormat,
     ) -> Result<String, Fault> {
         let found = form.and_then(|form| {
             let action = form.get("Action").unwrap_or_default();
-            let found = self.find(action).ok_or_else(|| messages::invalid_action(action));
+            let found = self.find_action(action).ok_or_else(|| messages::invalid_action(action));
             found.map(|(name, handler)| (form, name, handler))
         });
         let event = |name| request.audit_event(self.event_source, name, region.name());
@@ -95,8 +95,8 @@ impl Service {
                     region,
                     request,
                     service: self,
-                    form: &form,
-                    id,
+                    params: &form,
+                    request_id: id,
                     format,
                     handler,
                 };
@@ -112,17 +112,17 @@ impl Service {
     /// A service principal has no IAM entities, and a request made via a service may only use keys.
     fn check_caller(&self, caller: &Caller) -> Result<(), AuthenticationError> {
         let service = caller.principal.service().is_some();
-        if (service && self.scope == IAM.scope) || caller.via().is_some() {
+        if (service && self.signing_name == IAM.signing_name) || caller.via_service().is_some() {
             return Err(Rejection::InvalidToken.into());
         }
         let of_user = caller.session.as_ref().is_some_and(|session| !session.is_role_session());
-        if of_user && self.scope == IAM.scope {
+        if of_user && self.signing_name == IAM.signing_name {
             return Err(Rejection::InvalidToken.into());
         }
         Ok(())
     }
 
-    fn find(&self, action: &str) -> Option<Action> {
+    fn find_action(&self, action: &str) -> Option<Action> {
         if let Some((name, handler)) =
             self.unsigned_actions.iter().find(|(name, _)| *name == action)
         {
@@ -139,9 +139,9 @@ struct QueryHandler<'a> {
     region: &'a RegionServer,
     request: &'a RequestContext,
     service: &'a Service,
-    form: &'a Params,
-    id: &'a str,
-    format: Format,
+    params: &'a Params,
+    request_id: &'a str,
+    format: ResponseFormat,
     handler: ActionHandler,
 }
 
@@ -155,28 +155,35 @@ impl RequestHandler for QueryHandler<'_> {
         }
         let Self { region, request, service, .. } = self;
         let caller =
-            authenticate::authenticate_global_service(request, region, view, service.scope)?;
+            authenticate::authenticate_global_service(request, region, view, service.signing_name)?;
         Ok(Some(caller))
     }
 
     async fn execute(&self, attempt: Attempt, event: &mut Event) -> AttemptResult {
-        let Self { region, request, form, id, format, .. } = *self;
+        let Self { region, request, params: form, request_id: id, format, .. } = *self;
         let Attempt { view, caller, is_first } = attempt;
         let (handler, caller) = match (self.handler, caller) {
             (ActionHandler::Signed(handler), Some(caller)) => (handler, caller),
             (ActionHandler::Signed(_), None) => return Err(messages::internal().into()),
             (ActionHandler::Unsigned(handler), _) => {
-                return handler(&UnsignedCall { region, request, id, format, form, view }, event)
-                    .await;
+                return handler(
+                    &UnsignedCall { region, request, request_id: id, format, params: form, view },
+                    event,
+                )
+                .await;
             }
         };
         self.service.check_caller(&caller).map_err(Fault::from)?;
         let account = caller.principal.account();
         if is_first {
-            region.throttle.charge(account, Class::Iam).map_err(Fault::from)?;
+            region.throttle.charge_quota(account, Class::Iam).map_err(Fault::from)?;
         }
         let _admitted = region.throttle.admit(account).map_err(Fault::from)?;
-        handler(&QueryCall { region, request, id, format, form, view, caller }, event).await
+        handler(
+            &QueryCall { region, request, request_id: id, format, params: form, view, caller },
+            event,
+        )
+        .await
     }
 }
 
@@ -196,17 +203,17 @@ mod tests {
             (None, "GetCallerIdentity", "sts"),
             (None, "", "sts"),
         ] {
-            assert_eq!(Service::of(signed_for, action).scope, scope, "{action}");
+            assert_eq!(Service::for_request(signed_for, action).signing_name, scope, "{action}");
         }
     }
 
     #[test]
     fn action_lookup_is_per_service_and_case_sensitive() {
-        assert!(STS.find("GetCallerIdentity").is_some());
-        assert!(IAM.find("GetCallerIdentity").is_none());
-        assert!(IAM.find("ListUsers").is_some());
+        assert!(STS.find_action("GetCallerIdentity").is_some());
+        assert!(IAM.find_action("GetCallerIdentity").is_none());
+        assert!(IAM.find_action("ListUsers").is_some());
         for action in ["ListUsers", "getCallerIdentity", ""] {
-            assert!(STS.find(action).is_none(), "{action}");
+            assert!(STS.find_action(action).is_none(), "{action}");
         }
     }
 }

@@ -270,8 +270,11 @@ enum StubResponse {
 
 impl Feature {
     fn stub_response(&self, action: &str) -> Option<(&'static str, StubResponse)> {
-        let list = self.list_actions.iter().find(|(listed, _)| name(listed) == action);
-        let named = |all: &'static [&'static str]| all.iter().find(|one| name(one) == action);
+        let list =
+            self.list_actions.iter().find(|(listed, _)| strip_service_prefix(listed) == action);
+        let named = |all: &'static [&'static str]| {
+            all.iter().find(|one| strip_service_prefix(one) == action)
+        };
         let list = list.map(|(name, member)| (*name, StubResponse::EmptyList(member)));
         let used = || named(self.item_actions).map(|name| (*name, StubResponse::NotFound));
         let made = || named(self.create_actions).map(|name| (*name, StubResponse::Unsupported));
@@ -290,21 +293,23 @@ pub fn actions() -> impl Iterator<Item = &'static str> {
 }
 
 /// Removes the service prefix from an action's name.
-fn name(action: &'static str) -> &'static str {
+fn strip_service_prefix(action: &'static str) -> &'static str {
     action.split_once(':').map_or(action, |(_, name)| name)
 }
 
 /// Returns the name and the handler of an unsupported IAM action.
 pub fn iam_handler(action: &str) -> Option<(&'static str, Handler)> {
-    find(IAM_FEATURES, action).map(|(_, action, _)| (name(action), handle_iam as Handler))
+    find_action(IAM_FEATURES, action)
+        .map(|(_, action, _)| (strip_service_prefix(action), handle_iam as Handler))
 }
 
 /// Returns the name and the handler of an unsupported STS action.
 pub fn sts_handler(action: &str) -> Option<(&'static str, Handler)> {
-    find(STS_FEATURES, action).map(|(_, action, _)| (name(action), handle_sts as Handler))
+    find_action(STS_FEATURES, action)
+        .map(|(_, action, _)| (strip_service_prefix(action), handle_sts as Handler))
 }
 
-fn find(
+fn find_action(
     features: &'static [Feature],
     action: &str,
 ) -> Option<(&'static Feature, &'static str, StubResponse)> {
@@ -316,16 +321,19 @@ fn find(
 
 fn handle_iam<'a>(call: &'a QueryCall<'a>, event: &'a mut Event) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let action = call.form.get("Action").unwrap_or_default();
+        let action = call.params.get("Action").unwrap_or_default();
         let (feature, action, answer) =
-            find(IAM_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
+            find_action(IAM_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
         // The parameters are not audited, because they may contain a password.
         event.set_parameters(Parameters::new());
         authorise_by_parameters(call, action, event)?;
         match answer {
-            StubResponse::EmptyList(member) => {
-                Ok(call.format.empty_list(name(action), IAM_NAMESPACE, call.id, member))
-            }
+            StubResponse::EmptyList(member) => Ok(call.format.encode_empty_list(
+                strip_service_prefix(action),
+                IAM_NAMESPACE,
+                call.request_id,
+                member,
+            )),
             StubResponse::NotFound => Err(feature.not_found_error(call).into()),
             StubResponse::Unsupported => Err(messages::unsupported(feature.label).into()),
         }
@@ -334,8 +342,9 @@ fn handle_iam<'a>(call: &'a QueryCall<'a>, event: &'a mut Event) -> BoxFuture<'a
 
 fn handle_sts<'a>(call: &'a QueryCall<'a>, _: &'a mut Event) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let action = call.form.get("Action").unwrap_or_default();
-        let found = find(STS_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
+        let action = call.params.get("Action").unwrap_or_default();
+        let found =
+            find_action(STS_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
         Err(messages::unsupported(found.0.label).into())
     })
 }
@@ -351,7 +360,7 @@ pub fn assume_role_with_saml<'a>(
 impl Feature {
     fn not_found_error(&self, call: &QueryCall<'_>) -> Fault {
         let account = call.caller.principal.account().to_string();
-        let name = call.form.get(self.name_parameter).unwrap_or(&account);
+        let name = call.params.get(self.name_parameter).unwrap_or(&account);
         Fault::new(FaultCode::NoSuchEntity, format!("{} {name} cannot be found.", self.item_label))
     }
 }
@@ -375,7 +384,7 @@ mod tests {
                     .chain(feature.item_actions.iter().copied())
                     .chain(feature.create_actions.iter().copied())
             });
-            let all: Vec<_> = served.chain(absent.map(name)).collect();
+            let all: Vec<_> = served.chain(absent.map(strip_service_prefix)).collect();
             let once: BTreeSet<_> = all.iter().collect();
             assert_eq!(all.len(), once.len());
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use http::uri::Authority;
-use keystead_hsm::{LoginState, Pool, Request, Token};
+use keystead_hsm::{LastLoginFailure, Pool, Request, Token};
 use keystead_net::client::PooledClient;
 use keystead_state::proto::{HsmBackend, ProxyBackend};
 use keystead_types::{AccountId, Region};
@@ -29,7 +29,7 @@ pub struct Proxy {
     /// The Region that requests are signed for.
     pub region: Region,
     pub timeout: Duration,
-    pub accounts: Accounts,
+    pub accounts: AllowedAccounts,
 }
 
 /// An `[[hsm]]` of the configuration.
@@ -40,17 +40,17 @@ pub struct Hsm {
     /// The trust anchor certificate in PEM.
     pub trust_anchor: Option<String>,
     pub timeout: Duration,
-    pub accounts: Accounts,
+    pub accounts: AllowedAccounts,
 }
 
 /// The accounts that may use a backend. For all other accounts, the backend does not exist.
 #[derive(Debug, Clone)]
-pub enum Accounts {
+pub enum AllowedAccounts {
     All,
     Only(Vec<AccountId>),
 }
 
-impl Accounts {
+impl AllowedAccounts {
     fn contains(&self, account: AccountId) -> bool {
         match self {
             Self::All => true,
@@ -100,7 +100,7 @@ impl Hsm {
     }
 
     async fn call_without_login(&self, request: &Request) -> Result<Vec<u8>, Fault> {
-        let pool = Pool::new(self.token.clone(), None, LoginState::default(), self.timeout);
+        let pool = Pool::new(self.token.clone(), None, LastLoginFailure::default(), self.timeout);
         Ok(pool.call(request).await?)
     }
 }

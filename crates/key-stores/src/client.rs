@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_crypto::double_encryption::OuterLayer;
-use keystead_hsm::{IV_LEN, LoginState, Pool, Request};
+use keystead_hsm::{IV_LEN, LastLoginFailure, Pool, Request};
 use keystead_region::metrics;
 use keystead_state::{Backend, KeyStore, View};
 use keystead_types::KeyId;
@@ -46,7 +46,7 @@ impl KeyStoreClient {
         backends: &Backends,
         store: &KeyStore,
         secret: String,
-        logins: LoginState,
+        logins: LastLoginFailure,
     ) -> Result<Self, Fault> {
         let kind = match &store.backend {
             Backend::Proxy(backend) => {
@@ -74,7 +74,7 @@ impl KeyStoreClient {
     }
 
     /// Checks that the store accepts the credential, and is healthy.
-    pub async fn check(&self, request_metadata: RequestMetadata) -> Result<(), Fault> {
+    pub async fn check_health(&self, request_metadata: RequestMetadata) -> Result<(), Fault> {
         match &self.kind {
             ClientKind::Proxy(proxy) => {
                 self.call("proxy", proxy.check_health(request_metadata)).await
@@ -98,7 +98,7 @@ impl KeyStoreClient {
     }
 
     /// Checks an external key, or creates a key in the HSM.
-    pub async fn prepare_key(
+    pub async fn check_or_create_key(
         &self,
         key: &str,
         request_metadata: RequestMetadata,
@@ -114,7 +114,7 @@ impl KeyStoreClient {
     }
 
     /// Destroys a key in the HSM. An external key is kept, because it belongs to its key manager.
-    pub async fn release_key(&self, key: &str) -> Result<(), Fault> {
+    pub async fn destroy_hsm_key(&self, key: &str) -> Result<(), Fault> {
         match &self.kind {
             ClientKind::Proxy(_) => Ok(()),
             ClientKind::Hsm(_) => {
@@ -158,8 +158,7 @@ impl KeyStoreClient {
         self.call_hsm(Request::Decrypt { key: key.into(), encrypted, aad: aad.into() }).await
     }
 
-    /// Checks that the HSM has a key.
-    pub async fn find_key(&self, key: &str) -> Result<(), Fault> {
+    pub async fn check_hsm_has_key(&self, key: &str) -> Result<(), Fault> {
         self.call_hsm(Request::Find { key: key.into() }).await.map(drop)
     }
 

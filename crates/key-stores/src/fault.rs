@@ -22,10 +22,10 @@ pub enum Fault {
     Tls(String),
     #[error("The external key store proxy did not answer within {0} ms.")]
     TimedOut(u128),
-    #[error("The external key store proxy rejected the request with {:?}: {}.", .0, .0.meaning())]
+    #[error("The external key store proxy rejected the request with {:?}: {}.", .0, .0.default_message())]
     Rejected(ErrorName),
     #[error("The external key store proxy answered with HTTP status {0} and no known error.")]
-    Status(u16),
+    UnexpectedHttpStatus(u16),
     #[error("The response of the custom key store is not valid: {0}.")]
     InvalidResponse(&'static str),
     #[error("The external key store proxy reports that all its key managers are unavailable.")]
@@ -39,7 +39,7 @@ pub enum Fault {
     #[error("Your account has tried three wrong passwords on this HSM within an hour.")]
     TooManyWrongPins,
     #[error("The HSM has counted a wrong password; try again after a successful login to it.")]
-    FailedLoginReported,
+    HsmReportsFailedLogin,
     #[error("Too many requests are waiting for this custom key store.")]
     Busy,
     #[error("The node cannot use the credential of this custom key store.")]
@@ -83,14 +83,14 @@ impl Fault {
             Self::Rejected(InvalidUriPathException) | Self::UnsuitableKey => {
                 Code::XksProxyInvalidConfiguration
             }
-            Self::Rejected(_) | Self::Status(_) | Self::InvalidResponse(_) => {
+            Self::Rejected(_) | Self::UnexpectedHttpStatus(_) | Self::InvalidResponse(_) => {
                 Code::XksProxyInvalidResponse
             }
             Self::UnknownHsm => Code::ClusterNotFound,
             Self::Hsm(Failure::Absent(_)) => Code::InsufficientCloudhsmHsms,
-            Self::Hsm(Failure::Locked(_)) | Self::TooManyWrongPins | Self::FailedLoginReported => {
-                Code::UserLockedOut
-            }
+            Self::Hsm(Failure::Locked(_))
+            | Self::TooManyWrongPins
+            | Self::HsmReportsFailedLogin => Code::UserLockedOut,
             Self::Hsm(Failure::TimedOut) => Code::NetworkErrors,
             Self::Hsm(_) | Self::Busy | Self::Internal => Code::InternalError,
         }
@@ -104,7 +104,7 @@ impl Fault {
             (Self::Hsm(Failure::Absent(_) | Failure::TimedOut), _) => {
                 ErrorCode::CloudHsmClusterNotActiveException
             }
-            (Self::Hsm(_) | Self::TooManyWrongPins | Self::FailedLoginReported, _) => {
+            (Self::Hsm(_) | Self::TooManyWrongPins | Self::HsmReportsFailedLogin, _) => {
                 ErrorCode::CloudHsmClusterInvalidConfigurationException
             }
             (Self::UnknownVpcService, _) => ErrorCode::XksProxyVpcEndpointServiceNotFoundException,
@@ -120,12 +120,12 @@ impl Fault {
             }
             _ => ErrorCode::XksProxyUriUnreachableException,
         };
-        self.error(code)
+        self.to_api_error(code)
     }
 
     /// Converts to the error of CreateKey and GenerateRandom.
     pub fn into_store_error(self) -> Error {
-        self.error(match self {
+        self.to_api_error(match self {
             Self::Rejected(ErrorName::KeyNotFoundException) => ErrorCode::XksKeyNotFoundException,
             Self::Rejected(ErrorName::AccessDeniedException) => ErrorCode::KMSInvalidStateException,
             Self::UnsuitableKey
@@ -140,10 +140,10 @@ impl Fault {
 
     /// Converts to the error of an operation that uses a key.
     pub fn into_key_use_error(self) -> Error {
-        self.error(ErrorCode::KMSInvalidStateException)
+        self.to_api_error(ErrorCode::KMSInvalidStateException)
     }
 
-    fn error(&self, code: ErrorCode) -> Error {
+    fn to_api_error(&self, code: ErrorCode) -> Error {
         match self {
             Self::Busy => Error::new(ErrorCode::ThrottlingException, self.to_string()),
             Self::Internal => messages::internal(),

@@ -16,14 +16,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_hsm::LoginState;
+use keystead_hsm::LastLoginFailure;
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
 use keystead_state::proto::{Connection, KeyStoreSettings};
 use keystead_state::{Backend, KeyStore, View};
 use keystead_types::AccountId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use backends::{Accounts, Backends, Hsm, Proxy};
+pub use backends::{AllowedAccounts, Backends, Hsm, Proxy};
 pub use client::{KeyStoreClient, hsm_key_label};
 pub use fault::Fault;
 pub use keystead_xks::RequestMetadata;
@@ -35,7 +35,7 @@ use pin_limiter::{PinAttempt, PinLimiter};
 pub struct KeyStoreClients {
     pub backends: Backends,
     /// Login state by store. It outlives clients, so a wrong PIN is retried only with new settings.
-    logins: Mutex<HashMap<String, (KeyStoreSettings, LoginState)>>,
+    logins: Mutex<HashMap<String, (KeyStoreSettings, LastLoginFailure)>>,
     pin_limiter: PinLimiter,
     test_permits: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
     clients: Mutex<HashMap<String, Arc<KeyStoreClient>>>,
@@ -78,7 +78,7 @@ impl KeyStoreClients {
 
     /// Creates an uncached client to test unverified settings. For an HSM, it also logs in, unless
     /// the account has reached its limit of wrong PINs.
-    pub async fn test_client(
+    pub async fn client_for_settings_test(
         &self,
         view: &View,
         store: &KeyStore,
@@ -115,7 +115,7 @@ impl KeyStoreClients {
     }
 
     fn new_client(&self, store: &KeyStore, keyring: &Keyring) -> Result<KeyStoreClient, Fault> {
-        let secret = keyring.open_value(
+        let secret = keyring.decrypt_value(
             Purpose::Credential,
             &associated_data(&store.id),
             &store.sealed_secret,
@@ -127,7 +127,7 @@ impl KeyStoreClients {
         // Ignore the name, so that renaming a store does not cause a retry of a wrong PIN.
         let new = KeyStoreSettings { name: String::new(), ..store.settings() };
         if *settings != new {
-            (*settings, *logins) = (new, LoginState::default());
+            (*settings, *logins) = (new, LastLoginFailure::default());
         }
         KeyStoreClient::new(&self.backends, store, secret, logins.clone())
     }
@@ -146,9 +146,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Seals the PIN or the secret access key of a store.
-pub fn seal_secret(keyring: &Keyring, store_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
+pub fn encrypt_secret(keyring: &Keyring, store_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
     let sealed =
-        keyring.seal_value(Purpose::Credential, &associated_data(store_id), secret.as_bytes());
+        keyring.encrypt_value(Purpose::Credential, &associated_data(store_id), secret.as_bytes());
     sealed.map_err(|_| messages::internal())
 }
 

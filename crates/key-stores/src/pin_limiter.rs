@@ -84,7 +84,7 @@ impl PinAttempt {
         if wrong.count_since_login >= self.max_unchecked_failures() {
             let counts = self.hsm.reports_failed_login().await;
             if counts.inspect_err(|fault| fault.log(self.client.store_id()))? {
-                return Err(self.log_rejection(Fault::FailedLoginReported));
+                return Err(self.log_rejection(Fault::HsmReportsFailedLogin));
             }
         }
         let result = self.client.log_in().await;

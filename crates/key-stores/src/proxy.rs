@@ -46,7 +46,9 @@ impl ProxyClient {
         let key: xks::KeyMetadata = self.call(&format!("keys/{key}/metadata"), cause, ()).await?;
         let fits = key.key_spec == xks::AES_256
             && key.key_status == xks::ENABLED
-            && xks::USAGE.iter().all(|needed| key.key_usage.iter().any(|usage| usage == needed));
+            && xks::REQUIRED_KEY_USAGES
+                .iter()
+                .all(|needed| key.key_usage.iter().any(|usage| usage == needed));
         fits.then_some(()).ok_or(Fault::UnsuitableKey)
     }
 
@@ -128,7 +130,7 @@ impl ProxyClient {
                 (200, body) => Ok(body.into()),
                 (status, body) => Err(match serde_json::from_slice(&body) {
                     Ok(xks::ErrorResponse { error_name, .. }) => Fault::Rejected(error_name),
-                    Err(_) => Fault::Status(status),
+                    Err(_) => Fault::UnexpectedHttpStatus(status),
                 }),
             }
         })

@@ -26,7 +26,7 @@ pub struct Action {
 }
 
 /// Looks up an action, ignoring case. Returns `None` if the action does not apply to keys.
-pub fn action(name: &str) -> Option<&'static Action> {
+pub fn find_action(name: &str) -> Option<&'static Action> {
     static ACTIONS: OnceLock<BTreeMap<String, Action>> = OnceLock::new();
     let actions = ACTIONS.get_or_init(|| {
         let mut actions = Actions::default();
@@ -93,7 +93,8 @@ mod tests {
     fn operations_have_a_key_action_except_the_listed_ones() {
         let mut names = OperationNames::default();
         visit_all(&mut names);
-        let others = names.0.into_iter().filter(|name| action(&format!("kms:{name}")).is_none());
+        let others =
+            names.0.into_iter().filter(|name| find_action(&format!("kms:{name}")).is_none());
         let others: Vec<_> = others.collect();
         let expected = [
             "ConnectCustomKeyStore",
@@ -112,9 +113,9 @@ mod tests {
         ];
         assert_eq!(others, expected);
         for action in ["kms:ReEncryptFrom", "kms:ReEncryptTo"] {
-            assert!(super::action(action).is_some());
+            assert!(find_action(action).is_some());
         }
-        assert!(action("Encrypt").is_none());
+        assert!(find_action("Encrypt").is_none());
     }
 
     #[test]
@@ -129,7 +130,7 @@ mod tests {
             ("kms:ScheduleKeyDeletion", "kms:ScheduleKeyDeletionPendingWindowInDays", "30"),
         ] {
             let mut context = keystead_policy::Context::new();
-            action(name).unwrap().condition_values.add_to(&mut context);
+            find_action(name).unwrap().condition_values.add_to(&mut context);
             assert_eq!(context.values(key), [value], "{name}");
         }
     }

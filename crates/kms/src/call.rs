@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_access::authorisation_query;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionContext, KeyProperties, RequestSource};
+use keystead_access::conditions::{ConditionInputs, KeyProperties, RequestSource};
 use keystead_access::context::RequestContext;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
 use keystead_nitro::Attestation;
-use keystead_region::paging::List;
+use keystead_region::paging::Paginator;
 use keystead_region::region::RegionServer;
 use keystead_state::{Grant, Key, KeyUse, View, proto};
 use keystead_types::{
@@ -55,7 +55,7 @@ impl Call<'_> {
 
     /// Returns the key that the target at index `at` resolved to.
     pub fn key(&self, at: usize) -> Result<&Arc<Key>, Error> {
-        match self.resources.get(at).map(|resource| &resource.resolved) {
+        match self.resources.get(at).map(|resource| &resource.resolved_target) {
             Some(ResolvedTarget::Key(key)) => Ok(key),
             _ => Err(messages::internal()),
         }
@@ -74,7 +74,7 @@ impl Call<'_> {
 
     /// Returns the grant, and its key, that the target at index `at` resolved to.
     pub fn grant(&self, at: usize) -> Result<(&Arc<Grant>, &Arc<Key>), Error> {
-        match self.resources.get(at).map(|resource| &resource.resolved) {
+        match self.resources.get(at).map(|resource| &resource.resolved_target) {
             Some(ResolvedTarget::Grant { grant, key }) => Ok((grant, key)),
             _ => Err(messages::internal()),
         }
@@ -83,7 +83,7 @@ impl Call<'_> {
     /// Builds the input of the policy lockout check: the condition keys and the session policy with
     /// which the caller would send a future PutKeyPolicy.
     pub fn lockout_check(&self, key: &KeyProperties<'_>, owner: AccountId) -> proto::LockoutCheck {
-        let condition_context = ConditionContext {
+        let condition_context = ConditionInputs {
             view: &self.view,
             region: self.region.name(),
             principal: Some(&self.caller.principal),
@@ -116,7 +116,7 @@ impl Call<'_> {
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
-        self.resources.iter().filter_map(|resource| match &resource.resolved {
+        self.resources.iter().filter_map(|resource| match &resource.resolved_target {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => Some(key),
             _ => None,
         })
@@ -124,7 +124,7 @@ impl Call<'_> {
 
     /// Returns the account number and name of the alias at index `at`, for use in a command.
     pub fn alias(&self, at: usize) -> Result<(u64, String), Error> {
-        match self.resources.get(at).map(|resource| &resource.resolved) {
+        match self.resources.get(at).map(|resource| &resource.resolved_target) {
             Some(ResolvedTarget::Alias(name)) => Ok((self.account().number(), name.to_string())),
             _ => Err(messages::internal()),
         }
@@ -132,7 +132,7 @@ impl Call<'_> {
 
     /// Returns the ARN of the alias among the targets.
     pub fn alias_arn(&self) -> Option<AliasArn> {
-        self.resources.iter().find_map(|resource| match &resource.resolved {
+        self.resources.iter().find_map(|resource| match &resource.resolved_target {
             ResolvedTarget::Alias(name) => Some(AliasArn {
                 region: self.region.name().clone(),
                 account: self.account(),
@@ -163,7 +163,7 @@ impl Call<'_> {
         // Use the replicated clock if the node's clock is behind it.
         let at = time.max(self.view.clock());
         for key in self.keys().map(|key| key.id) {
-            self.region.uses.record(KeyUse { key, at, operation, request_id, event_id });
+            self.region.key_uses.record(KeyUse { key, at, operation, request_id, event_id });
         }
     }
 
@@ -173,7 +173,7 @@ impl Call<'_> {
     }
 
     /// Returns a paginator whose markers are bound to the operation, account and arguments.
-    pub fn paginator(&self, operation: &str, arguments: &[Option<&str>]) -> List<'_> {
-        List::new(self.region.keyring(), operation, self.account(), arguments)
+    pub fn paginator(&self, operation: &str, arguments: &[Option<&str>]) -> Paginator<'_> {
+        Paginator::new(self.region.keyring(), operation, self.account(), arguments)
     }
 }

@@ -40,7 +40,7 @@ pub struct ImportToken {
     pub algorithm: WrappingAlgorithm,
     pub spec: KeySpec,
     pub expires: UnixMillis,
-    pub wrapping: WrappingKey,
+    pub wrapping_key: WrappingKey,
 }
 
 impl ImportToken {
@@ -49,7 +49,7 @@ impl ImportToken {
         let algorithm = ALGORITHM_CODES.iter().find(|(_, algorithm)| *algorithm == self.algorithm);
         let spec = SPEC_CODES.iter().find(|(_, spec)| *spec == self.spec);
         let ((algorithm, _), (spec, _)) = algorithm.zip(spec).ok_or_else(messages::internal)?;
-        let secret = self.wrapping.secret();
+        let secret = self.wrapping_key.secret();
         // Allocate the full size at once, so that reallocation leaves no copy of the key in memory.
         let mut content = Zeroizing::new(Vec::with_capacity(HEADER_LEN + secret.len()));
         content.extend_from_slice(&[VERSION, *algorithm, *spec]);
@@ -57,7 +57,7 @@ impl ImportToken {
         content.extend_from_slice(secret);
         region
             .keyring()
-            .seal_value(Purpose::Token, &aad(key), &content)
+            .encrypt_value(Purpose::Token, &aad(key), &content)
             .map_err(|_| messages::internal())
     }
 
@@ -72,8 +72,8 @@ impl ImportToken {
         token: &[u8],
         now: UnixMillis,
     ) -> Result<Self, Error> {
-        let invalid = || Error::bare(ErrorCode::InvalidImportTokenException);
-        let content = region.keyring().open_value(Purpose::Token, &aad(key), token);
+        let invalid = || Error::without_message(ErrorCode::InvalidImportTokenException);
+        let content = region.keyring().decrypt_value(Purpose::Token, &aad(key), token);
         let content = content.map_err(|_| invalid())?;
         let (header, secret) = content.split_at_checked(HEADER_LEN).ok_or_else(invalid)?;
         let [VERSION, algorithm, spec, expires @ ..] = header else { return Err(invalid()) };
@@ -83,10 +83,10 @@ impl ImportToken {
         let expires = expires.try_into().map_err(|_| invalid())?;
         let expires = UnixMillis(u64::from_be_bytes(expires));
         if expires <= now {
-            return Err(Error::bare(ErrorCode::ExpiredImportTokenException));
+            return Err(Error::without_message(ErrorCode::ExpiredImportTokenException));
         }
         let wrapping = WrappingKey::from_secret(spec, secret).map_err(|_| invalid())?;
-        Ok(Self { algorithm, spec, expires, wrapping })
+        Ok(Self { algorithm, spec, expires, wrapping_key: wrapping })
     }
 }
 

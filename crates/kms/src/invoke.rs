@@ -108,9 +108,9 @@ where
                 operation.check(&call, input)?;
                 steps::check_keys(&call, &O::RULES).await?;
                 operation.check_key_supports(&call, input)?;
-                steps::end_dry_run(dry_run && !executes_in_dry_run)?;
+                steps::stop_if_dry_run(dry_run && !executes_in_dry_run)?;
                 let output = operation.execute(&call, input).await?;
-                steps::end_dry_run(dry_run)?;
+                steps::stop_if_dry_run(dry_run)?;
                 call.record_key_usage();
                 output
             }

@@ -9,7 +9,7 @@ mod invoke;
 pub mod managed_keys;
 pub mod operations;
 pub mod propose;
-pub mod published;
+pub mod published_keys;
 pub mod publishing;
 mod recipient;
 pub mod registry;

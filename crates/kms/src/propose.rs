@@ -17,14 +17,14 @@ pub async fn submit(
     call: &Call<'_>,
     operation: impl Into<Operation>,
 ) -> Result<outcome::Result, Failure> {
-    match submit_raw(call, operation).await? {
+    match submit_allowing_rejection(call, operation).await? {
         outcome::Result::Rejected(rejected) => Err(rejection_error(call, rejected.reason()).into()),
         result => Ok(result),
     }
 }
 
 /// Like [`submit`], but returns a rejection as an outcome, for the operation to convert.
-pub async fn submit_raw(
+pub async fn submit_allowing_rejection(
     call: &Call<'_>,
     operation: impl Into<Operation>,
 ) -> Result<outcome::Result, Failure> {
@@ -87,13 +87,13 @@ pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
         }
         Reason::KeyLimit => limit_exceeded("An account", quotas.keys_per_account, "keys"),
         Reason::TagLimit => messages::tags_too_many(),
-        Reason::KeyDisabled => about_key(|arn| messages::disabled(arn)),
-        Reason::RotationLimit => about_key(|arn| messages::rotation_limit(arn)),
+        Reason::KeyDisabled => about_key(|arn| messages::key_disabled(arn)),
+        Reason::RotationLimit => about_key(|arn| messages::rotation_limit_reached(arn)),
         Reason::RotationNear => about_key(|arn| messages::rotation_imminent(arn)),
         Reason::NoPendingMaterial => about_key(|arn| messages::no_pending_material(arn)),
         Reason::MaterialMismatch => messages::incorrect_key_material(),
         Reason::MaterialExpired => messages::valid_to_out_of_range(),
-        Reason::ImportTokenExpired => Error::bare(ErrorCode::ExpiredImportTokenException),
+        Reason::ImportTokenExpired => Error::without_message(ErrorCode::ExpiredImportTokenException),
         Reason::KeyNotImported => {
             about_key(|arn| messages::origin_not_valid(arn, Origin::AwsKms))
         }

@@ -8,9 +8,9 @@ use keystead_access::authorise::Authoriser;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::Error;
 use keystead_audit::Event;
-use keystead_region::security::{Security, UnsafeUse};
+use keystead_region::security::{SecuritySettings, UnsafeUse};
 
-use crate::published;
+use crate::published_keys;
 
 const ACTION: &str = "kms:PublishKey";
 
@@ -29,12 +29,12 @@ pub enum JwksEffect {
 /// The errors of [`Authoriser::check`].
 pub(crate) fn authorise(
     publishing: JwksEffect,
-    security: Security,
+    security: SecuritySettings,
     authoriser: &Authoriser<'_>,
     resources: &mut [Resource<'_>],
     event: &mut Event,
 ) -> Result<Option<UnsafeUse>, Error> {
-    match (publishing, resources.first().and_then(publish_key_resource)) {
+    match (publishing, resources.first().and_then(resource_for_publish_check)) {
         (JwksEffect::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
             authoriser.check(&mut resources[..1], event)?;
         }
@@ -52,11 +52,11 @@ pub(crate) fn authorise(
 }
 
 /// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
-fn publish_key_resource<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
-    let ResolvedTarget::Alias(name) = &resource.resolved else { return None };
-    published::is_jwks_alias(name).then(|| Resource {
+fn resource_for_publish_check<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
+    let ResolvedTarget::Alias(name) = &resource.resolved_target else { return None };
+    published_keys::is_jwks_alias(name).then(|| Resource {
         action: ACTION,
-        resolved: ResolvedTarget::Alias(name.clone()),
+        resolved_target: ResolvedTarget::Alias(name.clone()),
         ..resource.as_not_found()
     })
 }

@@ -14,19 +14,19 @@ use crate::call::Call;
 use crate::service::Kms;
 
 /// Verifies the attestation document of a request.
-pub(crate) async fn verify(
+pub(crate) async fn verify_attestation(
     kms: &Kms,
     account: AccountId,
     recipient: &kms::RecipientInfo,
     now: UnixMillis,
 ) -> Result<Attestation, Error> {
-    let Some(roots) = kms.attestation_roots.clone() else {
+    let Some(roots) = kms.attestation_cas.clone() else {
         let text =
             "Recipient needs the setting attestation.ca_file, which this node does not have.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
     };
     let Some(document) = recipient.attestation_document.clone() else {
-        return Err(messages::required_member("recipient.attestationDocument"));
+        return Err(messages::missing_required_field("recipient.attestationDocument"));
     };
     // Verifying five P-384 signatures takes milliseconds, so use the thread pool.
     let verified = kms.private_key_pool.run(account, move || roots.verify(&document, now)).await?;
@@ -44,7 +44,7 @@ pub(crate) fn encrypt_if_attested(
     let Some(recipient) = call.recipient else {
         return Ok((Some(Bytes::copy_from_slice(secret)), None));
     };
-    let enveloped = recipient.key.envelop(secret).map_err(|_| messages::internal())?;
+    let enveloped = recipient.recipient_key.encrypt(secret).map_err(|_| messages::internal())?;
     Ok((None, Some(enveloped.into())))
 }
 

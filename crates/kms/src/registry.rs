@@ -38,12 +38,13 @@ impl OperationVisitor for Registry {
         self.0.insert(O::NAME, |kms, request, wire, body| {
             Box::pin(async move {
                 let input = Input::<O::Input>::Encoded(wire, body);
-                let Reply { result, index, leader } = kms.invoke::<O>(request, input).await;
+                let Reply { result, log_index: index, leader } =
+                    kms.invoke::<O>(request, input).await;
                 let encode = |output| match wire {
                     Wire::AwsJson if O::EMPTY_REPLY => Bytes::new(),
                     _ => keystead_api::encode(wire, &output),
                 };
-                Reply { result: result.map(encode), index, leader }
+                Reply { result: result.map(encode), log_index: index, leader }
             })
         });
     }

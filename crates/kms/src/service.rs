@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_audit::AuditTrail;
 use keystead_key_stores::{Backends, KeyStoreClients};
-use keystead_nitro::Roots;
+use keystead_nitro::TrustedCas;
 use keystead_region::peer_queries::PeerQueries;
 use keystead_region::region::RegionServer;
 use keystead_region::slow_work::SlowWorkPool;
@@ -14,7 +14,7 @@ pub struct KmsOptions {
     /// The proxies and HSMs that custom key stores may use.
     pub backends: Backends,
     /// The CAs of attestation documents, if any are configured.
-    pub attestation_roots: Option<Arc<Roots>>,
+    pub attestation_cas: Option<Arc<TrustedCas>>,
 }
 
 /// The KMS of one Region. [`Kms::invoke`] calls an operation.
@@ -22,7 +22,7 @@ pub struct Kms {
     pub(crate) region: Arc<RegionServer>,
     pub(crate) audit: Arc<AuditTrail>,
     pub(crate) peers: Arc<dyn PeerQueries>,
-    pub(crate) attestation_roots: Option<Arc<Roots>>,
+    pub(crate) attestation_cas: Option<Arc<TrustedCas>>,
     /// Threads for slow private key operations, such as RSA.
     pub(crate) private_key_pool: SlowWorkPool,
     pub key_stores: Arc<KeyStoreClients>,
@@ -33,10 +33,17 @@ impl Kms {
         region: Arc<RegionServer>,
         audit: Arc<AuditTrail>,
         peers: Arc<dyn PeerQueries>,
-        KmsOptions { backends, attestation_roots }: KmsOptions,
+        KmsOptions { backends, attestation_cas: attestation_roots }: KmsOptions,
     ) -> Self {
         let key_stores = Arc::new(KeyStoreClients::new(backends));
         let private_key_pool = SlowWorkPool::on_all_cores();
-        Self { region, audit, peers, attestation_roots, private_key_pool, key_stores }
+        Self {
+            region,
+            audit,
+            peers,
+            attestation_cas: attestation_roots,
+            private_key_pool,
+            key_stores,
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::conditions::{ConditionInputs, RequestSource};
 use keystead_access::context::RequestContext;
 use keystead_access::grant_token;
 use keystead_access::pipeline::{self, Attempt, Failure};
@@ -31,11 +31,11 @@ pub(crate) fn begin_call<'a>(
 ) -> Result<(Call<'a>, bool), Error> {
     let (region, caller) = (&*kms.region, caller.ok_or_else(messages::internal)?);
     // Reject a caller that exceeds its quota before doing more work.
-    let class = Class::by_name(operation);
+    let class = Class::for_operation(operation);
     if let Some(class) = class.filter(|_| is_first) {
-        region.throttle.charge(caller.principal.account(), class)?;
+        region.throttle.charge_quota(caller.principal.account(), class)?;
     }
-    let (log_index, resources) = (AtomicU64::new(view.applied()), Vec::new());
+    let (log_index, resources) = (AtomicU64::new(view.applied_index()), Vec::new());
     let call = Call {
         kms,
         region,
@@ -52,7 +52,7 @@ pub(crate) fn begin_call<'a>(
 
 /// Rejects a service that calls on behalf of a user, unless the operation allows that.
 pub(crate) fn check_via_service(call: &Call<'_>, rules: &Rules) -> Result<(), Error> {
-    if call.caller.via().is_some() && !rules.allowed_via_service {
+    if call.caller.via_service().is_some() && !rules.allowed_via_service {
         return Err(messages::access_denied_through_service(
             &call.caller.principal,
             &call.action(),
@@ -64,7 +64,7 @@ pub(crate) fn check_via_service(call: &Call<'_>, rules: &Rules) -> Result<(), Er
 /// Returns whether this is a retry of a request that succeeded. The retry must succeed even if the
 /// original made that impossible, such as by retiring the grant or denying the caller in a policy.
 pub(crate) fn already_succeeded(call: &Call<'_>) -> Result<bool, Error> {
-    Ok(call.request.invocation.is_some() && call.view.is_done(&call.idempotency_key()?))
+    Ok(call.request.invocation.is_some() && call.view.is_request_done(&call.idempotency_key()?))
 }
 
 /// Resolves the targets, throttles the request, verifies its recipient and authorises it. The call
@@ -78,7 +78,7 @@ pub(crate) async fn authorise<'a>(
     event: &mut Event,
 ) -> Result<(Admitted<'a>, Option<UnsafeUse>), Failure> {
     let (region, account, now) = (call.region, call.account(), call.now());
-    let via_service = call.caller.via().is_some();
+    let via_service = call.caller.via_service().is_some();
     let resolver = Resolver { view: &call.view, region, account, via_service, now };
     for target in plan.targets? {
         call.resources.push(resolver.resolve(target)?);
@@ -88,12 +88,15 @@ pub(crate) async fn authorise<'a>(
 
     if !is_charged {
         let keys = call.resources.iter().filter_map(|resource| Some(resource.key()?.spec));
-        region.throttle.charge(account, Class::of(call.operation, keys, plan.pair_spec))?;
+        region
+            .throttle
+            .charge_quota(account, Class::for_request(call.operation, keys, plan.key_pair_spec))?;
     }
     let admitted = region.throttle.admit(account)?;
     grant_token::check_all(region, plan.grant_tokens)?;
     if let Some(given) = plan.recipient {
-        let verified = Box::pin(recipient::verify(call.kms, account, given, now)).await?;
+        let verified =
+            Box::pin(recipient::verify_attestation(call.kms, account, given, now)).await?;
         let attested = &*attestation.insert(verified);
         event.additional_data().recipient = recipient::audit_fields(attested);
         for resource in &mut call.resources {
@@ -103,7 +106,7 @@ pub(crate) async fn authorise<'a>(
     }
 
     let unsafe_use = {
-        let condition_context = ConditionContext {
+        let condition_context = ConditionInputs {
             view: &call.view,
             region: region.name(),
             principal: Some(&call.caller.principal),
@@ -113,7 +116,7 @@ pub(crate) async fn authorise<'a>(
         let authoriser = Authoriser::new(&call.caller.principal, condition_context);
         let resources = &mut call.resources;
         publishing::authorise(
-            rules.publishing,
+            rules.jwks_effect,
             region.settings.security,
             &authoriser,
             resources,
@@ -127,7 +130,7 @@ pub(crate) async fn authorise<'a>(
 fn record_resources(call: &Call<'_>, event: &mut Event) {
     event.resources = Some(Vec::new());
     for resource in &call.resources {
-        match (&resource.resolved, &resource.requested) {
+        match (&resource.resolved_target, &resource.requested_name) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
                 event.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
                 if let Some(stored) = &key.backing_key {
@@ -151,7 +154,7 @@ async fn create_missing_managed_keys(
     event: &mut Event,
 ) -> Result<(), Failure> {
     for at in 0..call.resources.len() {
-        let ResolvedTarget::PendingManagedKey(pending) = &call.resources[at].resolved else {
+        let ResolvedTarget::PendingManagedKey(pending) = &call.resources[at].resolved_target else {
             continue;
         };
         let key = match dry_run {
@@ -160,7 +163,7 @@ async fn create_missing_managed_keys(
         };
         let arn = call.key_arn(&key);
         event.add_resource(arn.account, KmsArn::Key(arn));
-        call.resources[at].resolved = ResolvedTarget::Key(key);
+        call.resources[at].resolved_target = ResolvedTarget::Key(key);
     }
     Ok(())
 }
@@ -198,8 +201,8 @@ async fn wait_for_related_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
 }
 
 /// Returns the error that tells the caller of a dry run that the request would succeed.
-pub(crate) fn end_dry_run(ends_here: bool) -> Result<(), Error> {
-    if ends_here { Err(messages::dry_run()) } else { Ok(()) }
+pub(crate) fn stop_if_dry_run(ends_here: bool) -> Result<(), Error> {
+    if ends_here { Err(messages::dry_run_would_succeed()) } else { Ok(()) }
 }
 
 /// Completes the audit record of a successful request.

@@ -9,13 +9,13 @@ use crate::backup::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
 
 use crate::backup_owner::{
-    BackupOwner, Writer, file_names, read_head, remove, warn_about_foreign_backups,
+    BackupOwner, Writer, file_names, read_head, remove_if_exists, warn_about_foreign_backups,
 };
 
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The backup directory, and the identity of the node that uses it.
-pub(crate) struct BackupFolder {
+pub(crate) struct BackupDir {
     pub schedule: Schedule,
     pub owner: BackupOwner,
 }
@@ -23,8 +23,8 @@ pub(crate) struct BackupFolder {
 /// The ages of the cluster's newest backups; `None` where there is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct BackupAges {
-    pub created: Option<Duration>,
-    pub verified: Option<Duration>,
+    pub newest: Option<Duration>,
+    pub newest_verified: Option<Duration>,
 }
 
 /// A file whose name has the format of a scheduled backup.
@@ -36,17 +36,17 @@ struct BackupFile {
     verified: bool,
 }
 
-impl BackupFolder {
+impl BackupDir {
     /// Returns `None` if the node has no state yet.
-    pub fn of(server: &RegionServer, schedule: &Schedule) -> Option<Self> {
-        let owner = BackupOwner::of(&server.view(), server.node().id())?;
+    pub fn for_node(server: &RegionServer, schedule: &Schedule) -> Option<Self> {
+        let owner = BackupOwner::from_view(&server.view(), server.node().id())?;
         Some(Self { schedule: schedule.clone(), owner })
     }
 
     /// Returns the backups from before `time` that may contain the cluster's keys. An unreadable
     /// directory may hold such backups, so its own path is returned in that case.
     pub fn backups_before(&self, time: SystemTime) -> Vec<PathBuf> {
-        let Ok(found) = self.newest_first() else { return vec![self.schedule.folder.clone()] };
+        let Ok(found) = self.list_newest_first() else { return vec![self.schedule.dir.clone()] };
         let since = SystemTime::now().duration_since(time).unwrap_or_default();
         let old = found.into_iter().rev().filter(|file| file.age >= since);
         old.filter(|file| self.writer(file) != Writer::OtherCluster).map(|file| file.path).collect()
@@ -56,15 +56,15 @@ impl BackupFolder {
     /// newest backup that passed its test restore, and backups that another member is testing.
     pub fn remove_old(&self, made: &Path) -> io::Result<()> {
         let (own, others): (Vec<_>, Vec<_>) =
-            self.newest_first()?.into_iter().partition(|file| self.is_own(file));
-        warn_about_foreign_backups(&self.schedule.folder.display(), others.len());
+            self.list_newest_first()?.into_iter().partition(|file| self.is_from_this_cluster(file));
+        warn_about_foreign_backups(&self.schedule.dir.display(), others.len());
         let last_good = own.iter().position(|file| file.verified);
-        for (at, file) in own.iter().enumerate().skip(self.schedule.keep.max(1)) {
+        for (at, file) in own.iter().enumerate().skip(self.schedule.keep_count.max(1)) {
             let in_test = !file.verified
                 && file.age < TEST_RESTORE_TIMEOUT
                 && self.owner.is_from_other_node(&file.name);
             if Some(at) != last_good && file.path != made && !in_test {
-                remove(&file.path)?;
+                remove_if_exists(&file.path)?;
                 drop(fs::remove_file(file.path.with_extension(SAMPLES_EXTENSION)));
             }
         }
@@ -73,11 +73,12 @@ impl BackupFolder {
 
     /// Returns the cluster's newest backup, or the newest that passed its test restore.
     fn newest(&self, must_be_verified: bool) -> io::Result<Option<BackupFile>> {
-        let mut found = self.newest_first()?.into_iter();
-        Ok(found.find(|file| (file.verified || !must_be_verified) && self.is_own(file)))
+        let mut found = self.list_newest_first()?.into_iter();
+        Ok(found
+            .find(|file| (file.verified || !must_be_verified) && self.is_from_this_cluster(file)))
     }
 
-    fn is_own(&self, file: &BackupFile) -> bool {
+    fn is_from_this_cluster(&self, file: &BackupFile) -> bool {
         self.writer(file) == Writer::ThisCluster
     }
 
@@ -85,8 +86,8 @@ impl BackupFolder {
         self.owner.writer(&file.name, &read_head(&file.path))
     }
 
-    fn newest_first(&self) -> io::Result<Vec<BackupFile>> {
-        let Schedule { folder, every, .. } = &self.schedule;
+    fn list_newest_first(&self) -> io::Result<Vec<BackupFile>> {
+        let Schedule { dir: folder, interval: every, .. } = &self.schedule;
         let names = match file_names(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             names => names?,
@@ -115,21 +116,23 @@ impl BackupFolder {
 /// # Errors
 /// The directory cannot be read.
 pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {
-    let Some(folder) = BackupFolder::of(server, schedule) else { return Ok(BackupAges::default()) };
+    let Some(folder) = BackupDir::for_node(server, schedule) else {
+        return Ok(BackupAges::default());
+    };
     // Use a blocking thread, because the directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
         let age = |verified| folder.newest(verified).map(|file| file.map(|file| file.age));
-        Ok(BackupAges { created: age(false)?, verified: age(true)? })
+        Ok(BackupAges { newest: age(false)?, newest_verified: age(true)? })
     });
     looking.await.map_err(io::Error::other)?
 }
 
 /// Returns the name of the cluster's newest backup that passed its test restore.
-pub(crate) async fn newest_verified(
+pub(crate) async fn newest_verified_backup(
     server: &RegionServer,
     schedule: &Schedule,
 ) -> Option<(BackupOwner, String)> {
-    let folder = BackupFolder::of(server, schedule)?;
+    let folder = BackupDir::for_node(server, schedule)?;
     let looking = tokio::task::spawn_blocking(move || {
         let newest = folder.newest(true).ok()??;
         Some((folder.owner, newest.name))

@@ -41,7 +41,7 @@ pub(crate) enum Writer {
 
 impl BackupOwner {
     /// Returns the identity of `node`, or `None` if its state is not initialised yet.
-    pub fn of(view: &View, node: NodeId) -> Option<Self> {
+    pub fn from_view(view: &View, node: NodeId) -> Option<Self> {
         let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
         Some(Self { cluster, incarnation: view.incarnation(), node, region })
     }
@@ -81,7 +81,7 @@ impl BackupOwner {
         match (by_name, head) {
             (None | Some(Writer::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
                 Ok(backup) => {
-                    self.classify_writer(backup.about().cluster, backup.about().incarnation)
+                    self.classify_writer(backup.info().cluster, backup.info().incarnation)
                 }
                 Err(_) => Writer::Unproven,
             },
@@ -139,7 +139,7 @@ pub(crate) fn file_names(folder: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Removes a file. Another member that shares the directory may already have removed it.
-pub(crate) fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,

@@ -7,11 +7,11 @@ use futures::future::BoxFuture;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
-use keystead_crypto::seal::{self, Seal, SealError, SealedRoot};
+use keystead_crypto::seal::{self, Seal, SealError, WrappedRootKey};
 use keystead_raft::traits::{NoPeers, Store, Transport};
 use keystead_raft::{
-    DiskGuard, Format, InitialiseError, MemStore, Member, MinFree, Node, NodeOptions, Reads,
-    RocksStore, SnapshotStore,
+    DiskGuard, InitialiseError, MemStore, Member, MinFree, Node, NodeMetadata, NodeOptions,
+    ReadConsistency, RocksStore, SnapshotStore,
 };
 use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
@@ -23,7 +23,7 @@ use keystead_types::{
     UnixMillis,
 };
 
-use crate::diverged::DivergedStates;
+use crate::diverged_state::DivergedStateArchive;
 
 /// Where a Region keeps its data.
 #[derive(Debug, Clone)]
@@ -51,64 +51,67 @@ pub struct NewKey {
 }
 
 /// The settings with which a node starts.
-pub struct Setup<'a> {
+pub struct NodeSetup<'a> {
     pub region: &'a Region,
-    pub place: &'a DataLocation,
+    pub location: &'a DataLocation,
     /// The disk space that must stay free.
     pub min_free: MinFree,
     /// The seals of the root key. Any one can unwrap it, and each wraps a newly created root key.
     pub seals: &'a [Seal],
     /// The root key wrapped by one of `seals`, if another member supplied it.
-    pub received_root: Option<SealedRoot>,
+    pub received_wrapped_root_key: Option<WrappedRootKey>,
     /// The node's name and the address at which other members reach it.
     pub member: Member,
     /// The transport to other members.
     pub transport: Arc<dyn Transport>,
     /// How fresh the state must be for a read.
-    pub reads: Reads,
+    pub read_consistency: ReadConsistency,
 }
 
-impl<'a> Setup<'a> {
+impl<'a> NodeSetup<'a> {
     /// Returns the settings for a node without other members.
-    pub fn alone(region: &'a Region, place: &'a DataLocation, seals: &'a [Seal]) -> Self {
+    pub fn single_node(region: &'a Region, place: &'a DataLocation, seals: &'a [Seal]) -> Self {
         let (member, transport) = (Member::default(), Arc::new(NoPeers));
-        let (min_free, reads) = (MinFree::default(), Reads::default());
-        Self { region, place, min_free, seals, received_root: None, member, transport, reads }
+        let (min_free, reads) = (MinFree::default(), ReadConsistency::default());
+        Self {
+            region,
+            location: place,
+            min_free,
+            seals,
+            received_wrapped_root_key: None,
+            member,
+            transport,
+            read_consistency: reads,
+        }
     }
 
     fn disk_guard(&self) -> DiskGuard {
-        match self.place {
-            DataLocation::Folder(folder) => DiskGuard::for_folder(folder, self.min_free),
+        match self.location {
+            DataLocation::Folder(folder) => DiskGuard::for_dir(folder, self.min_free),
             DataLocation::Memory => DiskGuard::disabled(),
         }
     }
 
     /// Opens an initialised Region.
-    ///
-    /// # Errors
-    /// See [`RegionError`].
     pub fn open(self) -> BoxFuture<'a, Result<RegionServer, RegionError>> {
         Box::pin(async move {
-            if read_format(self.place)?.is_none() {
+            if read_metadata(self.location)?.is_none() {
                 return Err(RegionError::NotInitialised);
             }
             self.disk_guard().release_reserve_if_full();
-            let store = open_store(self.place)?;
-            let format = Format::read(&*store)?.ok_or(RegionError::NotInitialised)?;
+            let store = open_store(self.location)?;
+            let format = NodeMetadata::read(&*store)?.ok_or(RegionError::NotInitialised)?;
             start(self, store, format).await
         })
     }
 
     /// Opens a Region. An empty directory is first initialised as a new single-node cluster.
-    ///
-    /// # Errors
-    /// See [`RegionError`].
     pub fn open_or_initialise(self) -> BoxFuture<'a, Result<RegionServer, RegionError>> {
         Box::pin(async move {
-            let store = open_store(self.place)?;
-            let format = match Format::read(&*store)? {
+            let store = open_store(self.location)?;
+            let format = match NodeMetadata::read(&*store)? {
                 Some(format) => format,
-                None => new_format(self.region, self.seals, &*store)?,
+                None => create_metadata(self.region, self.seals, &*store)?,
             };
             let server = start(self, store, format.clone()).await?;
             // A member of a larger cluster receives its state from the leader instead.
@@ -122,9 +125,6 @@ impl<'a> Setup<'a> {
 }
 
 /// Creates a key and its aliases, unless the key exists.
-///
-/// # Errors
-/// [`RegionError`].
 pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<(), RegionError>> {
     Box::pin(async move {
         let view = server.view();
@@ -162,17 +162,17 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
     })
 }
 
-/// Reads the `Format` record (cluster identity and wrapped root keys) of a data location. Returns
+/// Reads the `NodeMetadata` record (cluster identity and wrapped root keys) of a data location. Returns
 /// `None` if the location belongs to no cluster.
 ///
 /// # Errors
 /// See [`RegionError`]. Another process may have the store open.
-pub fn read_format(place: &DataLocation) -> Result<Option<Format>, RegionError> {
+pub fn read_metadata(place: &DataLocation) -> Result<Option<NodeMetadata>, RegionError> {
     // Check first, because opening the store would create the directory.
     if matches!(place, DataLocation::Folder(folder) if !folder.join(DATABASE_DIR).exists()) {
         return Ok(None);
     }
-    Ok(Format::read(&*open_store(place)?)?)
+    Ok(NodeMetadata::read(&*open_store(place)?)?)
 }
 
 fn open_store(place: &DataLocation) -> Result<Arc<dyn Store>, RegionError> {
@@ -186,17 +186,21 @@ fn open_store(place: &DataLocation) -> Result<Arc<dyn Store>, RegionError> {
 }
 
 /// Generates and stores the identity of a new cluster, with a new root key wrapped by each seal.
-fn new_format(region: &Region, seals: &[Seal], store: &dyn Store) -> Result<Format, RegionError> {
+fn create_metadata(
+    region: &Region,
+    seals: &[Seal],
+    store: &dyn Store,
+) -> Result<NodeMetadata, RegionError> {
     if seals.is_empty() {
         return Err(SealError::NoSeal.into());
     }
     let cluster_id = ClusterId::from_random(random::bytes()?);
     let root = RootKey::generate()?;
-    let format = Format {
+    let format = NodeMetadata {
         cluster_id,
         node_id: NodeId(u64::from_be_bytes(random::bytes()?)),
         region: region.clone(),
-        sealed_roots: seals
+        wrapped_root_keys: seals
             .iter()
             .map(|seal| seal.wrap(&root, cluster_id))
             .collect::<Result<_, _>>()?,
@@ -207,29 +211,39 @@ fn new_format(region: &Region, seals: &[Seal], store: &dyn Store) -> Result<Form
 }
 
 async fn start(
-    setup: Setup<'_>,
+    setup: NodeSetup<'_>,
     store: Arc<dyn Store>,
-    format: Format,
+    format: NodeMetadata,
 ) -> Result<RegionServer, RegionError> {
     let disk = setup.disk_guard();
-    let Setup { region, place, seals, received_root, member, transport, reads, .. } = setup;
+    let NodeSetup {
+        region,
+        location: place,
+        seals,
+        received_wrapped_root_key: received_root,
+        member,
+        transport,
+        read_consistency: reads,
+        ..
+    } = setup;
     if format.region != *region {
         let (found, wanted) = (format.region, region.clone());
         return Err(RegionError::OtherRegion { found, wanted });
     }
-    let roots: Vec<_> = format.sealed_roots.iter().cloned().chain(received_root).collect();
+    let roots: Vec<_> = format.wrapped_root_keys.iter().cloned().chain(received_root).collect();
     let root = seal::unseal(seals, &roots, format.cluster_id)?;
     let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
     let snapshots = match place {
-        DataLocation::Folder(folder) => SnapshotStore::in_folder(&folder.join(SNAPSHOTS_DIR))?,
+        DataLocation::Folder(folder) => SnapshotStore::in_dir(&folder.join(SNAPSHOTS_DIR))?,
         DataLocation::Memory => SnapshotStore::in_memory(),
     };
     let mut options = NodeOptions::single_node(format, store, snapshots, keyring.clone());
     options.clock = Arc::new(ServerClock);
-    (options.member, options.transport, options.reads) = (member, transport, reads);
-    options.disk = disk;
+    (options.member, options.transport, options.read_consistency) = (member, transport, reads);
+    options.disk_guard = disk;
     if let DataLocation::Folder(folder) = place {
-        options.archive = Some(Arc::new(DivergedStates::new(folder.clone(), keyring.clone())));
+        options.archive =
+            Some(Arc::new(DivergedStateArchive::new(folder.clone(), keyring.clone())));
     }
     #[cfg(feature = "test-clock")]
     apply_test_overrides(&mut options);
@@ -253,14 +267,14 @@ fn apply_test_overrides(options: &mut NodeOptions) {
 
 /// Elects the first leader of a cluster and commits its first commands. This is idempotent: another
 /// call completes an interrupted one and repeats no step.
-async fn initialise(server: &RegionServer, format: &Format) -> Result<(), RegionError> {
+async fn initialise(server: &RegionServer, format: &NodeMetadata) -> Result<(), RegionError> {
     match server.node().initialize().await {
         Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
         Err(error) => return Err(error.into()),
     }
     let domain_key = DomainKey::generate(1)?;
     let wrapped = server.keyring().wrap_domain_key(&domain_key)?;
-    let sealed_roots = format.sealed_roots.iter().cloned().map(Into::into);
+    let sealed_roots = format.wrapped_root_keys.iter().cloned().map(Into::into);
     let UnixMillis(created_ms) = clock::now();
     server
         .apply_system(command::Operation::Initialise(proto::Initialise {

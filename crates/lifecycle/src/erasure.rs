@@ -12,8 +12,8 @@ use keystead_state::View;
 use keystead_state::proto::{self, command};
 use keystead_types::UnixMillis;
 
-use crate::backup_folder::BackupFolder;
-use crate::maintenance::Maintenance;
+use crate::backup_folder::BackupDir;
+use crate::maintenance::MaintenanceSettings;
 use crate::recovery::leftover_data;
 
 /// How often to check for material to erase.
@@ -38,7 +38,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
     loop {
         interval.tick().await;
         let view = server.view();
-        let latest = view.erasures().last_loss_index();
+        let latest = view.erasures().last_deletion_index();
         if forgotten < latest {
             server.evict_deleted_material(&view);
             forgotten = latest;
@@ -60,7 +60,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
 /// node's clock and the replicated clock, because the replicated clock stops without a leader.
 fn must_erase(server: &RegionServer, view: &View, erase_within: Duration) -> bool {
     let recorded = view.erasures().erased_through(server.node().id());
-    let oldest = view.erasures().lost_after(recorded).next().map(|lost| lost.at);
+    let oldest = view.erasures().deletions_after(recorded).next().map(|lost| lost.at);
     let now = clock::now().max(view.clock());
     let age = oldest.map(|at| Duration::from_millis(now.0.saturating_sub(at.0)));
     metrics::gauge!("keystead_erasure_pending_seconds", "region" => server.name().to_string())
@@ -72,22 +72,22 @@ fn must_erase(server: &RegionServer, view: &View, erase_within: Duration) -> boo
 /// recovery. They may contain key material that was deleted since.
 pub fn copies_from_before(
     server: &RegionServer,
-    maintenance: &Maintenance,
+    maintenance: &MaintenanceSettings,
     time: UnixMillis,
 ) -> Vec<String> {
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time.0);
-    let Maintenance { data_dir, backups: schedule, .. } = maintenance;
-    let folder = schedule.as_ref().and_then(|schedule| BackupFolder::of(server, schedule));
+    let MaintenanceSettings { data_dir, backups: schedule, .. } = maintenance;
+    let folder = schedule.as_ref().and_then(|schedule| BackupDir::for_node(server, schedule));
     let backups = folder.into_iter().flat_map(|folder| folder.backups_before(time));
     let former = data_dir.iter().flat_map(|folder| leftover_data(folder).unwrap_or_default());
     let own = backups.chain(former).map(|path| path.display().to_string());
-    let copies = schedule.iter().flat_map(|schedule| &schedule.copies);
+    let copies = schedule.iter().flat_map(|schedule| &schedule.copy_destinations);
     own.chain(copies.flat_map(|place| place.backups_before(time))).collect()
 }
 
 async fn erase(server: &RegionServer, through: u64) -> Result<(), ErasureError> {
     let began = Instant::now();
-    server.node().erase(through).await?;
+    server.node().erase_through(through).await?;
     // A request with an older View may have cached the material again in the meantime.
     server.evict_deleted_material(&server.view());
     let node_id = server.node().id().0;

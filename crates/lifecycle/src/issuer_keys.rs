@@ -29,7 +29,7 @@ impl IssuerKeys<'_> {
     fn put(&self, issuer: &Issuer, document: &[u8]) -> io::Result<()> {
         let Some(path) = self.path(issuer) else { return Ok(()) };
         let sealed =
-            self.keyring.seal_value(Purpose::StateValue, &associated_data(issuer), document);
+            self.keyring.encrypt_value(Purpose::StateValue, &associated_data(issuer), document);
         let sealed = sealed.map_err(io::Error::other)?;
         let new = path.with_extension("new");
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
@@ -47,7 +47,7 @@ impl JwksStore for IssuerKeys<'_> {
     fn read(&self, issuer: &Issuer) -> Option<Vec<u8>> {
         let sealed = std::fs::read(self.path(issuer)?).ok()?;
         let opened =
-            self.keyring.open_value(Purpose::StateValue, &associated_data(issuer), &sealed);
+            self.keyring.decrypt_value(Purpose::StateValue, &associated_data(issuer), &sealed);
         opened.ok().map(|document| document.to_vec())
     }
 

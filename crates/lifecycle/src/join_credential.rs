@@ -13,7 +13,7 @@ pub struct JoinCredential {
     /// The secret. The node proves to a member that it knows this value.
     pub secret: Secret,
     /// The SHA-256 of the cluster's CA certificate. Only a token has it.
-    pub(super) authority: Option<[u8; 32]>,
+    pub(super) ca_fingerprint: Option<[u8; 32]>,
 }
 
 impl JoinCredential {
@@ -21,14 +21,14 @@ impl JoinCredential {
     ///
     /// # Errors
     /// The input is neither a join secret nor a token.
-    pub fn read(bytes: &[u8]) -> Result<Self, WeakSecret> {
+    pub fn parse(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let Some(token) = bytes.trim_ascii().strip_prefix(TOKEN_PREFIX.as_bytes()) else {
-            return Ok(Self { secret: Secret::new(bytes)?, authority: None });
+            return Ok(Self { secret: Secret::new(bytes)?, ca_fingerprint: None });
         };
         let token = Zeroizing::new(URL_SAFE_NO_PAD.decode(token).map_err(|_| WeakSecret)?);
         let (rest, authority) = token.split_last_chunk().ok_or(WeakSecret)?;
         let (header, secret) = rest.split_last_chunk().ok_or(WeakSecret)?;
         let secret = Secret::from_token(header.to_vec(), secret);
-        Ok(Self { secret, authority: Some(*authority) })
+        Ok(Self { secret, ca_fingerprint: Some(*authority) })
     }
 }

@@ -83,9 +83,9 @@ async fn connect(
         ..RequestMetadata::default()
     };
     let link = clients
-        .test_client(&server.view(), store, server.keyring(), AttemptReason::Connect)
+        .client_for_settings_test(&server.view(), store, server.keyring(), AttemptReason::Connect)
         .await?;
-    link.check(cause).await
+    link.check_health(cause).await
 }
 
 /// Destroys the HSM keys of KMS keys that the state records as deleted. Unknown HSM keys are kept,
@@ -96,16 +96,16 @@ async fn destroy_deleted_keys(server: &RegionServer, clients: &KeyStoreClients, 
         let view = server.view();
         let deleted = view
             .erasures()
-            .lost_after(seen)
+            .deletions_after(seen)
             .filter(|lost| lost.account == store.account && lost.at >= store.created)
             .filter(|lost| view.key(&lost.key).is_none());
         pending.extend(deleted.map(|lost| hsm_key_label(&view, &store.id, lost.key)));
-        seen = view.erasures().last_loss_index();
+        seen = view.erasures().last_deletion_index();
         // Release the View before waiting, because it would keep erased key material in memory.
         drop(view);
         while let Some(key) = pending.pop_front() {
             let destroy =
-                async { clients.client_for(store, server.keyring())?.release_key(&key).await };
+                async { clients.client_for(store, server.keyring())?.destroy_hsm_key(&key).await };
             if destroy.await.is_err() {
                 // A key that cannot be destroyed must not block the others.
                 pending.push_back(key);

@@ -8,7 +8,7 @@ pub mod backup_folder;
 mod backup_owner;
 pub mod boot;
 pub mod cluster;
-mod diverged;
+mod diverged_state;
 pub mod erasure;
 pub mod issuer_keys;
 pub mod join_credential;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::backup::Schedule;
 
 #[derive(Debug, Clone)]
-pub struct Maintenance {
+pub struct MaintenanceSettings {
     /// The interval at which key usage is reported to the replicated state.
-    pub use_interval: Duration,
+    pub usage_report_interval: Duration,
     /// The deadline for erasing deleted key material from disk.
     pub erase_within: Duration,
     /// The data directory; `None` on a development node.
@@ -16,9 +16,9 @@ pub struct Maintenance {
     pub backups: Option<Schedule>,
 }
 
-impl Default for Maintenance {
+impl Default for MaintenanceSettings {
     fn default() -> Self {
         let (use_interval, erase_within) = (Duration::from_secs(60), Duration::from_secs(3600));
-        Self { use_interval, erase_within, data_dir: None, backups: None }
+        Self { usage_report_interval: use_interval, erase_within, data_dir: None, backups: None }
     }
 }

@@ -17,11 +17,13 @@ use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
 use keystead_crypto::keyring::Keyring;
-use keystead_crypto::seal::{self, Seal, SealedRoot};
+use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_crypto::{CryptoError, random};
 use keystead_raft::peer::join;
 use keystead_raft::traits::Store;
-use keystead_raft::{Format, FormatError, Member, OpenError, RocksStore, SnapshotStore, offline};
+use keystead_raft::{
+    Member, NodeMetadata, NodeMetadataError, OpenError, RocksStore, SnapshotStore, offline,
+};
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_state::proto::{self, Command, command, outcome};
@@ -32,7 +34,7 @@ use rustix::io::Errno;
 
 use crate::backup::{Backup, BackupError};
 use crate::boot::{DATABASE_DIR, SNAPSHOTS_DIR};
-use crate::diverged;
+use crate::diverged_state;
 
 /// The name prefix of the directory in which recovery builds the new store, then keeps the old one.
 const OLD_DATA_PREFIX: &str = "before-recovery";
@@ -42,26 +44,26 @@ const OLD_DATA_PREFIX: &str = "before-recovery";
 pub enum RecoveryError {
     /// The node's surviving data cannot be read.
     #[error(transparent)]
-    Boot(#[from] RegionError),
+    UnreadableData(#[from] RegionError),
     #[error(transparent)]
     Backup(#[from] BackupError),
     /// The node never received the state.
     #[error("this node has no state of its cluster: there is nothing to recover from")]
-    Empty,
+    NoState,
     #[error("{0} already belongs to a cluster; nothing was changed")]
-    InUse(PathBuf),
+    DataDirInUse(PathBuf),
     #[error("cannot write to the data directory: {0}")]
     Io(#[from] io::Error),
     #[error(transparent)]
     Store(#[from] OpenError),
     /// The format could not be written to the store.
     #[error(transparent)]
-    Format(#[from] FormatError),
+    Metadata(#[from] NodeMetadataError),
     #[error(transparent)]
     Crypto(#[from] CryptoError),
     /// The log contains a command that this release does not know.
     #[error(transparent)]
-    Unknown(#[from] UnknownCommand),
+    UnknownCommand(#[from] UnknownCommand),
     /// The state rejected the new incarnation.
     #[error("cannot start a new incarnation: {0}")]
     Rejected(proto::Reason),
@@ -75,11 +77,11 @@ pub struct RecoverySource {
     term: u64,
     keyring: Arc<Keyring>,
     /// The known addresses of the other members.
-    others: Vec<String>,
+    other_member_addresses: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoveredNode {
     /// The id of the cluster's only node.
     pub node: NodeId,
     pub incarnation: Incarnation,
@@ -94,35 +96,38 @@ impl RecoverySource {
     /// See [`RecoveryError`]. One cause is that the node is still running.
     pub fn from_data_dir(
         folder: &Path,
-        format: &Format,
+        format: &NodeMetadata,
         seals: &[Seal],
     ) -> Result<Self, RecoveryError> {
-        let root = seal::unseal(seals, &format.sealed_roots, format.cluster_id);
+        let root = seal::unseal(seals, &format.wrapped_root_keys, format.cluster_id);
         let root = root.map_err(RegionError::from)?;
         let store: Arc<dyn Store> = Arc::new(RocksStore::open(&folder.join(DATABASE_DIR))?);
-        let snapshots = SnapshotStore::in_folder(&folder.join(SNAPSHOTS_DIR))?;
+        let snapshots = SnapshotStore::in_dir(&folder.join(SNAPSHOTS_DIR))?;
         let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
         let found = offline::read(format, &store, snapshots, Arc::clone(&keyring))?;
         store.close()?;
         if !found.view.is_initialised() {
-            return Err(RecoveryError::Empty);
+            return Err(RecoveryError::NoState);
         }
         let (view, committed_index, term, others) =
-            (found.view, found.applied, found.term, found.addresses);
-        Ok(Self { view, committed_index, term, keyring, others })
+            (found.view, found.applied, found.term, found.other_member_addresses);
+        Ok(Self { view, committed_index, term, keyring, other_member_addresses: others })
     }
 
     /// Reads the state from a backup.
-    ///
-    /// # Errors
-    /// See [`BackupError`].
     pub fn from_backup<R: Read>(
         backup: Backup<io::BufReader<R>>,
         seals: &[Seal],
     ) -> Result<Self, RecoveryError> {
         let (about, view, keyring) = backup.read(seals)?;
         let (committed_index, term) = (about.index, about.term);
-        Ok(Self { view, committed_index, term, keyring: Arc::new(keyring), others: Vec::new() })
+        Ok(Self {
+            view,
+            committed_index,
+            term,
+            keyring: Arc::new(keyring),
+            other_member_addresses: Vec::new(),
+        })
     }
 
     pub fn view(&self) -> &View {
@@ -133,14 +138,14 @@ impl RecoverySource {
     /// cluster still run. Recovering while they run would create two diverging clusters.
     pub fn live_members<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, Vec<&'a str>> {
         Box::pin(async move {
-            let cluster = self.view.cluster_id().zip(self.view.authority());
+            let cluster = self.view.cluster_id().zip(self.view.ca());
             // A cluster without a CA has never had a second member.
             let Some((cluster, authority)) = cluster else { return Vec::new() };
             let addresses: BTreeSet<&str> =
-                seeds.iter().chain(&self.others).map(String::as_str).collect();
+                seeds.iter().chain(&self.other_member_addresses).map(String::as_str).collect();
             let asked = addresses.into_iter().map(|address| async move {
                 let asked = authority.trusted_cas().into_iter();
-                let serves = asked.map(|one| join::serves_member(address, cluster, one));
+                let serves = asked.map(|one| join::is_member_at(address, cluster, one));
                 join_all(serves).await.contains(&true).then_some(address)
             });
             join_all(asked).await.into_iter().flatten().collect()
@@ -162,16 +167,16 @@ impl RecoverySource {
         folder: &Path,
         member: Member,
         seals: &[Seal],
-    ) -> Result<Recovered, RecoveryError> {
+    ) -> Result<RecoveredNode, RecoveryError> {
         let incarnation = Incarnation(u64::from_be_bytes(random::bytes()?).max(1));
         self.begin_incarnation(incarnation, seals)?;
         let Self { view, term, keyring, .. } = self;
         let initialised = "invariant: only an initialised state is left";
-        let format = Format {
+        let format = NodeMetadata {
             cluster_id: view.cluster_id().expect(initialised),
             node_id: NodeId(u64::from_be_bytes(random::bytes()?)),
             region: Region::clone(view.region().expect(initialised)),
-            sealed_roots: view.sealed_roots().to_vec(),
+            wrapped_root_keys: view.wrapped_root_keys().to_vec(),
             incarnation,
         };
         let aside = folder.join(format!("{OLD_DATA_PREFIX}-{incarnation}"));
@@ -191,7 +196,7 @@ impl RecoverySource {
             return Err(error);
         }
         let old_data_dir = move_snapshots_aside(folder, &aside)?;
-        Ok(Recovered { node: format.node_id, incarnation, old_data_dir })
+        Ok(RecoveredNode { node: format.node_id, incarnation, old_data_dir })
     }
 
     /// Applies the command that begins the new incarnation.
@@ -200,10 +205,12 @@ impl RecoverySource {
         incarnation: Incarnation,
         seals: &[Seal],
     ) -> Result<(), RecoveryError> {
-        let cluster = self.view.cluster_id().ok_or(RecoveryError::Empty)?;
-        let known = |seal: &&Seal| !self.view.sealed_roots().iter().any(|root| seal.matches(root));
-        let added = seals.iter().filter(known).map(|seal| self.keyring.seal_root(seal, cluster));
-        let added = added.collect::<Result<Vec<SealedRoot>, _>>()?;
+        let cluster = self.view.cluster_id().ok_or(RecoveryError::NoState)?;
+        let known =
+            |seal: &&Seal| !self.view.wrapped_root_keys().iter().any(|root| seal.matches(root));
+        let added =
+            seals.iter().filter(known).map(|seal| self.keyring.wrap_root_key(seal, cluster));
+        let added = added.collect::<Result<Vec<WrappedRootKey>, _>>()?;
         let operation = command::Operation::BeginIncarnation(proto::BeginIncarnation {
             incarnation: incarnation.0,
             add_seals: added.into_iter().map(Into::into).collect(),
@@ -217,7 +224,7 @@ impl RecoverySource {
             operation: Some(operation),
             ..Command::default()
         };
-        let index = self.view.applied() + 1;
+        let index = self.view.applied_index() + 1;
         match apply(&mut self.view, index, &command)?.outcome.result {
             Some(outcome::Result::Rejected(no)) => Err(RecoveryError::Rejected(no.reason())),
             _ => Ok(()),
@@ -231,7 +238,7 @@ pub fn leftover_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
-        if [OLD_DATA_PREFIX, diverged::FILE_PREFIX]
+        if [OLD_DATA_PREFIX, diverged_state::FILE_PREFIX]
             .iter()
             .any(|start| name.to_string_lossy().starts_with(start))
         {

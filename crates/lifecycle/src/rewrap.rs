@@ -7,7 +7,7 @@ use keystead_api::{Error, messages};
 use keystead_crypto::envelope;
 use keystead_crypto::keyring::DomainKey;
 use keystead_region::error::RegionError;
-use keystead_region::materials::binding;
+use keystead_region::materials::material_binding;
 use keystead_region::region::{RegionServer, decryption_error};
 use keystead_state::proto::{self, Reason, command};
 use keystead_state::{Key, Material, View};
@@ -28,9 +28,9 @@ const MAX_IN_FLIGHT_MS: u64 = 60_000;
 pub struct RewrapProgress {
     pub epoch: u32,
     pub rotated_at: UnixMillis,
-    pub materials: usize,
-    /// How many of `materials` are still under an older domain key.
-    pub outdated: usize,
+    pub total_materials: usize,
+    /// How many of `total_materials` are still under an older domain key.
+    pub outdated_materials: usize,
 }
 
 /// The scan for material under older domain keys. It repeats until a full pass finds none.
@@ -41,23 +41,26 @@ pub struct RewrapScan {
     /// The last key scanned; `None` at the start of a pass.
     cursor: Option<(AccountId, KeyId)>,
     /// Whether this pass has found no old material, and began after `MAX_IN_FLIGHT_MS` had passed.
-    clean: bool,
+    pass_is_clean: bool,
     finished: bool,
 }
 
 /// Returns the command that rotates the domain key, if a rotation is due.
-pub fn due_domain_key(
+pub fn due_domain_key_rotation(
     server: &RegionServer,
     view: &View,
     now: UnixMillis,
 ) -> Result<Option<command::Operation>, Error> {
     let Some(newest) = view.domain_keys().last() else { return Ok(None) };
     let old = newest.created.plus(ROTATION_PERIOD_MS) <= now
-        || view.applied().saturating_sub(newest.index) >= MAX_ENTRIES_PER_EPOCH;
-    old.then(|| next_domain_key(server, newest.epoch)).transpose()
+        || view.applied_index().saturating_sub(newest.added_at_index) >= MAX_ENTRIES_PER_EPOCH;
+    old.then(|| domain_key_rotation_command(server, newest.epoch)).transpose()
 }
 
-fn next_domain_key(server: &RegionServer, current: u32) -> Result<command::Operation, Error> {
+fn domain_key_rotation_command(
+    server: &RegionServer,
+    current: u32,
+) -> Result<command::Operation, Error> {
     let epoch = current.checked_add(1).ok_or_else(messages::internal)?;
     let key = DomainKey::generate(epoch).map_err(|_| messages::internal())?;
     let wrapped = server.keyring().wrap_domain_key(&key).map_err(|_| messages::internal())?;
@@ -66,13 +69,10 @@ fn next_domain_key(server: &RegionServer, current: u32) -> Result<command::Opera
 }
 
 /// Rotates the domain key immediately.
-///
-/// # Errors
-/// [`RegionError`].
 pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError> {
     let view = server.view();
     let newest = view.domain_keys().last().ok_or(RegionError::NotInitialised)?;
-    match server.apply_system(next_domain_key(server, newest.epoch)?).await {
+    match server.apply_system(domain_key_rotation_command(server, newest.epoch)?).await {
         // A concurrent request has already rotated the domain key.
         Err(RegionError::Rejected(Reason::DomainKeyExists)) => Ok(()),
         result => result,
@@ -94,28 +94,28 @@ pub fn due_rewraps(
     }
     server.load_domain_keys(view)?;
     if scan.cursor.is_none() {
-        scan.clean = newest.created.plus(MAX_IN_FLIGHT_MS) <= view.clock();
+        scan.pass_is_clean = newest.created.plus(MAX_IN_FLIGHT_MS) <= view.clock();
     }
-    let materials = rewrap_next(server, view, scan);
-    scan.clean &= materials.is_empty();
-    scan.finished = scan.clean && scan.cursor.is_none();
+    let materials = rewrap_next_batch(server, view, scan);
+    scan.pass_is_clean &= materials.is_empty();
+    scan.finished = scan.pass_is_clean && scan.cursor.is_none();
     let rewrap = proto::RewrapMaterials { materials };
     Ok((!rewrap.materials.is_empty()).then_some(command::Operation::RewrapMaterials(rewrap)))
 }
 
 /// Scans the next batch of keys and rewraps their material that is under older domain keys.
-fn rewrap_next(
+fn rewrap_next_batch(
     server: &RegionServer,
     view: &View,
     scan: &mut RewrapScan,
 ) -> Vec<proto::RewrappedMaterial> {
     let mut materials = Vec::new();
     for (looked, key) in (1..).zip(view.all_keys(scan.cursor.take())) {
-        for material in present_materials(key).filter(|one| epoch(one) < scan.epoch) {
+        for material in present_materials(key).filter(|one| wrapping_epoch(one) < scan.epoch) {
             match rewrap(server, key, material) {
                 Ok(rewrapped) => materials.push(rewrapped),
                 // One unreadable key must not block the others.
-                Err(_) if scan.clean => {
+                Err(_) if scan.pass_is_clean => {
                     tracing::error!(key = %key.id, "cannot rewrap the key material");
                 }
                 Err(_) => {}
@@ -134,7 +134,7 @@ fn rewrap(
     key: &Key,
     material: &Material,
 ) -> Result<proto::RewrappedMaterial, Error> {
-    let binding = binding(key.account, key.id, material, key.spec, key.usage);
+    let binding = material_binding(key.account, key.id, material, key.spec, key.usage);
     let unwrapped = server.keyring().unwrap_material(&binding, &material.wrapped);
     let unwrapped = unwrapped.map_err(|_| decryption_error("key material"))?;
     let wrapped = server.keyring().wrap_material(&binding, &unwrapped);
@@ -152,9 +152,14 @@ pub fn rewrap_progress(server: &RegionServer) -> Option<RewrapProgress> {
     let (mut materials, mut outdated) = (0, 0);
     for material in view.all_keys(None).flat_map(|key| present_materials(key)) {
         materials += 1;
-        outdated += usize::from(epoch(material) < newest.epoch);
+        outdated += usize::from(wrapping_epoch(material) < newest.epoch);
     }
-    Some(RewrapProgress { epoch: newest.epoch, rotated_at: newest.created, materials, outdated })
+    Some(RewrapProgress {
+        epoch: newest.epoch,
+        rotated_at: newest.created,
+        total_materials: materials,
+        outdated_materials: outdated,
+    })
 }
 
 /// Returns the key materials that are present, skipping deleted ones.
@@ -162,6 +167,6 @@ fn present_materials(key: &Key) -> impl Iterator<Item = &Material> {
     key.materials.iter().filter(|material| material.is_present())
 }
 
-fn epoch(material: &Material) -> u32 {
+fn wrapping_epoch(material: &Material) -> u32 {
     envelope::epoch(&material.wrapped).unwrap_or_default()
 }

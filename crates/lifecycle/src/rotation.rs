@@ -9,10 +9,10 @@ use keystead_state::{Key, Outcome, View};
 use keystead_types::UnixMillis;
 
 /// The maximum number of keys that one command rotates.
-const ROTATE_BATCH: usize = 100;
+const MAX_ROTATIONS_PER_COMMAND: usize = 100;
 
 /// Returns the command that rotates the keys that are due, if there are any.
-pub async fn due_rotations(
+pub async fn due_rotations_command(
     server: &RegionServer,
     view: &View,
     now: UnixMillis,
@@ -24,8 +24,8 @@ pub async fn due_rotations(
         !shares || (server.peer_tracker.peers_have_responded(view, key) && !view.awaits_full_sync())
     };
     let due = view.rotations_due(now).filter(|key| is_safe_to_rotate(key));
-    for key in due.take(ROTATE_BATCH) {
-        let material = Some(server.next_material(view, key).await?);
+    for key in due.take(MAX_ROTATIONS_PER_COMMAND) {
+        let material = Some(server.new_material_for_key(view, key).await?);
         rotations.push(proto::DueRotation { key: Some(key.id.into()), material });
     }
     let due = proto::RotateDueKeys { rotations };
@@ -34,13 +34,13 @@ pub async fn due_rotations(
 
 /// Writes key rotations to the audit trail. A write failure is only logged, because an automatic
 /// rotation has no client request that could be failed.
-pub fn record_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Outcome) {
+pub fn audit_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Outcome) {
     let Some(outcome::Result::KeysRotated(rotated)) = &outcome.result else { return };
     let view = server.view();
     let ids = rotated.keys.iter().filter_map(proto::KeyRef::key_id);
     for key in ids.filter_map(|id| view.key(&id)) {
         let details = Parameters::new().text("keyId", &Some(key.id.to_string()));
-        let service_event_details = Some(details.name("rotationType", "AUTOMATIC"));
+        let service_event_details = Some(details.enum_name("rotationType", "AUTOMATIC"));
         let event = Event::service_event("RotateKey", server.key_arn(key), clock::now());
         let written =
             event.and_then(|event| audit.append(&Event { service_event_details, ..event }));

@@ -13,7 +13,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 use super::test_restore::encode_samples;
-use crate::backup_folder::{BackupAges, BackupFolder, backup_ages};
+use crate::backup_folder::{BackupAges, BackupDir, backup_ages};
 
 const PARTIAL_EXTENSION: &str = "part";
 /// How often to check whether a backup is due.
@@ -25,17 +25,17 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Makes the scheduled backups forever.
 pub async fn run_backups(server: &Arc<RegionServer>, schedule: &Schedule) {
-    let (retry_delay, mut tried) = (MAX_RETRY_DELAY.min(schedule.every), None::<Instant>);
+    let (retry_delay, mut tried) = (MAX_RETRY_DELAY.min(schedule.interval), None::<Instant>);
     loop {
-        let created = backup_ages(server, schedule).await.unwrap_or_default().created;
-        let due = created.is_none_or(|age| age >= schedule.every);
+        let created = backup_ages(server, schedule).await.unwrap_or_default().newest;
+        let due = created.is_none_or(|age| age >= schedule.interval);
         if due && tried.is_none_or(|tried| tried.elapsed() >= retry_delay) {
             tried = Some(Instant::now());
             let failure = back_up(server, schedule).await.err();
             if let Some(error) = &failure {
                 metrics::counter!("keystead_backup_failures_total").increment(1);
                 tracing::error!(
-                    %error, folder = %schedule.folder.display(),
+                    %error, folder = %schedule.dir.display(),
                     "scheduled backup failed"
                 );
             }
@@ -49,12 +49,12 @@ pub async fn run_backups(server: &Arc<RegionServer>, schedule: &Schedule) {
 async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<()> {
     let view = server.barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(io::Error::other)?;
     let region = Arc::clone(server);
-    let folder = BackupFolder::of(server, schedule);
+    let folder = BackupDir::for_node(server, schedule);
     let folder = folder.ok_or_else(|| io::Error::other("the Region is not initialised"))?;
     let making = tokio::task::spawn_blocking(move || {
-        let BackupFolder { schedule, owner } = &folder;
-        fs::create_dir_all(&schedule.folder)?;
-        let path = schedule.folder.join(owner.backup_name(clock::now()));
+        let BackupDir { schedule, owner } = &folder;
+        fs::create_dir_all(&schedule.dir)?;
+        let path = schedule.dir.join(owner.backup_name(clock::now()));
         if fs::symlink_metadata(&path).is_ok() {
             return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
         }
@@ -64,7 +64,7 @@ async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<
             drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
             return Err(error);
         }
-        tracing::info!(path = %path.display(), index = view.applied(), "scheduled backup created");
+        tracing::info!(path = %path.display(), index = view.applied_index(), "scheduled backup created");
         let passed = schedule.run_test_restore(&path);
         // Prune even if the test failed; otherwise failing backups would fill the disk.
         folder.remove_old(&path)?;
@@ -92,13 +92,19 @@ fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<(
 }
 
 async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
-    for CopyStatus { place, age, .. } in schedule.copies.iter().map(CopyDestination::status) {
+    for CopyStatus { location: place, newest_backup_age: age, .. } in
+        schedule.copy_destinations.iter().map(CopyDestination::status)
+    {
         if let Some(age) = age {
             metrics::gauge!("keystead_backup_copied_age_seconds", "place" => place)
                 .set(age.as_secs_f64());
         }
     }
-    let Ok(BackupAges { created, verified }) = backup_ages(server, schedule).await else { return };
+    let Ok(BackupAges { newest: created, newest_verified: verified }) =
+        backup_ages(server, schedule).await
+    else {
+        return;
+    };
     if let Some(age) = created {
         metrics::gauge!("keystead_backup_age_seconds").set(age.as_secs_f64());
     }

@@ -47,7 +47,7 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
         for operation in work {
             last_tick = Instant::now();
             match server.propose_system(operation).await {
-                Ok(applied) => rotation::record_rotations(server, audit, &applied.outcome),
+                Ok(applied) => rotation::audit_rotations(server, audit, &applied.outcome),
                 Err(error) => {
                     tracing::warn!(%error, region = %server.name(), "scheduled work failed");
                 }
@@ -63,7 +63,7 @@ async fn due_work(
     scan: &mut RewrapScan,
 ) -> Vec<command::Operation> {
     // Use the Region's time, because this node's own clock may be wrong.
-    let now = server.node().time();
+    let now = server.node().majority_time();
     let mut work = Vec::new();
     let keys = key_refs(view.keys_with_expired_material(now).take(EXPIRE_BATCH));
     if !keys.is_empty() {
@@ -77,7 +77,7 @@ async fn due_work(
         // The node that initialised the Region stopped before it started usage recording.
         work.push(command::Operation::RecordKeyUses(proto::RecordKeyUses::default()));
     }
-    match rewrap::due_domain_key(server, view, now) {
+    match rewrap::due_domain_key_rotation(server, view, now) {
         Ok(rotation) => work.extend(rotation),
         Err(error) => {
             tracing::warn!(%error, region = %server.name(), "cannot create a new domain key")
@@ -89,7 +89,7 @@ async fn due_work(
             tracing::error!(%error, region = %server.name(), "cannot rewrap the key material");
         }
     }
-    match rotation::due_rotations(server, view, now).await {
+    match rotation::due_rotations_command(server, view, now).await {
         Ok(rotations) => work.extend(rotations),
         Err(error) => {
             tracing::warn!(
@@ -140,7 +140,7 @@ pub async fn run_use_reports(server: &RegionServer, period: Duration) {
 }
 
 /// Reports all remaining key usage. This is the last step of a node's shutdown.
-pub fn report_last_uses(server: &RegionServer) -> BoxFuture<'_, ()> {
+pub fn report_uses_at_shutdown(server: &RegionServer) -> BoxFuture<'_, ()> {
     Box::pin(async move {
         let reporting = async {
             while report_uses(server, 0).await? {}
@@ -166,10 +166,10 @@ async fn report_uses(server: &RegionServer, min_lag_ms: u64) -> Result<bool, Err
     if !view.is_initialised() {
         return Ok(false);
     }
-    let key_uses = server.uses.unreported(&view, min_lag_ms);
+    let key_uses = server.key_uses.unreported(&view, min_lag_ms);
     let mut seen = server.identity_uses.unreported(&view, min_lag_ms);
-    let identities = seen.iter().map(IdentityUse::record).collect();
-    let uses = key_uses.iter().map(KeyUse::record).collect();
+    let identities = seen.iter().map(IdentityUse::to_record).collect();
+    let uses = key_uses.iter().map(KeyUse::to_record).collect();
     let mut command = proto::RecordKeyUses { uses, ahead_ms: MAX_KEY_USE_SKEW_MS, identities };
     let version = required_version(&command::Operation::RecordKeyUses(command.clone()));
     if version > view.cluster_version() {
@@ -181,7 +181,7 @@ async fn report_uses(server: &RegionServer, min_lag_ms: u64) -> Result<bool, Err
         return Ok(false);
     }
     server.propose_system(command::Operation::RecordKeyUses(command)).await?;
-    server.uses.remove_reported(&key_uses);
+    server.key_uses.remove_reported(&key_uses);
     server.identity_uses.remove_reported(&seen);
     Ok(true)
 }
@@ -197,12 +197,12 @@ mod tests {
     use keystead_state::Command;
 
     use super::*;
-    use crate::boot::{DataLocation, Setup};
+    use crate::boot::{DataLocation, NodeSetup};
 
     #[tokio::test]
     async fn commands_above_the_cluster_version_are_rejected() {
         let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-        let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
+        let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
         let region = setup.open_or_initialise().await.unwrap();
         let tick = |version| {
             let operation = Some(command::Operation::Tick(proto::Tick {}));

@@ -19,7 +19,7 @@ use prost::Message;
 
 use crate::backup::proto::{Sample, Samples};
 use crate::backup::{Backup, BackupError};
-use crate::boot::{DataLocation, Setup};
+use crate::boot::{DataLocation, NodeSetup};
 use crate::recovery::{RecoveryError, RecoverySource};
 use crate::seals::AutomaticSeals;
 
@@ -43,7 +43,7 @@ pub enum TestRestoreError {
     Io(#[from] io::Error),
     /// A restored key does not match its sample.
     #[error("the restored key {0} differs from the original")]
-    Key(KeyId),
+    KeyMismatch(KeyId),
 }
 
 /// Encodes test samples for one key of each key spec, made with the key's newest material.
@@ -55,7 +55,7 @@ pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u
         }
     }
     let samples = chosen.into_values().map(|(key, stored)| {
-        let material = region.material(view, key, stored)?;
+        let material = region.unwrapped_material(view, key, stored)?;
         let sample =
             material.sample(&key.id, &stored.id).map_err(|error| unusable_key_error(&error))?;
         Ok(Sample {
@@ -71,10 +71,7 @@ pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u
 
 /// Restores a backup file into an empty scratch directory and checks each sampled key. Returns the
 /// number of keys checked, which is 0 if the samples file does not exist.
-///
-/// # Errors
-/// See [`TestRestoreError`].
-pub fn rehearse<'a>(
+pub fn restore_and_verify<'a>(
     backup: &'a Path,
     samples: &'a Path,
     scratch: &'a Path,
@@ -88,12 +85,12 @@ pub fn rehearse<'a>(
         };
         let Samples { samples } = Samples::decode(&stored[..]).map_err(io::Error::other)?;
         let backup = Backup::open(File::open(backup)?)?;
-        let region = backup.about().region.clone();
-        let seals = seals.open_any(&backup.about().sealed_roots)?;
+        let region = backup.info().region.clone();
+        let seals = seals.open_any(&backup.info().wrapped_root_keys)?;
         let remains = RecoverySource::from_backup(backup, &seals)?;
         remains.recover_into(scratch, Member::default(), &seals)?;
         let place = DataLocation::Folder(scratch.to_owned());
-        let server = Setup::alone(&region, &place, &seals).open().await?;
+        let server = NodeSetup::single_node(&region, &place, &seals).open().await?;
         let opened = samples.iter().try_for_each(|sample| verify_sample(&server, sample));
         let stopped = server.node().shutdown().await;
         opened?;
@@ -111,10 +108,10 @@ fn verify_sample(server: &RegionServer, sample: &Sample) -> Result<(), TestResto
     let used = || {
         let key = view.key(&id)?;
         let stored = key.materials.iter().find(|one| one.id == MaterialId::new(material))?;
-        let material = server.material(&view, key, stored).ok()?;
+        let material = server.unwrapped_material(&view, key, stored).ok()?;
         material.matches_sample(&sample.sample).ok()
     };
-    if used() == Some(true) { Ok(()) } else { Err(TestRestoreError::Key(id)) }
+    if used() == Some(true) { Ok(()) } else { Err(TestRestoreError::KeyMismatch(id)) }
 }
 
 fn unusable_key_error(error: &OperationError) -> Error {

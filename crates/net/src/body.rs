@@ -13,11 +13,11 @@ use tonic::body::Body;
 use crate::budget::{Exhausted, Reservation, UNLIMITED};
 
 /// The fixed memory overhead of a request: its task, stream and audit record.
-const REQUEST_BYTES: usize = 8 << 10;
+const REQUEST_OVERHEAD_BYTES: usize = 8 << 10;
 /// The memory overhead of a header, in addition to its name and value.
-const HEADER_BYTES: usize = 128;
+const HEADER_OVERHEAD_BYTES: usize = 128;
 /// The memory overhead of a response, in addition to its body.
-const RESPONSE_BYTES: usize = 2 << 10;
+const RESPONSE_OVERHEAD_BYTES: usize = 2 << 10;
 
 /// The reason why a body was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -39,11 +39,15 @@ impl From<Exhausted> for BodyError {
 }
 
 /// Reserves memory for a request whose headers have arrived, and attaches the reservation to it.
-pub(crate) fn admit(request: &mut Request<Incoming>, reservation: Reservation) -> Arc<Reservation> {
+pub(crate) fn reserve_for_request(
+    request: &mut Request<Incoming>,
+    reservation: Reservation,
+) -> Arc<Reservation> {
     let headers = request.headers().iter();
-    let headers = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
+    let headers =
+        headers.map(|(name, value)| HEADER_OVERHEAD_BYTES + name.as_str().len() + value.len());
     let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
-    reservation.set(REQUEST_BYTES + target + headers.sum::<usize>(), false);
+    reservation.set(REQUEST_OVERHEAD_BYTES + target + headers.sum::<usize>(), false);
     let reservation = Arc::new(reservation);
     request.extensions_mut().insert(reservation.clone());
     reservation
@@ -146,13 +150,13 @@ pub(crate) struct ResponseBody {
 
 impl ResponseBody {
     /// Resizes the request's reservation to fit the response. A stream's reservation is unchanged.
-    pub(crate) fn charge(
+    pub(crate) fn reserve_for(
         response: Response<Body>,
         reservation: Arc<Reservation>,
     ) -> Response<Self> {
         if !reservation.is_waiting() {
             let length = usize::try_from(response.body().size_hint().lower()).unwrap_or_default();
-            reservation.set(RESPONSE_BYTES + length, true);
+            reservation.set(RESPONSE_OVERHEAD_BYTES + length, true);
         }
         response.map(|body| Self { body, reservation })
     }

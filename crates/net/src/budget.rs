@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// The budget of all listeners that accept unauthenticated connections.
-pub static CLIENTS: Budget = Budget::new(128 << 20);
+pub static CLIENT_BUDGET: Budget = Budget::new(128 << 20);
 
 /// The budget of listeners that authenticate by TLS: unlimited, so that clients cannot starve them.
 pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
@@ -39,8 +39,8 @@ pub struct Budget {
 struct Ledger {
     /// The total reserved bytes. `bytes_if_large` and `waiting` are the subtotals of large ones and waiters.
     used_bytes: usize,
-    large: usize,
-    waiting: usize,
+    large_bytes: usize,
+    waiting_bytes: usize,
     waiters: BTreeMap<EvictionRank, Waiter>,
     sequence: u64,
 }
@@ -56,8 +56,13 @@ struct Waiter {
 
 impl Budget {
     const fn new(limit: usize) -> Self {
-        let ledger =
-            Ledger { used_bytes: 0, large: 0, waiting: 0, waiters: BTreeMap::new(), sequence: 0 };
+        let ledger = Ledger {
+            used_bytes: 0,
+            large_bytes: 0,
+            waiting_bytes: 0,
+            waiters: BTreeMap::new(),
+            sequence: 0,
+        };
         Self { limit, is_full: AtomicBool::new(false), ledger: Mutex::new(ledger) }
     }
 
@@ -84,13 +89,13 @@ impl Budget {
 impl Ledger {
     fn evict(&mut self, rank: EvictionRank) {
         if let Some(waiter) = self.waiters.remove(&rank) {
-            self.waiting -= waiter.bytes;
+            self.waiting_bytes -= waiter.bytes;
             waiter.close.notify_one();
         }
     }
 
     /// Evicts stale large waiters to free `needed` bytes. If they hold less, evicts none and fails.
-    fn evict_old(&mut self, mut needed: usize) -> bool {
+    fn evict_old_large_waiters(&mut self, mut needed: usize) -> bool {
         let candidates =
             self.waiters.iter().take_while(|((size, _), _)| size.0 >= MAX_SMALL_BYTES.ilog2());
         let mut stale = Vec::new();
@@ -146,7 +151,10 @@ impl Reservation {
         let mut state = lock(&self.state);
         let mut ledger = lock(&self.budget.ledger);
         let more = bytes_if_large(bytes).saturating_sub(bytes_if_large(state.bytes));
-        if more > 0 && ledger.large + more > self.budget.limit / 4 && !ledger.evict_old(more) {
+        if more > 0
+            && ledger.large_bytes + more > self.budget.limit / 4
+            && !ledger.evict_old_large_waiters(more)
+        {
             metrics::counter!("keystead_throttled_total", "reason" => "memory", "class" => "none")
                 .increment(1);
             return Err(Exhausted);
@@ -164,10 +172,11 @@ impl Reservation {
     ) {
         // An evicted reservation has left `waiters`, but its memory counts until it is dropped.
         if let Some(waiter) = state.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
-            ledger.waiting -= waiter.bytes;
+            ledger.waiting_bytes -= waiter.bytes;
         }
         ledger.used_bytes = ledger.used_bytes - state.bytes + bytes;
-        ledger.large = ledger.large - bytes_if_large(state.bytes) + bytes_if_large(bytes);
+        ledger.large_bytes =
+            ledger.large_bytes - bytes_if_large(state.bytes) + bytes_if_large(bytes);
         state.bytes = bytes;
         self.budget.is_full.store(ledger.used_bytes >= self.budget.limit, Ordering::Relaxed);
         if !is_waiting {
@@ -177,9 +186,9 @@ impl Reservation {
         let rank = (Reverse(bytes.max(1).ilog2()), ledger.sequence);
         let waiter = Waiter { bytes, since: Instant::now(), close: self.close.clone() };
         ledger.waiters.insert(rank, waiter);
-        ledger.waiting += bytes;
+        ledger.waiting_bytes += bytes;
         state.rank = Some(rank);
-        while ledger.waiting > self.budget.limit / 2
+        while ledger.waiting_bytes > self.budget.limit / 2
             && let Some(first) = ledger.waiters.keys().next().copied()
         {
             ledger.evict(first);

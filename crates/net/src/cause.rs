@@ -12,6 +12,6 @@ pub fn root_cause(error: &dyn Error) -> Option<String> {
 }
 
 /// Returns the message of the innermost source of `error`, or else its own.
-pub fn describe(error: &dyn Error) -> String {
+pub fn innermost_message(error: &dyn Error) -> String {
     root_cause(error).unwrap_or_else(|| error.to_string())
 }

@@ -16,7 +16,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceExt};
 
-use crate::cause::describe;
+use crate::cause::innermost_message;
 
 /// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,7 +66,7 @@ impl PooledClient {
             Err(error) if !error.is_connect() => self.0.request(request).await,
             first => first,
         };
-        let response = response.map_err(|error| classify(&error))?;
+        let response = response.map_err(|error| to_send_error(&error))?;
         match read_body(response, limit).await {
             Ok(response) => Ok((response.status().as_u16(), response.into_body())),
             Err(error) if error.is::<LengthLimitError>() => Err(SendError::Malformed),
@@ -84,7 +84,7 @@ pub async fn send_once(
         Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector(tls));
     client.request(request).await.map_err(|error| match error.source() {
         Some(cause) if error.is_connect() => connect_error(cause),
-        _ => RequestError::Response(describe(&error)),
+        _ => RequestError::Response(innermost_message(&error)),
     })
 }
 
@@ -120,12 +120,12 @@ fn tcp_connector() -> HttpConnector {
 fn connect_error(error: &(dyn Error + 'static)) -> RequestError {
     // hyper-rustls returns an `io::Error` for the handshake. The TCP connector has its own type.
     match error.is::<io::Error>() {
-        true => RequestError::Handshake(describe(error)),
-        false => RequestError::Connect(describe(error)),
+        true => RequestError::Handshake(innermost_message(error)),
+        false => RequestError::Connect(innermost_message(error)),
     }
 }
 
-fn classify(error: &legacy::Error) -> SendError {
+fn to_send_error(error: &legacy::Error) -> SendError {
     let mut next = error.source();
     while let Some(cause) = next {
         if cause.is::<rustls::Error>() {
@@ -140,5 +140,5 @@ fn classify(error: &legacy::Error) -> SendError {
             None => cause.source(),
         };
     }
-    SendError::Unreachable(describe(error))
+    SendError::Unreachable(innermost_message(error))
 }

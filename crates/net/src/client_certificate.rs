@@ -19,41 +19,41 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 
 use crate::tls_error::TlsError;
-use crate::workloads::{self, SpiffeId, Workload};
+use crate::workloads::{self, SpiffeId, WorkloadMapping};
 
 /// The configuration of a CA for client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClientAuthority {
+pub struct ClientCaConfig {
     /// The PEM file with the CA's certificates.
     pub file: PathBuf,
     /// The accounts that the CA is trusted for.
     pub accounts: Vec<AccountId>,
     /// The workloads that the CA may certify. Their roles belong to `accounts`.
-    pub workloads: Vec<Workload>,
+    pub workloads: Vec<WorkloadMapping>,
 }
 
 /// Verifies client certificates against the configured CAs.
 #[derive(Debug)]
-pub struct ClientAuthorities {
-    authorities: Vec<Authority>,
+pub struct ClientCas {
+    cas: Vec<ClientCa>,
     subjects: Vec<DistinguishedName>,
     provider: Arc<CryptoProvider>,
 }
 
 #[derive(Debug)]
-struct Authority {
+struct ClientCa {
     verifier: Arc<dyn ClientCertVerifier>,
     accounts: Vec<AccountId>,
-    workloads: Vec<Workload>,
+    workloads: Vec<WorkloadMapping>,
 }
 
-impl Authority {
+impl ClientCa {
     /// Returns whether this CA may certify `named`. `all` holds the workloads of all CAs: a CA may
     /// not certify a workload for which another CA has a more specific entry.
     fn may_certify<'w>(
         &self,
         named: &CertIdentity,
-        all: impl Iterator<Item = &'w Workload>,
+        all: impl Iterator<Item = &'w WorkloadMapping>,
     ) -> bool {
         match named {
             CertIdentity::Principal(principal) => self.accounts.contains(&principal.account()),
@@ -67,39 +67,39 @@ impl Authority {
     }
 }
 
-impl ClientAuthorities {
+impl ClientCas {
     /// Loads the PEM certificates of the configured CAs.
     ///
     /// # Errors
     /// A file cannot be read, or contains no CA certificate.
     pub fn load(
-        configured: &[ClientAuthority],
+        configured: &[ClientCaConfig],
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, TlsError> {
         let mut authorities = Vec::new();
-        for ClientAuthority { file, accounts, workloads } in configured {
-            let roots = read_roots(file)?;
+        for ClientCaConfig { file, accounts, workloads } in configured {
+            let roots = read_ca_certificates(file)?;
             let builder =
                 WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-            let verifier = builder.build().map_err(|cause| TlsError::Authority {
+            let verifier = builder.build().map_err(|cause| TlsError::InvalidCa {
                 path: file.clone(),
                 cause: cause.to_string(),
             })?;
             let (accounts, workloads) = (accounts.clone(), workloads.clone());
-            authorities.push(Authority { verifier, accounts, workloads });
+            authorities.push(ClientCa { verifier, accounts, workloads });
         }
         let subjects = authorities
             .iter()
             .flat_map(|authority| authority.verifier.root_hint_subjects())
             .cloned()
             .collect();
-        Ok(Self { authorities, subjects, provider: provider.clone() })
+        Ok(Self { cas: authorities, subjects, provider: provider.clone() })
     }
 }
 
 /// Reads the CA certificates from a PEM file, which must contain at least one.
-pub fn read_roots(file: &Path) -> Result<RootCertStore, TlsError> {
-    let refused = |cause: String| TlsError::Authority { path: file.to_owned(), cause };
+pub fn read_ca_certificates(file: &Path) -> Result<RootCertStore, TlsError> {
+    let refused = |cause: String| TlsError::InvalidCa { path: file.to_owned(), cause };
     let bytes =
         std::fs::read(file).map_err(|cause| TlsError::Read { path: file.to_owned(), cause })?;
     let mut roots = RootCertStore::empty();
@@ -138,10 +138,10 @@ pub struct CertifiedRole {
 
 /// Returns the identity in a certificate: its only URI that is an ARN or, if there is no ARN, its
 /// only URI, which must be a SPIFFE id.
-pub fn identity(certificate: &CertificateDer<'_>) -> Option<CertIdentity> {
+pub fn parse_identity(certificate: &CertificateDer<'_>) -> Option<CertIdentity> {
     let (_, extensions) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
-    let uris = uris(&extensions)?;
+    let uris = uri_sans(&extensions)?;
     if uris.iter().any(|uri| is_spiffe(uri)) && !is_workload_certificate(&extensions, &uris) {
         return None;
     }
@@ -163,7 +163,7 @@ pub fn identity(certificate: &CertificateDer<'_>) -> Option<CertIdentity> {
 }
 
 /// Returns all URI SANs without validating them, or `None` if the extension cannot be parsed.
-fn uris<'a>(certificate: &'a X509Certificate<'_>) -> Option<Vec<&'a str>> {
+fn uri_sans<'a>(certificate: &'a X509Certificate<'_>) -> Option<Vec<&'a str>> {
     let Some(names) = certificate.subject_alternative_name().ok()? else { return Some(Vec::new()) };
     let uri = |name: &GeneralName<'a>| match name {
         GeneralName::URI(uri) => Some(*uri),
@@ -188,7 +188,7 @@ fn is_workload_certificate(certificate: &X509Certificate<'_>, uris: &[&str]) -> 
     uris.len() == 1 && !signs
 }
 
-impl ClientCertVerifier for ClientAuthorities {
+impl ClientCertVerifier for ClientCas {
     fn client_auth_mandatory(&self) -> bool {
         // A client that signs its requests needs no certificate.
         false
@@ -205,10 +205,10 @@ impl ClientCertVerifier for ClientAuthorities {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let refused = Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure);
-        let named = identity(end_entity).ok_or_else(|| refused.clone())?;
+        let named = parse_identity(end_entity).ok_or_else(|| refused.clone())?;
         let mut failure = refused;
-        for authority in &self.authorities {
-            let all = self.authorities.iter().flat_map(|authority| &authority.workloads);
+        for authority in &self.cas {
+            let all = self.cas.iter().flat_map(|authority| &authority.workloads);
             if !authority.may_certify(&named, all) {
                 continue;
             }

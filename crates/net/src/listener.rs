@@ -40,12 +40,12 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// otherwise send requests on a connection that is being closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// How long an HTTP/2 connection stays open after a response with [`CloseConnection`].
-const LINGER: Duration = Duration::from_millis(100);
+const HTTP2_CLOSE_DELAY: Duration = Duration::from_millis(100);
 /// The maximum number of concurrent requests on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 connection windows in bytes: for clients, and for callers authenticated by TLS.
 pub const CLIENT_WINDOW_BYTES: u32 = 256 * 1024;
-const TRUSTED_WINDOW: u32 = 1024 * 1024;
+const TRUSTED_WINDOW_BYTES: u32 = 1024 * 1024;
 /// The maximum size of the headers of one request.
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER_BYTES: usize = 64 * 1024;
@@ -54,7 +54,7 @@ const MAX_HTTP1_HEADERS: usize = 100;
 /// a node from rejecting requests during a normal start.
 const UNSEAL_WAIT: Duration = Duration::from_secs(1);
 /// How long connections that got the "sealed" error may stay open after unsealing.
-const SEALED_GRACE: Duration = Duration::from_millis(500);
+const GRACE_AFTER_UNSEAL: Duration = Duration::from_millis(500);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -121,18 +121,18 @@ pub struct Listener {
 /// The resource limits of a listener's connections.
 #[derive(Clone, Copy)]
 struct Limits {
-    connections: usize,
-    window: u32,
-    budget: &'static Budget,
+    max_connections: usize,
+    window_bytes: u32,
+    memory_budget: &'static Budget,
 }
 
 /// The state that the layers of one connection share.
 struct ConnectionState {
-    peer: IpAddr,
+    client_address: IpAddr,
     limits: Limits,
     requests: Arc<RequestCounts>,
     /// Notified when the budget evicts the connection.
-    close: Arc<Notify>,
+    evicted: Arc<Notify>,
 }
 
 impl Listener {
@@ -144,8 +144,12 @@ impl Listener {
         address: SocketAddr,
         tls: Option<TlsIdentity>,
     ) -> Result<Self, ListenerError> {
-        let budget = &budget::CLIENTS;
-        let limits = Limits { connections: MAX_CONNECTIONS, window: CLIENT_WINDOW_BYTES, budget };
+        let budget = &budget::CLIENT_BUDGET;
+        let limits = Limits {
+            max_connections: MAX_CONNECTIONS,
+            window_bytes: CLIENT_WINDOW_BYTES,
+            memory_budget: budget,
+        };
         Self::bind_with(address, tls, limits).await
     }
 
@@ -156,7 +160,11 @@ impl Listener {
         tls: Option<TlsIdentity>,
         connections: usize,
     ) -> Result<Self, ListenerError> {
-        let limits = Limits { connections, window: TRUSTED_WINDOW, budget: &budget::UNLIMITED };
+        let limits = Limits {
+            max_connections: connections,
+            window_bytes: TRUSTED_WINDOW_BYTES,
+            memory_budget: &budget::UNLIMITED,
+        };
         Self::bind_with(address, tls, limits).await
     }
 
@@ -210,7 +218,7 @@ impl Listener {
         let stop = async { happened = Some(event.await) };
         let begun = self.accept_all(erase_type(meanwhile), Box::pin(stop)).await;
         // Close the connections: they would otherwise be served by `meanwhile` for ever.
-        if tokio::time::timeout(SEALED_GRACE, begun.shutdown()).await.is_err() {
+        if tokio::time::timeout(GRACE_AFTER_UNSEAL, begun.shutdown()).await.is_err() {
             tracing::debug!("somebody is still being told that the node is sealed");
         }
         (self, happened.expect("invariant: connections are taken until the event has happened"))
@@ -224,7 +232,7 @@ impl Listener {
     ) -> BoxFuture<'a, GracefulShutdown> {
         Box::pin(async move {
             let acceptor = self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.server_config()));
-            let slots = Arc::new(Semaphore::new(self.limits.connections));
+            let slots = Arc::new(Semaphore::new(self.limits.max_connections));
             let graceful = GracefulShutdown::new();
             loop {
                 let accepted = tokio::select! {
@@ -245,14 +253,19 @@ impl Listener {
                     };
                     let close = Arc::new(Notify::new());
                     let requests = Arc::default();
-                    let shared = ConnectionState { peer, limits, requests, close: close.clone() };
+                    let shared = ConnectionState {
+                        client_address: peer,
+                        limits,
+                        requests,
+                        evicted: close.clone(),
+                    };
                     tokio::select! {
                         biased;
                         () = close.notified() => {
                             metrics::counter!("keystead_connections_evicted_total").increment(1);
                             tracing::debug!(%peer, "closed a connection to free memory");
                         }
-                        () = connection(stream, shared, acceptor, service, watcher) => {}
+                        () = serve_connection(stream, shared, acceptor, service, watcher) => {}
                     }
                 });
             }
@@ -287,7 +300,7 @@ async fn read_client_address(
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, %peer, "TCP_NODELAY was not set");
     }
-    let originator = proxies.originator(&mut stream, peer.ip().to_canonical());
+    let originator = proxies.read_client_address(&mut stream, peer.ip().to_canonical());
     match tokio::time::timeout(PROXY_TIMEOUT, originator).await {
         Ok(Ok(originator)) => Some((stream, originator)),
         Ok(Err(error)) => {
@@ -301,24 +314,24 @@ async fn read_client_address(
     }
 }
 
-async fn connection(
+async fn serve_connection(
     stream: TcpStream,
     shared: ConnectionState,
     acceptor: Option<TlsAcceptor>,
     service: AnyService,
     watcher: Watcher,
 ) {
-    let (peer, budget) = (shared.peer, shared.limits.budget);
-    let buffer = budget.reservation(shared.close.clone());
+    let (peer, budget) = (shared.client_address, shared.limits.memory_budget);
+    let buffer = budget.reservation(shared.evicted.clone());
     let stream = MeteredStream::new(stream, budget, buffer, shared.requests.clone());
     let Some(acceptor) = acceptor else {
-        return http(stream, shared, service(peer, None), watcher).await;
+        return serve_http(stream, shared, service(peer, None), watcher).await;
     };
     match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &acceptor)).await {
         Ok(Ok(None)) => {}
         Ok(Ok(Some(stream))) => {
             let handler = service(peer, Some(stream.get_ref().1));
-            http(stream, shared, handler, watcher).await;
+            serve_http(stream, shared, handler, watcher).await;
         }
         Ok(Err(error)) => tracing::debug!(%error, %peer, "TLS handshake failed"),
         Err(_) => tracing::debug!(%peer, "TLS handshake took too long"),
@@ -338,26 +351,33 @@ async fn handshake(
     acceptor.accept(stream).await.map(Some)
 }
 
-async fn http<S>(stream: S, shared: ConnectionState, handler: ConnectionHandler, watcher: Watcher)
-where
+async fn serve_http<S>(
+    stream: S,
+    shared: ConnectionState,
+    handler: ConnectionHandler,
+    watcher: Watcher,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let ConnectionState { peer, limits, requests, close } = shared;
+    let ConnectionState { client_address: peer, limits, requests, evicted: close } = shared;
     let stream = ReadTimeout::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, requests.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         let (version, closing) = (request.version(), closing.clone());
-        let reservation = body::admit(&mut request, limits.budget.reservation(close.clone()));
+        let reservation = body::reserve_for_request(
+            &mut request,
+            limits.memory_budget.reservation(close.clone()),
+        );
         let begun = requests.clone().begin(version);
         let answering = handler(request);
         async move {
             let mut response = answering.await;
             drop(begun);
             if response.extensions().get::<CloseConnection>().is_some() {
-                close_after(&mut response, version, &closing);
+                close_after_response(&mut response, version, &closing);
             }
-            Ok::<_, Infallible>(ResponseBody::charge(response, reservation))
+            Ok::<_, Infallible>(ResponseBody::reserve_for(response, reservation))
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -373,14 +393,14 @@ where
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(MAX_STREAMS)
-        .initial_connection_window_size(limits.window)
+        .initial_connection_window_size(limits.window_bytes)
         .max_header_list_size(MAX_HEADER_BYTES)
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     let connection = builder.serve_connection(TokioIo::new(stream), service).into_owned();
     let closed = async {
         closed.notified().await;
-        tokio::time::sleep(LINGER).await;
+        tokio::time::sleep(HTTP2_CLOSE_DELAY).await;
     };
     tokio::select! {
         () = closed => {}
@@ -392,8 +412,8 @@ where
     }
 }
 
-/// Closes the connection after this response: by a header in HTTP/1, after `LINGER` in HTTP/2.
-fn close_after(response: &mut Response<Body>, version: Version, closing: &Notify) {
+/// Closes the connection after this response: by a header in HTTP/1, after `HTTP2_CLOSE_DELAY` in HTTP/2.
+fn close_after_response(response: &mut Response<Body>, version: Version, closing: &Notify) {
     if version < Version::HTTP_2 {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     } else {

@@ -17,7 +17,7 @@ use crate::read_timeout::RequestCounts;
 /// until the tasks of its streams consume them.
 const MAX_BURST_BYTES: usize = 12 << 10;
 /// Handshake and header bytes that are not charged. They may include one TLS record of the body.
-const FREE_HEADER_BYTES: usize = 24 << 10;
+const UNCHARGED_HEADER_BYTES: usize = 24 << 10;
 /// How long reading pauses when the budget is used up.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -31,7 +31,7 @@ pub(crate) struct MeteredStream {
     /// The header bytes read since the last request began, and that request's sequence number.
     header_bytes: (usize, u64),
     /// The reservation for a read buffer that long headers have enlarged. The buffer never shrinks.
-    buffer: Reservation,
+    buffer_reservation: Reservation,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
@@ -42,7 +42,15 @@ impl MeteredStream {
         buffer: Reservation,
         requests: Arc<RequestCounts>,
     ) -> Self {
-        Self { stream, budget, requests, burst_bytes: 0, header_bytes: (0, 0), buffer, pause: None }
+        Self {
+            stream,
+            budget,
+            requests,
+            burst_bytes: 0,
+            header_bytes: (0, 0),
+            buffer_reservation: buffer,
+            pause: None,
+        }
     }
 
     pub(crate) fn socket(&mut self) -> &mut TcpStream {
@@ -63,8 +71,8 @@ impl MeteredStream {
         self.burst_bytes += bytes;
         if self.requests.is_http2() {
             // HTTP/2 frames are small, and each request is charged for its own headers.
-            if self.buffer.is_waiting() {
-                self.buffer.set(0, false);
+            if self.buffer_reservation.is_waiting() {
+                self.buffer_reservation.set(0, false);
             }
         } else if !self.requests.has_active_request() {
             let started = self.requests.started();
@@ -72,8 +80,10 @@ impl MeteredStream {
                 bytes + if self.header_bytes.1 == started { self.header_bytes.0 } else { 0 };
             self.header_bytes = (header_bytes, started);
             // Reserve twice the size, because the buffer grows by doubling.
-            if header_bytes > FREE_HEADER_BYTES && 2 * header_bytes > self.buffer.bytes() {
-                self.buffer.set(2 * header_bytes, true);
+            if header_bytes > UNCHARGED_HEADER_BYTES
+                && 2 * header_bytes > self.buffer_reservation.bytes()
+            {
+                self.buffer_reservation.set(2 * header_bytes, true);
             }
         }
     }
@@ -102,5 +112,5 @@ impl AsyncRead for MeteredStream {
 }
 
 impl AsyncWrite for MeteredStream {
-    crate::forward_writes!(stream);
+    crate::delegate_async_write!(stream);
 }

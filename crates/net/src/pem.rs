@@ -14,12 +14,15 @@ pub fn describe_error(error: &Error) -> String {
 
 /// Removes a byte order mark, and inserts missing line breaks between sections.
 pub fn normalise(text: &[u8]) -> Vec<u8> {
-    const JOINED: &[u8] = b"----------BEGIN ";
+    const JOINED_SECTIONS_MARKER: &[u8] = b"----------BEGIN ";
     const DASHES_LEN: usize = b"-----".len();
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let mut normalise = Vec::with_capacity(text.len() + 8);
     let mut rest = text;
-    while let Some(at) = rest.windows(JOINED.len()).position(|window| window == JOINED) {
+    while let Some(at) = rest
+        .windows(JOINED_SECTIONS_MARKER.len())
+        .position(|window| window == JOINED_SECTIONS_MARKER)
+    {
         let (part, next) = rest.split_at(at + DASHES_LEN);
         normalise.extend_from_slice(part);
         normalise.push(b'\n');

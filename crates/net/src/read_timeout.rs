@@ -67,11 +67,11 @@ impl Drop for ActiveRequest {
 pub(super) struct ReadTimeout<S> {
     stream: S,
     /// The first bytes of the connection, up to `PREFACE_LEN`.
-    opening: Vec<u8>,
+    first_bytes: Vec<u8>,
     /// The deadline for the first bytes, and later for request headers.
     deadline: Option<Pin<Box<Sleep>>>,
     /// When the first byte of the current headers arrived, and the number of earlier requests.
-    headers: Option<(Instant, u64)>,
+    pending_headers: Option<(Instant, u64)>,
     header_timeout: Duration,
     requests: Arc<RequestCounts>,
 }
@@ -84,30 +84,41 @@ impl<S> ReadTimeout<S> {
         requests: Arc<RequestCounts>,
     ) -> Self {
         let deadline = Some(Box::pin(tokio::time::sleep(opening)));
-        Self { stream, opening: Vec::new(), deadline, headers: None, header_timeout, requests }
+        Self {
+            stream,
+            first_bytes: Vec::new(),
+            deadline,
+            pending_headers: None,
+            header_timeout,
+            requests,
+        }
     }
 
     /// Updates the timeouts after a read.
     fn record_read(&mut self, bytes: &[u8]) {
-        let missing = PREFACE_LEN - self.opening.len();
+        let missing = PREFACE_LEN - self.first_bytes.len();
         if missing > 0 {
-            self.opening.extend(bytes.iter().take(missing));
-            if self.opening.len() == PREFACE_LEN {
+            self.first_bytes.extend(bytes.iter().take(missing));
+            if self.first_bytes.len() == PREFACE_LEN {
                 self.deadline = None;
             }
         }
-        if self.headers.is_none() && !bytes.is_empty() && !self.requests.has_active_request() {
-            self.headers = Some((Instant::now(), self.requests.started()));
+        if self.pending_headers.is_none()
+            && !bytes.is_empty()
+            && !self.requests.has_active_request()
+        {
+            self.pending_headers = Some((Instant::now(), self.requests.started()));
         }
     }
 
     /// Returns `Ready` if the current deadline has passed.
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.opening.len() == PREFACE_LEN {
+        if self.first_bytes.len() == PREFACE_LEN {
             let (requests, header_timeout) = (&self.requests, self.header_timeout);
             let still = |(_, before): &(Instant, u64)| *before == requests.started();
-            self.headers = self.headers.filter(still);
-            let Some((since, _)) = self.headers.filter(|_| !self.opening.starts_with(HTTP2_PREFIX))
+            self.pending_headers = self.pending_headers.filter(still);
+            let Some((since, _)) =
+                self.pending_headers.filter(|_| !self.first_bytes.starts_with(HTTP2_PREFIX))
             else {
                 self.deadline = None;
                 return Poll::Pending;
@@ -149,5 +160,5 @@ impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeout<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for ReadTimeout<S> {
-    crate::forward_writes!(stream);
+    crate::delegate_async_write!(stream);
 }

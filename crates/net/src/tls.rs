@@ -19,7 +19,7 @@ use rustls::{ServerConfig, SupportedProtocolVersion, version};
 use tokio::time::MissedTickBehavior;
 use zeroize::Zeroizing;
 
-use crate::client_certificate::{ClientAuthorities, ClientAuthority};
+use crate::client_certificate::{ClientCaConfig, ClientCas};
 use crate::pem::normalise;
 use crate::tls_error::TlsError;
 
@@ -34,7 +34,7 @@ pub struct TlsIdentity {
     config: Arc<ServerConfig>,
     /// The files to watch; `None` for a fixed identity.
     files: Option<Arc<CertificateFiles>>,
-    loaded_from: Option<PairMetadata>,
+    metadata_at_load: Option<PairMetadata>,
 }
 
 impl TlsIdentity {
@@ -46,12 +46,12 @@ impl TlsIdentity {
     pub fn load(
         cert: &Path,
         key: &Path,
-        client_authorities: &[ClientAuthority],
+        client_authorities: &[ClientCaConfig],
     ) -> Result<Self, TlsError> {
         let verifier: Arc<dyn ClientCertVerifier> = if client_authorities.is_empty() {
             Arc::new(NoClientAuth)
         } else {
-            Arc::new(ClientAuthorities::load(client_authorities, &Arc::new(provider()))?)
+            Arc::new(ClientCas::load(client_authorities, &Arc::new(provider()))?)
         };
         let versions = [&version::TLS13, &version::TLS12];
         Self::load_with_verifier((cert, key), verifier, &versions, &[b"h2", b"http/1.1"])
@@ -87,12 +87,12 @@ impl TlsIdentity {
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
-        Ok(Self { config: Arc::new(config), files: Some(files), loaded_from })
+        Ok(Self { config: Arc::new(config), files: Some(files), metadata_at_load: loaded_from })
     }
 
     /// Creates an identity that is never reloaded.
     pub fn fixed(config: Arc<ServerConfig>) -> Self {
-        Self { config, files: None, loaded_from: None }
+        Self { config, files: None, metadata_at_load: None }
     }
 
     /// Returns the configuration for accepting connections.
@@ -104,7 +104,11 @@ impl TlsIdentity {
     /// match. Until then, the last valid pair stays in use, and the error is logged once.
     pub fn watch(&self) -> impl Future<Output = ()> + Send + use<> {
         let files = self.files.clone();
-        let watcher = files.map(|files| Watcher { files, seen: self.loaded_from, failure: None });
+        let watcher = files.map(|files| Watcher {
+            files,
+            last_metadata: self.metadata_at_load,
+            failure: None,
+        });
         async move {
             let Some(mut watcher) = watcher else { return };
             let mut ticks = tokio::time::interval(WATCH_INTERVAL);
@@ -188,7 +192,7 @@ impl From<&Metadata> for FileMetadata {
 
 struct Watcher {
     files: Arc<CertificateFiles>,
-    seen: Option<PairMetadata>,
+    last_metadata: Option<PairMetadata>,
     failure: Option<String>,
 }
 
@@ -199,10 +203,10 @@ impl Watcher {
     fn reload_if_changed(&mut self) {
         let files = &self.files;
         let stamp = PairMetadata::of(&files.cert, &files.key);
-        if stamp == self.seen && self.failure.is_none() {
+        if stamp == self.last_metadata && self.failure.is_none() {
             return;
         }
-        self.seen = stamp;
+        self.last_metadata = stamp;
         match load_certified_key(&files.cert, &files.key, &files.provider) {
             Ok(loaded) => {
                 files.current.store(Arc::new(loaded));
@@ -244,13 +248,13 @@ pub fn load_certified_key(
 ) -> Result<CertifiedKey, TlsError> {
     let chain = CertificateDer::pem_slice_iter(&normalise(&read(cert)?))
         .collect::<Result<Vec<_>, _>>()
-        .map_err(|cause| TlsError::Certificate { path: cert.to_owned(), cause })?;
+        .map_err(|cause| TlsError::InvalidCertificate { path: cert.to_owned(), cause })?;
     if chain.is_empty() {
         return Err(TlsError::NoCertificate { path: cert.to_owned() });
     }
     let private_key = PrivateKeyDer::from_pem_slice(&read_key_pem(key)?)
-        .map_err(|cause| TlsError::Key { path: key.to_owned(), cause })?;
-    CertifiedKey::from_der(chain, private_key, provider).map_err(|cause| TlsError::Mismatch {
+        .map_err(|cause| TlsError::InvalidKey { path: key.to_owned(), cause })?;
+    CertifiedKey::from_der(chain, private_key, provider).map_err(|cause| TlsError::KeyMismatch {
         cert: cert.to_owned(),
         key: key.to_owned(),
         cause,
@@ -314,7 +318,7 @@ mod tests {
         cert: CertificateDer<'static>,
     }
 
-    fn pair() -> CertAndKey {
+    fn new_cert_and_key() -> CertAndKey {
         let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
         CertAndKey {
             cert_pem: made.cert.pem(),
@@ -326,20 +330,20 @@ mod tests {
     struct CertDir(tempfile::TempDir);
 
     impl CertDir {
-        fn with(pair: &CertAndKey) -> Self {
+        fn new(pair: &CertAndKey) -> Self {
             let folder = Self(tempfile::tempdir().unwrap());
-            fs::write(folder.cert(), &pair.cert_pem).unwrap();
-            fs::write(folder.key(), &pair.key_pem).unwrap();
+            fs::write(folder.cert_path(), &pair.cert_pem).unwrap();
+            fs::write(folder.key_path(), &pair.key_pem).unwrap();
             folder
         }
-        fn cert(&self) -> PathBuf {
+        fn cert_path(&self) -> PathBuf {
             self.0.path().join("tls.crt")
         }
-        fn key(&self) -> PathBuf {
+        fn key_path(&self) -> PathBuf {
             self.0.path().join("tls.key")
         }
         fn load(&self) -> Result<TlsIdentity, TlsError> {
-            TlsIdentity::load(&self.cert(), &self.key(), &[])
+            TlsIdentity::load(&self.cert_path(), &self.key_path(), &[])
         }
     }
 
@@ -375,8 +379,8 @@ mod tests {
 
     #[tokio::test]
     async fn serves_tls12_and_tls13_and_prefers_the_hybrid_key_exchange() {
-        let pair = pair();
-        let identity = CertDir::with(&pair).load().unwrap();
+        let pair = new_cert_and_key();
+        let identity = CertDir::new(&pair).load().unwrap();
         let (version, group, alpn) = connect(&identity, &pair, &[&version::TLS13]).await.unwrap();
         assert_eq!(version, Some(ProtocolVersion::TLSv1_3));
         assert_eq!(group, Some(NamedGroup::X25519MLKEM768));
@@ -387,25 +391,25 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn new_certificate_is_served_only_once_its_key_matches() {
-        let (old, new) = (pair(), pair());
-        let folder = CertDir::with(&old);
+        let (old, new) = (new_cert_and_key(), new_cert_and_key());
+        let folder = CertDir::new(&old);
         let identity = folder.load().unwrap();
         let watching = tokio::spawn(identity.watch());
         let tls13: &[_] = &[&version::TLS13];
 
-        fs::write(folder.cert(), &new.cert_pem).unwrap();
+        fs::write(folder.cert_path(), &new.cert_pem).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &old, tls13).await.expect("a lone certificate changes nothing");
 
         // Replace the key as orchestrators do: rename the new file over the old one.
-        let next = folder.key().with_extension("next");
+        let next = folder.key_path().with_extension("next");
         fs::write(&next, &new.key_pem).unwrap();
-        fs::rename(&next, folder.key()).unwrap();
+        fs::rename(&next, folder.key_path()).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &new, tls13).await.expect("the new pair is in use");
         connect(&identity, &old, tls13).await.expect_err("the old certificate is gone");
 
-        fs::remove_file(folder.cert()).unwrap();
+        fs::remove_file(folder.cert_path()).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &new, tls13).await.expect("a missing file changes nothing");
         watching.abort();
@@ -413,23 +417,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn failed_reload_is_retried_even_if_file_metadata_is_unchanged() {
-        let (old, new) = (pair(), pair());
-        let folder = CertDir::with(&old);
+        let (old, new) = (new_cert_and_key(), new_cert_and_key());
+        let folder = CertDir::new(&old);
         let identity = folder.load().unwrap();
         let watching = tokio::spawn(identity.watch());
-        fs::write(folder.cert(), &new.cert_pem).unwrap();
+        fs::write(folder.cert_path(), &new.cert_pem).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
 
-        let before = PairMetadata::of(&folder.cert(), &folder.key());
-        let modified = fs::metadata(folder.key()).unwrap().modified().unwrap();
-        fs::write(folder.key(), &new.key_pem).unwrap();
+        let before = PairMetadata::of(&folder.cert_path(), &folder.key_path());
+        let modified = fs::metadata(folder.key_path()).unwrap().modified().unwrap();
+        fs::write(folder.key_path(), &new.key_pem).unwrap();
         fs::File::options()
             .append(true)
-            .open(folder.key())
+            .open(folder.key_path())
             .unwrap()
             .set_modified(modified)
             .unwrap();
-        assert_eq!(PairMetadata::of(&folder.cert(), &folder.key()), before);
+        assert_eq!(PairMetadata::of(&folder.cert_path(), &folder.key_path()), before);
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &new, &[&version::TLS13]).await.expect("the new pair is in use");
         watching.abort();
@@ -437,20 +441,23 @@ mod tests {
 
     #[test]
     fn invalid_certificate_or_key_files_are_rejected() {
-        let (one, two) = (pair(), pair());
-        let folder = CertDir::with(&one);
+        let (one, two) = (new_cert_and_key(), new_cert_and_key());
+        let folder = CertDir::new(&one);
         let failure = || folder.load().map(drop).unwrap_err();
 
-        fs::write(folder.key(), &two.key_pem).unwrap();
-        assert!(matches!(failure(), TlsError::Mismatch { .. }));
-        fs::write(folder.key(), "").unwrap();
-        assert!(matches!(failure(), TlsError::Key { .. }));
-        fs::remove_file(folder.key()).unwrap();
+        fs::write(folder.key_path(), &two.key_pem).unwrap();
+        assert!(matches!(failure(), TlsError::KeyMismatch { .. }));
+        fs::write(folder.key_path(), "").unwrap();
+        assert!(matches!(failure(), TlsError::InvalidKey { .. }));
+        fs::remove_file(folder.key_path()).unwrap();
         assert!(matches!(failure(), TlsError::Read { .. }));
-        fs::write(folder.cert(), "not PEM").unwrap();
+        fs::write(folder.cert_path(), "not PEM").unwrap();
         assert!(matches!(failure(), TlsError::NoCertificate { .. }));
-        fs::write(folder.cert(), "-----BEGIN CERTIFICATE-----\n*\n-----END CERTIFICATE-----\n")
-            .unwrap();
-        assert!(matches!(failure(), TlsError::Certificate { .. }));
+        fs::write(
+            folder.cert_path(),
+            "-----BEGIN CERTIFICATE-----\n*\n-----END CERTIFICATE-----\n",
+        )
+        .unwrap();
+        assert!(matches!(failure(), TlsError::InvalidCertificate { .. }));
     }
 }

@@ -15,25 +15,25 @@ pub enum TlsError {
     Read { path: PathBuf, cause: io::Error },
     /// The certificate file is not PEM.
     #[error("{path} holds no readable PEM certificates: {}", describe_error(cause))]
-    Certificate { path: PathBuf, cause: pem::Error },
+    InvalidCertificate { path: PathBuf, cause: pem::Error },
     /// The certificate file contains no certificate.
     #[error("{path} holds no certificate: expected the server's first, then its issuers'")]
     NoCertificate { path: PathBuf },
     /// The key file is not PEM, or contains no private key.
     #[error("{path} holds no readable PEM private key: {}", describe_error(cause))]
-    Key { path: PathBuf, cause: pem::Error },
+    InvalidKey { path: PathBuf, cause: pem::Error },
     /// The key has an unsupported type, or does not match the certificate.
     #[error("the key in {key} cannot be used with the certificate in {cert}: {cause}")]
-    Mismatch { cert: PathBuf, key: PathBuf, cause: rustls::Error },
+    KeyMismatch { cert: PathBuf, key: PathBuf, cause: rustls::Error },
     /// A CA file cannot be used.
     #[error("{path} holds no usable authority: {cause}")]
-    Authority { path: PathBuf, cause: String },
+    InvalidCa { path: PathBuf, cause: String },
     /// The same CA is configured for operators and for clients.
     #[error(
-        "{operators} and {callers} contain the same CA, which would make every caller an operator; \
+        "{operator_ca_file} and {client_ca_file} contain the same CA, which would make every caller an operator; \
         use a separate CA for operators"
     )]
-    SharedAuthority { operators: PathBuf, callers: PathBuf },
+    SharedCa { operator_ca_file: PathBuf, client_ca_file: PathBuf },
     /// rustls rejects the configuration.
     #[error("cannot set TLS up: {0}")]
     Config(rustls::Error),

@@ -59,13 +59,13 @@ impl FromStr for SpiffeId {
 
 /// Maps one SPIFFE id, or all ids below it, to a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Workload {
+pub struct WorkloadMapping {
     id: SpiffeId,
     is_wildcard: bool,
     role: IamArn,
 }
 
-impl Workload {
+impl WorkloadMapping {
     /// Creates a mapping for `id` or, if `id` ends in `/*`, for all ids below it.
     ///
     /// # Errors
@@ -98,20 +98,22 @@ impl Workload {
 
 /// Returns the role for a SPIFFE id: from an exact match, or else from the longest wildcard match.
 pub fn role_of<'w>(
-    workloads: impl IntoIterator<Item = &'w Workload>,
+    workloads: impl IntoIterator<Item = &'w WorkloadMapping>,
     id: &SpiffeId,
 ) -> Option<&'w IamArn> {
     let having = workloads.into_iter().filter(|workload| workload.matches_id(id));
-    having.max_by_key(|workload| (!workload.is_wildcard, workload.id.0.len())).map(Workload::role)
+    having
+        .max_by_key(|workload| (!workload.is_wildcard, workload.id.0.len()))
+        .map(WorkloadMapping::role)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn workload(id: &str, role: &str) -> Workload {
+    fn workload(id: &str, role: &str) -> WorkloadMapping {
         let role = format!("arn:aws:iam::111122223333:role/{role}").parse().unwrap();
-        Workload::new(id, role).unwrap()
+        WorkloadMapping::new(id, role).unwrap()
     }
 
     #[test]

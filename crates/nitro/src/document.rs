@@ -20,7 +20,7 @@ const PCR_COUNT: u8 = 32;
 #[derive(Default)]
 pub(crate) struct Document<'a> {
     /// The bytes that the signature covers: COSE's `Sig_structure`.
-    pub(crate) signed: Vec<u8>,
+    pub(crate) signed_bytes: Vec<u8>,
     pub(crate) signature: &'a [u8],
     pub(crate) module_id: &'a str,
     pub(crate) timestamp: u64,
@@ -49,7 +49,8 @@ impl<'a> Document<'a> {
                 array.str("Signature1")?.bytes(ES384_HEADER)?.bytes(&[])?.bytes(payload)
             })
             .map_err(Error::message)?;
-        let mut document = Self { signed: signed.into_writer(), signature, ..Self::default() };
+        let mut document =
+            Self { signed_bytes: signed.into_writer(), signature, ..Self::default() };
         document.read_payload(payload)?;
         Ok(document)
     }

@@ -22,7 +22,7 @@ const COORDINATE_LEN: usize = 48;
 
 /// The trusted root CAs for attestation documents.
 #[derive(Debug)]
-pub struct Roots(pub Vec<TrustAnchor<'static>>);
+pub struct TrustedCas(pub Vec<TrustAnchor<'static>>);
 
 /// Why a document is rejected.
 #[derive(Debug, thiserror::Error)]
@@ -53,10 +53,10 @@ pub struct Attestation {
     /// The PCRs as `kms:RecipientAttestation:` condition keys with their values.
     pub conditions: Vec<(String, String)>,
     /// The public key for which the secret in the response is encrypted.
-    pub key: RecipientKey,
+    pub recipient_key: RecipientKey,
 }
 
-impl Roots {
+impl TrustedCas {
     /// Checks the form, the certificates, the signature and the age of a document.
     ///
     /// # Errors
@@ -70,8 +70,9 @@ impl Roots {
             }
             _ => Rejection::Untrusted,
         })?;
-        let signed =
-            |key: JwsKey| key.verifies(JwsAlgorithm::Es384, &document.signed, document.signature);
+        let signed = |key: JwsKey| {
+            key.verifies(JwsAlgorithm::Es384, &document.signed_bytes, document.signature)
+        };
         if !parse_p384_key(&signer).is_some_and(signed) {
             return Err(Rejection::Signature);
         }
@@ -79,8 +80,8 @@ impl Roots {
             return Err(Rejection::ClockSkew);
         }
         Ok(Attestation {
-            key: RecipientKey::parse(document.public_key).ok_or(Rejection::PublicKey)?,
-            conditions: conditions(&document),
+            recipient_key: RecipientKey::parse(document.public_key).ok_or(Rejection::PublicKey)?,
+            conditions: pcr_conditions(&document),
             module_id: document.module_id.to_owned(),
             is_tpm: document.is_tpm,
             pcrs: document.pcrs,
@@ -120,7 +121,7 @@ fn parse_p384_key(der: &[u8]) -> Option<JwsKey> {
     JwsKey::ec("P-384", x, y)
 }
 
-fn conditions(document: &Document<'_>) -> Vec<(String, String)> {
+fn pcr_conditions(document: &Document<'_>) -> Vec<(String, String)> {
     let prefix = if document.is_tpm { "NitroTPMPCR" } else { "PCR" };
     let image = document.pcrs.get(&0).filter(|_| !document.is_tpm);
     let pcrs = document.pcrs.iter().map(|(index, value)| (format!("{prefix}{index}"), value));

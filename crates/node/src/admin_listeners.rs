@@ -11,10 +11,10 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub(crate) struct AdminListeners {
-    pub(crate) operators_address: Option<std::net::SocketAddr>,
-    operators: Option<JoinHandle<()>>,
+    pub(crate) remote_listener_address: Option<std::net::SocketAddr>,
+    remote_listener_task: Option<JoinHandle<()>>,
     /// Stops the listener for remote operators when it is dropped.
-    stopping: DropGuard,
+    stop_guard: DropGuard,
 }
 
 impl AdminListeners {
@@ -40,13 +40,17 @@ impl AdminListeners {
                 config.shutdown_grace,
             ))
         });
-        Ok(Self { operators_address, operators, stopping: stopping.drop_guard() })
+        Ok(Self {
+            remote_listener_address: operators_address,
+            remote_listener_task: operators,
+            stop_guard: stopping.drop_guard(),
+        })
     }
 
     /// Stops the listener for remote operators, and waits for its running calls.
     pub(crate) async fn close(self) {
-        drop(self.stopping);
-        if let Some(operators) = self.operators {
+        drop(self.stop_guard);
+        if let Some(operators) = self.remote_listener_task {
             // The task ends once it is stopped, and a panic in it has already been logged.
             let _ = operators.await;
         }

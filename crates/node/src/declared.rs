@@ -8,7 +8,7 @@ use keystead_admin_api::proto::DeclaredState;
 use keystead_audit::AuditTrail;
 use keystead_crypto::seal::Seal;
 use keystead_iam::declared;
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Region};
@@ -17,7 +17,8 @@ use keystead_types::{AccountId, Region};
 /// file is rejected before the real cluster is created.
 pub async fn dry_run(region: &Region, first: AccountId, state: &DeclaredState) -> Result<()> {
     let seals = [Seal::in_memory()?];
-    let server = Setup::alone(region, &DataLocation::Memory, &seals).open_or_initialise().await?;
+    let server =
+        NodeSetup::single_node(region, &DataLocation::Memory, &seals).open_or_initialise().await?;
     let server = Arc::new(server);
     accounts::ensure_account(&server, &NewAccount::generate(first)?).await?;
     let checked = declared::check(&server, state).await;

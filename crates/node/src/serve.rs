@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use futures::future::select_all;
-use keystead_lifecycle::scheduler::report_last_uses;
+use keystead_lifecycle::scheduler::report_uses_at_shutdown;
 use keystead_net::listener::{Listener, Service};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
-use keystead_server::{Front, OperationsPort, Readiness, ServedRegion};
+use keystead_server::{Frontend, MonitoringPort, Readiness, ServedRegion};
 use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -24,7 +24,7 @@ use crate::signals::Signals;
 const DRAIN_DELAY: Duration = Duration::from_millis(300);
 
 /// Starts the operations listener. With `any_port`, uses a free port if the address is in use.
-pub async fn start_operations_listener(
+pub async fn start_monitoring_listener(
     address: SocketAddr,
     any_port: bool,
     readiness: watch::Receiver<Arc<Readiness>>,
@@ -39,8 +39,8 @@ pub async fn start_operations_listener(
     let listener = listener.with_context(|| format!("listen on {address} for operations"))?;
     let address = listener.local_addr()?;
     let recorder = Metrics::install(exporters);
-    metrics::describe();
-    let port = Arc::new(OperationsPort::new(readiness, recorder));
+    metrics::describe_all();
+    let port = Arc::new(MonitoringPort::new(readiness, recorder));
     tokio::spawn(port.clone().run_metrics_refresh());
     tokio::spawn(port.serve(listener));
     Ok(address)
@@ -58,19 +58,19 @@ pub async fn shut_down(regions: &[Arc<ServedRegion>], outcome: Result<()>) -> Re
 
 /// Reports the last key usage of a Region, and stops its node.
 pub async fn stop_region(region: &RegionServer) -> Result<()> {
-    report_last_uses(region).await;
+    report_uses_at_shutdown(region).await;
     region.node().shutdown().await.with_context(|| format!("stop {}", region.name()))
 }
 
 /// The Regions that are being served, and their background tasks.
 pub struct RunningRegions {
-    pub front: Arc<Front>,
+    pub front: Arc<Frontend>,
     pub readiness: Arc<Readiness>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl RunningRegions {
-    pub fn start(front: Front, readiness: Arc<Readiness>) -> Self {
+    pub fn start(front: Frontend, readiness: Arc<Readiness>) -> Self {
         let mut tasks = vec![tokio::spawn(readiness.clone().log_changes())];
         for region in front.regions() {
             tasks.push(tokio::spawn(region.clone().run_background_tasks()));
@@ -93,7 +93,8 @@ async fn wait_for_failure<R: Borrow<RunningRegions>>(
     loop {
         let watched = running.borrow_and_update().clone();
         let regions = R::borrow(&watched).front.regions().iter();
-        let stopped = select_all(regions.map(|region| Box::pin(region.server.node().stopped())));
+        let stopped =
+            select_all(regions.map(|region| Box::pin(region.server.node().wait_for_failure())));
         tokio::select! {
             Ok(()) = running.changed() => {}
             (reason, ..) = stopped => {
@@ -107,7 +108,7 @@ async fn wait_for_failure<R: Borrow<RunningRegions>>(
 
 /// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then drops `stopping`, so
 /// that the other listeners stop accepting connections too.
-pub async fn until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
+pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
     listener: Listener,
     service: Arc<impl Service>,
     running: watch::Receiver<Arc<R>>,
@@ -135,7 +136,7 @@ pub async fn until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
         drop(stopping);
     };
     listener.serve(service, Box::pin(stop), grace).await;
-    R::borrow(&current()).front.finish(grace).await;
+    R::borrow(&current()).front.wait_for_detached_requests(grace).await;
     match reason {
         Some(reason) => bail!("a node failed and must be restarted: {reason}"),
         None => Ok(()),

@@ -12,7 +12,7 @@ use keystead_net::listener::Listener;
 use keystead_peers::RegionListener;
 use keystead_raft::peer::PeerListener;
 use keystead_server::admin::AdminListener;
-use keystead_server::{Front, FrontOptions, Readiness};
+use keystead_server::{Frontend, FrontendOptions, Readiness};
 use keystead_telemetry::Exporters;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin_listeners::AdminListeners;
 use crate::serve::{self, RunningRegions};
-use crate::setup::{load_tls, open_audit, operator_tls};
+use crate::setup::{load_operator_tls, load_tls, open_audit};
 use crate::signals::{Signals, reopen_on_sighup};
 use crate::start::{StartedNode, StartingNode};
 
@@ -51,19 +51,21 @@ async fn run_node(
     (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
     exporters: Option<&Exporters>,
 ) -> Result<()> {
-    let clients = Listener::bind(config.clients, load_tls(config)?)
+    let clients = Listener::bind(config.client_addr, load_tls(config)?)
         .await?
         .with_proxies(config.proxies.clone());
-    let peers = match config.peers {
-        Some(address) => Some(bind_peers(address).await?),
+    let peers = match config.member_addr {
+        Some(address) => Some(bind_peer_listener(address).await?),
         None => None,
     };
-    let operators = bind_operators(config).await?;
-    let readiness =
-        Arc::new(Readiness::starting().with_unsealer(gate.clone()).with_audit_trail(audit.clone()));
+    let operators = bind_admin_listener(config).await?;
+    let readiness = Arc::new(
+        Readiness::starting().with_unseal_gate(gate.clone()).with_audit_trail(audit.clone()),
+    );
     let (_, reported) = watch::channel(readiness.clone());
     let operations =
-        serve::start_operations_listener(config.operations, false, reported, exporters).await?;
+        serve::start_monitoring_listener(config.monitoring_addr, false, reported, exporters)
+            .await?;
 
     let starting = async {
         let mut node = StartingNode::new(config, config_file, audit.clone(), peers)?;
@@ -79,13 +81,13 @@ async fn run_node(
     };
     let (started, admin, clients) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
-    let StartedNode { region, peers, region_listener } = started;
+    let StartedNode { region, peer_listener_task: peers, region_listener } = started;
     let regions = vec![region.clone()];
     readiness.mark_started(regions.clone());
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),
-        operators = admin.operators_address.map(tracing::field::display),
+        operators = admin.remote_listener_address.map(tracing::field::display),
         regions = region_listener.as_ref().map(RegionListener::address).map(tracing::field::display),
         %operations,
         "serving"
@@ -96,8 +98,9 @@ async fn run_node(
             async move { cluster::enrol(&region.server, &region.enrolment, &seeds).await },
         );
     }
-    let options = FrontOptions { jwks_account: config.jwks_account, ..FrontOptions::default() };
-    let front = Front::new(regions.clone(), readiness.clone(), options)
+    let options =
+        FrontendOptions { jwks_account: config.jwks_account, ..FrontendOptions::default() };
+    let front = Frontend::new(regions.clone(), readiness.clone(), options)
         .with_proxies(config.proxies.clone());
     let running = RunningRegions::start(front, readiness);
     let outcome = serve_all(config, running, (clients, admin, region_listener), signals).await;
@@ -125,16 +128,16 @@ async fn serve_all(
         admin.close().await;
     };
     let (grace, guard) = (config.shutdown_grace, stopping.clone().drop_guard());
-    let clients = serve::until_stopped(clients, front, running, grace, signals, guard);
+    let clients = serve::serve_until_stopped(clients, front, running, grace, signals, guard);
     tokio::join!(clients, operators, regions).0
 }
 
-async fn bind_peers(address: std::net::SocketAddr) -> Result<PeerListener> {
+async fn bind_peer_listener(address: std::net::SocketAddr) -> Result<PeerListener> {
     PeerListener::bind(address).await.with_context(|| format!("listen on {address} for members"))
 }
 
-async fn bind_operators(config: &Config) -> Result<Option<AdminListener>> {
-    match (&config.admin, operator_tls(config)?) {
+async fn bind_admin_listener(config: &Config) -> Result<Option<AdminListener>> {
+    match (&config.admin, load_operator_tls(config)?) {
         (Some(admin), Some(tls)) => Ok(Some(AdminListener::bind(admin.listen, tls).await?)),
         _ => Ok(None),
     }

@@ -16,9 +16,9 @@ use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
 use keystead_kms::KmsOptions;
 use keystead_lifecycle::backup::Schedule;
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_lifecycle::cluster::{Enrolment, JoinCredential};
-use keystead_lifecycle::maintenance::Maintenance;
+use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
@@ -30,29 +30,30 @@ use keystead_types::Region;
 
 /// Opens the configured audit trail.
 pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
-    let opened = AuditTrail::file(&config.audit);
-    let opened = opened.with_context(|| format!("open the audit trail {}", config.audit.display()));
+    let opened = AuditTrail::open_file(&config.audit_file);
+    let opened =
+        opened.with_context(|| format!("open the audit trail {}", config.audit_file.display()));
     opened.map(Arc::new)
 }
 
 /// Loads the TLS configuration of the admin listener for remote operators, if there is one.
-pub fn operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
+pub fn load_operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
     let Some(admin) = &config.admin else { return Ok(None) };
     let (certificate, key) = &admin.tls;
-    let callers = &config.client_authorities;
+    let callers = &config.client_cas;
     let loaded = OperatorTls::load((certificate, key), &admin.client_ca, callers);
     Ok(Some(loaded.context("set up the listener for operators")?))
 }
 
 pub fn load_tls(config: &Config) -> Result<Option<TlsIdentity>> {
     let Some((chain, key)) = &config.tls else { return Ok(None) };
-    Ok(Some(TlsIdentity::load(chain, key, &config.client_authorities)?))
+    Ok(Some(TlsIdentity::load(chain, key, &config.client_cas)?))
 }
 
 /// Creates the configured join secret if its file is missing: 256 random bits in base64, readable
 /// only by the owner.
 pub fn ensure_join_secret(config: &Config) -> Result<()> {
-    let path = config.cluster.join_secret.as_deref().filter(|path| !path.exists());
+    let path = config.cluster.join_secret_file.as_deref().filter(|path| !path.exists());
     let Some(path) = path else { return Ok(()) };
     let failed = || format!("make the join secret {}", path.display());
     let secret = URL_SAFE_NO_PAD.encode(random::bytes::<32>()?);
@@ -63,10 +64,10 @@ pub fn ensure_join_secret(config: &Config) -> Result<()> {
 }
 
 /// Reads a join secret or a join token from a file.
-pub fn ticket(path: &Path) -> Result<JoinCredential> {
+pub fn read_join_credential(path: &Path) -> Result<JoinCredential> {
     let read = || format!("read the join secret {}", path.display());
     let bytes = std::fs::read(path).with_context(read)?;
-    JoinCredential::read(&bytes).with_context(read)
+    JoinCredential::parse(&bytes).with_context(read)
 }
 
 /// Returns this node's name and the address at which other members reach it.
@@ -77,36 +78,36 @@ pub fn local_member(config: &Config, listening: Option<&PeerListener>) -> Member
 }
 
 /// Builds the node's start parameters from the configuration.
-pub fn setup<'a>(
+pub fn build_setup<'a>(
     config: &'a Config,
     place: &'a DataLocation,
     seals: &'a [Seal],
     transport: Arc<GrpcTransport>,
     listening: Option<&PeerListener>,
-) -> Setup<'a> {
-    Setup {
-        min_free: config.min_free.map_or_else(MinFree::default, MinFree::Bytes),
+) -> NodeSetup<'a> {
+    NodeSetup {
+        min_free: config.min_free_bytes.map_or_else(MinFree::default, MinFree::Bytes),
         member: local_member(config, listening),
         transport,
-        reads: config.reads,
-        ..Setup::alone(&config.region, place, seals)
+        read_consistency: config.read_consistency,
+        ..NodeSetup::single_node(&config.region, place, seals)
     }
 }
 
 pub(crate) fn request_settings(config: &Config) -> Result<RequestSettings> {
-    let authorities = config.client_authorities.iter();
+    let authorities = config.client_cas.iter();
     Ok(RequestSettings {
         quotas: config.quotas.clone(),
         security: config.security,
-        issuers: Issuers::new(&config.issuers)?,
+        issuers: Issuers::new(&config.oidc_issuers)?,
         workloads: authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect(),
         dev_faults: None,
     })
 }
 
 pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptions> {
-    let maintenance = Maintenance {
-        use_interval: config.use_interval,
+    let maintenance = MaintenanceSettings {
+        usage_report_interval: config.usage_report_interval,
         erase_within: config.erase_within,
         data_dir: Some(config.data_dir.clone()),
         backups: backup_schedule(config, file),
@@ -117,15 +118,23 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
 
 pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<KmsOptions> {
     Ok(KmsOptions {
-        backends: external.backends(region)?,
-        attestation_roots: external.attestation()?,
+        backends: external.key_store_backends(region)?,
+        attestation_cas: external.load_attestation_cas()?,
     })
 }
 
 /// Builds the backup schedule. `keystead backup rehearse` tests each backup.
 fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
-    let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
+    let BackupConfig { dir: folder, interval: every, keep, copy_destinations: copies } =
+        config.backups.clone()?;
     let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
     let test_restore_args = arguments.chain([file.into()]).collect();
-    Some(Schedule { folder, every, keep, copies, test_restore_args, last_failure: Arc::default() })
+    Some(Schedule {
+        dir: folder,
+        interval: every,
+        keep_count: keep,
+        copy_destinations: copies,
+        test_restore_args,
+        last_failure: Arc::default(),
+    })
 }

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use keystead_audit::AuditTrail;
 use keystead_config::Config;
-use keystead_crypto::seal::{Seal, SealedRoot, file};
-use keystead_lifecycle::boot::{self, DataLocation, Setup};
-use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, MemberHost};
-use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, run_seals};
+use keystead_crypto::seal::{Seal, WrappedRootKey, file};
+use keystead_lifecycle::boot::{self, DataLocation, NodeSetup};
+use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, MemberJoinHost};
+use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, keep_seals_open};
 use keystead_net::listener::Listener;
 use keystead_peers::{GrpcRegionTransport, RegionListener};
 use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_server::{ServedRegion, serve_sealed_until};
 use tokio::task::JoinHandle;
 
-use crate::setup::{region_options, request_settings, setup, ticket};
+use crate::setup::{build_setup, read_join_credential, region_options, request_settings};
 
 /// A node during startup, before it takes part in the cluster.
 pub(crate) struct StartingNode<'a> {
@@ -25,14 +25,14 @@ pub(crate) struct StartingNode<'a> {
     config_file: &'a Path,
     location: DataLocation,
     transport: Arc<GrpcTransport>,
-    peers: Option<PeerListener>,
+    peer_listener: Option<PeerListener>,
     /// The join secret or token, with which this node joins or admits new nodes.
-    ticket: Option<JoinCredential>,
+    join_credential: Option<JoinCredential>,
 }
 
 pub(crate) struct StartedNode {
     pub(crate) region: Arc<ServedRegion>,
-    pub(crate) peers: Option<JoinHandle<()>>,
+    pub(crate) peer_listener_task: Option<JoinHandle<()>>,
     pub(crate) region_listener: Option<RegionListener>,
 }
 
@@ -44,9 +44,18 @@ impl<'a> StartingNode<'a> {
         peers: Option<PeerListener>,
     ) -> Result<Self> {
         let location = DataLocation::Folder(config.data_dir.clone());
-        let ticket = config.cluster.join_secret.as_deref().map(ticket).transpose()?;
+        let ticket =
+            config.cluster.join_secret_file.as_deref().map(read_join_credential).transpose()?;
         let transport = Arc::new(GrpcTransport::new(&config.cluster.seeds));
-        Ok(Self { config, audit, config_file, location, transport, peers, ticket })
+        Ok(Self {
+            config,
+            audit,
+            config_file,
+            location,
+            transport,
+            peer_listener: peers,
+            join_credential: ticket,
+        })
     }
 
     /// Ensures that the data directory belongs to a cluster. Returns whether this node must
@@ -55,11 +64,13 @@ impl<'a> StartingNode<'a> {
         let config = self.config;
         // After a crash during bootstrap, the data directory is already formatted. Resume then.
         let bootstraps =
-            config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
-        if boot::read_format(&self.location)?.is_some() {
+            config.cluster.bootstrap_expect.is_some() && !cluster::has_identity(&config.data_dir);
+        if boot::read_metadata(&self.location)?.is_some() {
             return Ok(bootstraps);
         }
-        let Some(ticket) = self.ticket.as_ref().filter(|_| !config.cluster.seeds.is_empty()) else {
+        let Some(ticket) =
+            self.join_credential.as_ref().filter(|_| !config.cluster.seeds.is_empty())
+        else {
             bail!(
                 "the data directory is empty; run `keystead cluster init` to create a cluster, or \
                 `keystead cluster join` to join one"
@@ -73,7 +84,7 @@ impl<'a> StartingNode<'a> {
             )?;
         }
         let listener = self
-            .peers
+            .peer_listener
             .take()
             .context("listen.peers is missing: the other members connect to it")?;
         let assembly = ClusterDiscovery {
@@ -82,11 +93,11 @@ impl<'a> StartingNode<'a> {
             seals: &config.seals,
             name: &config.name,
             seeds: &config.cluster.seeds,
-            ticket,
-            expect: config.cluster.expect,
+            join_credential: ticket,
+            expected_nodes: config.cluster.bootstrap_expect,
         };
-        let (listener, joined) = assembly.wait(listener).await;
-        self.peers = Some(listener);
+        let (listener, joined) = assembly.wait_for_cluster(listener).await;
+        self.peer_listener = Some(listener);
         Ok(!joined?)
     }
 
@@ -96,12 +107,13 @@ impl<'a> StartingNode<'a> {
         &self,
         clients: Listener,
         gate: &UnsealGate,
-    ) -> Result<(Listener, Vec<Seal>, Option<SealedRoot>)> {
-        match boot::read_format(&self.location)? {
+    ) -> Result<(Listener, Vec<Seal>, Option<WrappedRootKey>)> {
+        match boot::read_metadata(&self.location)? {
             Some(format) => {
                 let (clients, opened) =
                     serve_sealed_until(clients, gate.wait_until_unsealed(&format)).await;
-                let OpenedSeal { seal, root } = opened.context("open the root key")?;
+                let OpenedSeal { seal, wrapped_root_key: root } =
+                    opened.context("open the root key")?;
                 Ok((clients, vec![seal], root))
             }
             None => {
@@ -116,25 +128,33 @@ impl<'a> StartingNode<'a> {
 
     pub(crate) async fn start(
         self,
-        (seals, received_root): (&[Seal], Option<SealedRoot>),
+        (seals, received_root): (&[Seal], Option<WrappedRootKey>),
         bootstraps: bool,
     ) -> Result<StartedNode> {
-        let Self { config, audit, config_file, location, transport, peers, ticket } = self;
+        let Self {
+            config,
+            audit,
+            config_file,
+            location,
+            transport,
+            peer_listener: peers,
+            join_credential: ticket,
+        } = self;
         let (settings, options) = (request_settings(config)?, region_options(config, config_file)?);
-        let setup = setup(config, &location, seals, transport.clone(), peers.as_ref());
-        let setup = Setup { received_root, ..setup };
+        let setup = build_setup(config, &location, seals, transport.clone(), peers.as_ref());
+        let setup = NodeSetup { received_wrapped_root_key: received_root, ..setup };
         let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
         let served = ServedRegion::new(opened?.with_settings(settings), audit.clone(), options);
-        let ServedRegion { server: region, exchange, .. } = &*served;
+        let ServedRegion { server: region, peer_exchange: exchange, .. } = &*served;
         let (opening, automatic) = (region.clone(), config.seals.clone());
-        tokio::spawn(run_seals(opening, automatic));
+        tokio::spawn(keep_seals_open(opening, automatic));
         let taking_part = async {
-            if peers.is_none() && config.regions.is_none() {
+            if peers.is_none() && config.region_addr.is_none() {
                 // A single node has no member certificate, so a CA rotation need not wait for it.
-                region.node().set_authority_step(u64::MAX);
+                region.node().set_ca_rotation_step(u64::MAX);
                 return Ok(StartedNode {
                     region: served.clone(),
-                    peers: None,
+                    peer_listener_task: None,
                     region_listener: None,
                 });
             }
@@ -146,23 +166,32 @@ impl<'a> StartingNode<'a> {
                 (region.clone(), identity.clone(), config.data_dir.clone());
             tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
             exchange.set_transport(Arc::new(GrpcRegionTransport::new(identity.clone())));
-            let region_listener = match config.regions {
+            let region_listener = match config.region_addr {
                 Some(address) => {
                     Some(RegionListener::bind(address, exchange.clone(), &identity).await?)
                 }
                 None => None,
             };
             let Some(listener) = peers else {
-                return Ok(StartedNode { region: served.clone(), peers: None, region_listener });
+                return Ok(StartedNode {
+                    region: served.clone(),
+                    peer_listener_task: None,
+                    region_listener,
+                });
             };
-            let audit = config.cluster.unseal_members.then_some(audit);
-            let host = MemberHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
+            let audit = config.cluster.may_unseal_members.then_some(audit);
+            let host =
+                MemberJoinHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
-            let serving = listener.serve(identity, region.node().inbox(), (secret, Arc::new(host)));
+            let serving = listener.serve(
+                identity,
+                region.node().peer_request_handler(),
+                (secret, Arc::new(host)),
+            );
             Ok(StartedNode {
                 region: served.clone(),
-                peers: Some(tokio::spawn(serving)),
+                peer_listener_task: Some(tokio::spawn(serving)),
                 region_listener,
             })
         };

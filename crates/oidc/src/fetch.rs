@@ -22,7 +22,7 @@ const MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FetchError {
     #[error("cannot fetch keys from {0}: must be an https URL, or http on the loopback address")]
-    Url(String),
+    InsecureUrl(String),
     #[error("cannot connect: {0}")]
     Connect(String),
     #[error("the answer cannot be read: {0}")]
@@ -34,12 +34,12 @@ pub(super) enum FetchError {
     #[error("no answer within {TIMEOUT:?}")]
     Timeout,
     #[error("not a discovery document of this issuer")]
-    Discovery,
+    InvalidDiscoveryDocument,
 }
 
 /// Parses a URL that is safe from eavesdropping and tampering: it has a host, and uses `https`, or
 /// `http` on the loopback address.
-pub fn secure_url(text: &str) -> Option<Uri> {
+pub fn parse_secure_url(text: &str) -> Option<Uri> {
     let uri: Uri = text.parse().ok()?;
     let authority = uri.authority()?;
     let loopback = || {
@@ -55,32 +55,34 @@ pub fn secure_url(text: &str) -> Option<Uri> {
 }
 
 /// Parses a URL from which keys may be fetched.
-pub(super) fn key_url(text: &str) -> Result<Uri, FetchError> {
-    secure_url(text).ok_or_else(|| FetchError::Url(text.to_owned()))
+pub(super) fn parse_key_url(text: &str) -> Result<Uri, FetchError> {
+    parse_secure_url(text).ok_or_else(|| FetchError::InsecureUrl(text.to_owned()))
 }
 
 /// Reads the URL of an issuer's keys from its discovery document (OIDC Discovery, section 4).
-pub(super) async fn discover(
+pub(super) async fn discover_jwks_uri(
     issuer: &Issuer,
     tls: &ClientConfig,
     token: Option<&str>,
 ) -> Result<Uri, FetchError> {
     let url = issuer.url();
-    let at = key_url(&format!("{}/.well-known/openid-configuration", url.trim_end_matches('/')))?;
-    let document = Json::object(&get(&at, tls, token).await?).ok_or(FetchError::Discovery)?;
-    let text = |name: &str| document.get(name).and_then(Json::text);
+    let at =
+        parse_key_url(&format!("{}/.well-known/openid-configuration", url.trim_end_matches('/')))?;
+    let document = Json::parse_object(&get(&at, tls, token).await?)
+        .ok_or(FetchError::InvalidDiscoveryDocument)?;
+    let text = |name: &str| document.get(name).and_then(Json::as_str);
     if text("issuer") != Some(url.as_str()) {
-        return Err(FetchError::Discovery);
+        return Err(FetchError::InvalidDiscoveryDocument);
     }
-    validate_jwks_uri(&at, text("jwks_uri").ok_or(FetchError::Discovery)?)
+    validate_jwks_uri(&at, text("jwks_uri").ok_or(FetchError::InvalidDiscoveryDocument)?)
 }
 
 /// Validates the key URL in a discovery document. An HTTPS issuer may not name an HTTP URL, which
 /// would direct this node to services on its own loopback address.
 fn validate_jwks_uri(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
-    let url = key_url(keys)?;
+    let url = parse_key_url(keys)?;
     let insecure = issuer.scheme_str() == Some("https") && url.scheme_str() != Some("https");
-    if insecure { Err(FetchError::Url(keys.to_owned())) } else { Ok(url) }
+    if insecure { Err(FetchError::InsecureUrl(keys.to_owned())) } else { Ok(url) }
 }
 
 /// Whether a URL has the same scheme, host and port as the issuer.
@@ -95,7 +97,7 @@ pub(super) async fn get(
     tls: &ClientConfig,
     token: Option<&str>,
 ) -> Result<Bytes, FetchError> {
-    let bad = || FetchError::Url(url.to_string());
+    let bad = || FetchError::InsecureUrl(url.to_string());
     let authority = url.authority().ok_or_else(bad)?;
     let mut request = Request::get(url)
         .header(header::HOST, authority.as_str())
@@ -145,7 +147,7 @@ mod tests {
             "http://[::1]:1/keys",
             "http://localhost/keys",
         ] {
-            assert!(key_url(url).is_ok(), "{url}");
+            assert!(parse_key_url(url).is_ok(), "{url}");
         }
         for url in [
             "http://idp.example.com/keys",
@@ -156,7 +158,7 @@ mod tests {
             "/keys",
             "",
         ] {
-            assert!(key_url(url).is_err(), "{url}");
+            assert!(parse_key_url(url).is_err(), "{url}");
         }
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::Uri;
-use keystead_net::roots;
+use keystead_net::trusted_cas;
 use keystead_state::View;
 use keystead_types::{Issuer, Region};
 use rustls::ClientConfig;
@@ -67,14 +67,16 @@ impl IssuerConfig {
     pub fn check_file(&self) -> Result<(), IssuerConfigError> {
         let KeySource::File(path) = &self.keys else { return Ok(()) };
         let read = std::fs::read(path).map_err(|error| error.to_string());
-        let keys = read.and_then(|text| KeySet::read(&text).ok_or_else(|| NO_KEYS.to_owned()));
-        let failed = |why| IssuerConfigError::Keys(self.issuer.clone(), path.clone(), why);
+        let keys = read.and_then(|text| {
+            KeySet::parse(&text).ok_or_else(|| INVALID_KEY_SET_MESSAGE.to_owned())
+        });
+        let failed = |why| IssuerConfigError::KeyFile(self.issuer.clone(), path.clone(), why);
         keys.map(drop).map_err(failed)
     }
 }
 
 /// The error message for a document that is not a usable key set.
-const NO_KEYS: &str = "not a JSON Web Key Set, or one with too many keys";
+const INVALID_KEY_SET_MESSAGE: &str = "not a JSON Web Key Set, or one with too many keys";
 
 /// Why a configured issuer cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -82,9 +84,9 @@ pub enum IssuerConfigError {
     #[error("issuer {0}: {1} is neither https nor http on the loopback")]
     Url(Issuer, String),
     #[error("issuer {0}: the certificates of {path} cannot be read", path = .1.display())]
-    Authorities(Issuer, PathBuf),
+    CaFile(Issuer, PathBuf),
     #[error("issuer {0}: cannot use the key set {path}: {2}", path = .1.display())]
-    Keys(Issuer, PathBuf, String),
+    KeyFile(Issuer, PathBuf, String),
     #[error("TLS for the issuers of tokens cannot be set up")]
     Tls(#[from] rustls::Error),
 }
@@ -96,7 +98,7 @@ pub struct Issuers {
     configured: BTreeMap<Issuer, FetchConfig>,
     /// The TLS settings for issuers that are not configured. Loading the system's CAs takes 10 ms.
     system_tls: OnceLock<Option<Arc<ClientConfig>>>,
-    known: Mutex<BTreeMap<Issuer, IssuerState>>,
+    states: Mutex<BTreeMap<Issuer, IssuerState>>,
     fetch_requested: Notify,
     /// Changes whenever a fetch ends.
     fetch_finished: watch::Sender<()>,
@@ -106,13 +108,13 @@ pub struct Issuers {
 struct FetchConfig {
     location: KeyLocation,
     tls: Arc<ClientConfig>,
-    token: Option<PathBuf>,
+    token_file: Option<PathBuf>,
 }
 
 impl FetchConfig {
     /// Reads the bearer token to send, if one is configured.
-    async fn token(&self) -> Result<Option<Zeroizing<String>>, String> {
-        let Some(path) = &self.token else { return Ok(None) };
+    async fn read_token(&self) -> Result<Option<Zeroizing<String>>, String> {
+        let Some(path) = &self.token_file else { return Ok(None) };
         let token = tokio::fs::read_to_string(path).await.map(Zeroizing::new);
         let token = token.map_err(|error| format!("{}: {error}", path.display()))?;
         Ok(Some(Zeroizing::new(token.trim().to_owned())))
@@ -140,36 +142,32 @@ struct IssuerState {
     /// Whether the last fetch failed.
     failing: bool,
     /// The modification time and size of the key file when it was read.
-    stamp: Option<(SystemTime, u64)>,
+    file_version: Option<(SystemTime, u64)>,
 }
 
 impl Issuers {
     /// Creates the cache for the configured issuers and those in the state.
-    ///
-    /// # Errors
-    /// See [`IssuerConfigError`].
     pub fn new(configured: &[IssuerConfig]) -> Result<Self, IssuerConfigError> {
-        let system_tls = Arc::new(roots::client_config(roots::from_system())?);
+        let system_tls = Arc::new(trusted_cas::client_config(trusted_cas::from_system())?);
         let fetch_config = |config: &IssuerConfig| {
             let tls = match &config.ca_file {
                 None => system_tls.clone(),
                 Some(path) => {
-                    let roots = roots::from_file(path);
-                    let failed =
-                        || IssuerConfigError::Authorities(config.issuer.clone(), path.clone());
-                    Arc::new(roots::client_config(roots.ok_or_else(failed)?)?)
+                    let roots = trusted_cas::from_file(path);
+                    let failed = || IssuerConfigError::CaFile(config.issuer.clone(), path.clone());
+                    Arc::new(trusted_cas::client_config(roots.ok_or_else(failed)?)?)
                 }
             };
             let location = match &config.keys {
                 KeySource::Discovery => KeyLocation::Discovery,
                 KeySource::File(path) => KeyLocation::File(path.clone()),
                 KeySource::Url(url) => KeyLocation::Url(
-                    fetch::key_url(url)
+                    fetch::parse_key_url(url)
                         .map_err(|_| IssuerConfigError::Url(config.issuer.clone(), url.clone()))?,
                 ),
             };
             let token = config.token_file.clone();
-            Ok((config.issuer.clone(), FetchConfig { location, tls, token }))
+            Ok((config.issuer.clone(), FetchConfig { location, tls, token_file: token }))
         };
         let configured =
             configured.iter().map(fetch_config).collect::<Result<_, IssuerConfigError>>()?;
@@ -184,7 +182,7 @@ impl Issuers {
     /// Waits until the signing key of a token is available, if its issuer is known and may have
     /// added the key since the last fetch. Does not verify the token.
     pub async fn wait_for_key(&self, token: &str) {
-        let Ok(token) = Token::read(token) else { return };
+        let Ok(token) = Token::parse(token) else { return };
         let (issuer, key, begun) = (token.issuer(), token.key_id(), Instant::now());
         let mut fetch_finished = self.fetch_finished.subscribe();
         let coming = async {
@@ -199,7 +197,7 @@ impl Issuers {
     }
 
     fn has_key(&self, issuer: &Issuer, key: Option<&str>) -> bool {
-        self.keys(issuer).is_some_and(|keys| key.is_none_or(|id| keys.has(id)))
+        self.keys(issuer).is_some_and(|keys| key.is_none_or(|id| keys.has_key_id(id)))
     }
 
     /// Schedules a fetch because a request needs a missing key. Returns whether the request should
@@ -252,9 +250,10 @@ impl Issuers {
         for issuer in all {
             let entry = known.entry(issuer.clone()).or_default();
             let fetch_config = self.configured.get(&issuer).cloned().or_else(|| {
-                let system_tls = || roots::client_config(roots::from_system()).ok().map(Arc::new);
+                let system_tls =
+                    || trusted_cas::client_config(trusted_cas::from_system()).ok().map(Arc::new);
                 let tls = self.system_tls.get_or_init(system_tls).clone()?;
-                Some(FetchConfig { location: KeyLocation::Discovery, tls, token: None })
+                Some(FetchConfig { location: KeyLocation::Discovery, tls, token_file: None })
             });
             if let Some(fetch_config) =
                 fetch_config.filter(|fetch_config| entry.is_due(fetch_config))
@@ -289,29 +288,30 @@ impl Issuers {
         known.in_flight = false;
         match result {
             Ok(None) => {}
-            Ok(Some(FetchedKeys { keys, stamp })) => {
+            Ok(Some(FetchedKeys { keys, file_version: stamp })) => {
                 if known.failing || known.keys.is_none() {
                     let keys = keys.len();
                     tracing::info!(%issuer, %region, keys, "fetched the issuer's keys");
                 }
-                (known.keys, known.stamp, known.failing) = (Some(Arc::new(keys)), stamp, false);
+                (known.keys, known.file_version, known.failing) =
+                    (Some(Arc::new(keys)), stamp, false);
             }
             Err(error) => {
                 if !known.failing {
                     tracing::warn!(%error, %issuer, %region, "cannot fetch the issuer's keys");
                 }
                 // Clear the stamp, so that a file that is restored unchanged is read again.
-                (known.stamp, known.failing) = (None, true);
+                (known.file_version, known.failing) = (None, true);
             }
         }
     }
 
-    fn stamp(&self, issuer: &Issuer) -> Option<(SystemTime, u64)> {
-        self.lock().get(issuer)?.stamp
+    fn file_version(&self, issuer: &Issuer) -> Option<(SystemTime, u64)> {
+        self.lock().get(issuer)?.file_version
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Issuer, IssuerState>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -332,7 +332,7 @@ impl IssuerState {
 /// The result of a successful fetch.
 struct FetchedKeys {
     keys: KeySet,
-    stamp: Option<(SystemTime, u64)>,
+    file_version: Option<(SystemTime, u64)>,
 }
 
 impl Issuers {
@@ -369,7 +369,7 @@ impl Issuers {
         if matches!(fetch_config.location, KeyLocation::File(_)) || self.keys(issuer).is_some() {
             return;
         }
-        let kept = store.read(issuer).and_then(|document| KeySet::read(&document));
+        let kept = store.read(issuer).and_then(|document| KeySet::parse(&document));
         if let (Some(keys), Some(known)) = (kept, self.lock().get_mut(issuer)) {
             known.keys = Some(Arc::new(keys));
         }
@@ -389,25 +389,25 @@ impl Issuers {
                 None => return Ok(None),
             },
             KeyLocation::Url(url) => {
-                let token = fetch_config.token().await?;
+                let token = fetch_config.read_token().await?;
                 let token = token.as_ref().map(|token| token.as_str());
                 (fetch::get(url, tls, token).await.map_err(failed)?, None)
             }
             KeyLocation::Discovery => {
-                let token = fetch_config.token().await?;
+                let token = fetch_config.read_token().await?;
                 let token = token.as_ref().map(|token| token.as_str());
-                let url = fetch::discover(issuer, tls, token).await.map_err(failed)?;
+                let url = fetch::discover_jwks_uri(issuer, tls, token).await.map_err(failed)?;
                 // Send the bearer token only to the issuer's origin, not to any other key server.
                 let token = token.filter(|_| fetch::is_same_origin(&url, issuer));
                 (fetch::get(&url, tls, token).await.map_err(failed)?, None)
             }
         };
-        let keys = KeySet::read(&document);
-        let keys = keys.ok_or(NO_KEYS)?;
+        let keys = KeySet::parse(&document);
+        let keys = keys.ok_or(INVALID_KEY_SET_MESSAGE)?;
         if stamp.is_none() && store.read(issuer).as_deref() != Some(&document[..]) {
             store.write(issuer, &document);
         }
-        Ok(Some(FetchedKeys { keys, stamp }))
+        Ok(Some(FetchedKeys { keys, file_version: stamp }))
     }
 
     /// Reads a key file, with its modification time and size. Returns `None` if it is unchanged.
@@ -419,7 +419,7 @@ impl Issuers {
         let failed = |error: std::io::Error| format!("{}: {error}", path.display());
         let metadata = tokio::fs::metadata(path).await.map_err(failed)?;
         let stamp = (metadata.modified().map_err(failed)?, metadata.len());
-        if Some(stamp) == self.stamp(issuer) {
+        if Some(stamp) == self.file_version(issuer) {
             return Ok(None);
         }
         if metadata.len() > MAX_DOCUMENT_BYTES as u64 {

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 /// The members of an object.
-pub(super) type Members = BTreeMap<String, Json>;
+pub(super) type ObjectMembers = BTreeMap<String, Json>;
 
 /// A JSON value. Types that no caller needs become [`Json::Other`].
 #[derive(Debug, Clone, PartialEq)]
@@ -15,14 +15,14 @@ pub(super) enum Json {
     Number(f64),
     Text(String),
     List(Vec<Json>),
-    Object(Members),
+    Object(ObjectMembers),
     /// `null`, `true` or `false`.
     Other,
 }
 
 impl Json {
     /// Parses a JSON object. Returns `None` for anything else, or if a member is duplicated.
-    pub(super) fn object(text: &[u8]) -> Option<Members> {
+    pub(super) fn parse_object(text: &[u8]) -> Option<ObjectMembers> {
         match serde_json::from_slice(text).ok()? {
             Self::Object(members) => Some(members),
             _ => None,
@@ -30,7 +30,7 @@ impl Json {
     }
 
     /// Returns the value if it is a string.
-    pub(super) fn text(&self) -> Option<&str> {
+    pub(super) fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
             _ => None,
@@ -38,10 +38,10 @@ impl Json {
     }
 
     /// Returns the strings if the value is a string or a list of only strings.
-    pub(super) fn texts(&self) -> Option<Vec<&str>> {
+    pub(super) fn as_strings(&self) -> Option<Vec<&str>> {
         match self {
             Self::Text(text) => Some(vec![text]),
-            Self::List(items) => items.iter().map(Self::text).collect(),
+            Self::List(items) => items.iter().map(Self::as_str).collect(),
             _ => None,
         }
     }
@@ -97,7 +97,7 @@ impl<'de> Visitor<'de> for JsonVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Json, A::Error> {
-        let mut members = Members::new();
+        let mut members = ObjectMembers::new();
         while let Some((name, value)) = entries.next_entry::<String, Json>()? {
             if members.insert(name, value).is_some() {
                 return Err(A::Error::custom("a member comes twice"));

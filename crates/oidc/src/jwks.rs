@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
 
-use super::json::{Json, Members};
+use super::json::{Json, ObjectMembers};
 
 /// The maximum number of keys in a set.
 const MAX_KEYS: usize = 100;
@@ -24,14 +24,14 @@ struct Entry {
 impl KeySet {
     /// Parses a key set, skipping keys of unknown types or uses as RFC 7517 says. Returns `None` if
     /// the text is not a key set, or has too many keys.
-    pub(super) fn read(text: &[u8]) -> Option<Self> {
-        let set = Json::object(text)?;
+    pub(super) fn parse(text: &[u8]) -> Option<Self> {
+        let set = Json::parse_object(text)?;
         let Json::List(keys) = set.get("keys")? else { return None };
         if keys.len() > MAX_KEYS {
             return None;
         }
         let entry = |key: &Json| match key {
-            Json::Object(key) => entry(key),
+            Json::Object(key) => parse_entry(key),
             _ => None,
         };
         Some(Self(keys.iter().filter_map(entry).collect()))
@@ -42,7 +42,7 @@ impl KeySet {
     }
 
     /// Whether the set has a key with this id, for any algorithm.
-    pub(super) fn has(&self, id: &str) -> bool {
+    pub(super) fn has_key_id(&self, id: &str) -> bool {
         self.0.iter().any(|entry| entry.id.as_deref() == Some(id))
     }
 
@@ -62,8 +62,8 @@ impl KeySet {
     }
 }
 
-fn entry(key: &Members) -> Option<Entry> {
-    let text = |name: &str| key.get(name).map(Json::text);
+fn parse_entry(key: &ObjectMembers) -> Option<Entry> {
+    let text = |name: &str| key.get(name).map(Json::as_str);
     let algorithm = match text("alg") {
         None => None,
         Some(name) => Some(JwsAlgorithm::from_name(name?)?),
@@ -72,7 +72,7 @@ fn entry(key: &Members) -> Option<Entry> {
         return None;
     }
     let verifies = |operations: &Json| {
-        operations.texts().is_some_and(|operations| operations.contains(&"verify"))
+        operations.as_strings().is_some_and(|operations| operations.contains(&"verify"))
     };
     if !key.get("key_ops").is_none_or(verifies) {
         return None;

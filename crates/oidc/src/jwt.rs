@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keystead_crypto::jose::JwsAlgorithm;
 use keystead_types::{Issuer, UnixMillis};
 
-use super::json::{Json, Members};
+use super::json::{Json, ObjectMembers};
 use super::jwks::KeySet;
 
 /// The maximum length of a token.
@@ -19,7 +19,7 @@ const LEEWAY_SECONDS: f64 = 60.0;
 /// The maximum length of `sub`, in bytes (OpenID Connect Core, section 2).
 const MAX_SUBJECT_LEN: usize = 255;
 /// How long a session of a role may last, in seconds.
-const SESSION_SECONDS: std::ops::RangeInclusive<i32> = 900..=43_200;
+const SESSION_SECONDS_RANGE: std::ops::RangeInclusive<i32> = 900..=43_200;
 /// The maximum number of keys that are tried for a token without a key id.
 const MAX_KEYS_TRIED: usize = 4;
 
@@ -31,16 +31,16 @@ pub enum TokenError {
     )]
     Malformed,
     #[error("The token's alg is none of RS256, RS384, RS512, PS256, ES256, ES384 and ES512.")]
-    Algorithm,
+    UnsupportedAlgorithm,
     #[error("The token has critical header parameters, of which none are known.")]
     CriticalHeader,
     #[error("The token's iss is no issuer's URL.")]
-    Issuer,
+    InvalidIssuer,
     /// The issuer has no such key, as far as this node knows.
     #[error("The token was signed with a key that its issuer does not have.")]
     UnknownKey,
     #[error("The token's signature is not valid.")]
-    Signature,
+    InvalidSignature,
     #[error("Missing a required claim: {0}")]
     MissingClaim(&'static str),
     #[error("The claim {0} has no value that it can have.")]
@@ -60,7 +60,7 @@ pub struct Token<'a> {
     signing_input: &'a [u8],
     signature: Vec<u8>,
     issuer: Issuer,
-    claims: Members,
+    claims: ObjectMembers,
 }
 
 /// The claims of a verified token.
@@ -72,7 +72,7 @@ pub struct Claims {
     pub audiences: Vec<String>,
     /// The `azp` claim: the party to which the token was issued.
     pub authorised_party: Option<String>,
-    all: Members,
+    all_claims: ObjectMembers,
 }
 
 impl<'a> Token<'a> {
@@ -80,26 +80,28 @@ impl<'a> Token<'a> {
     ///
     /// # Errors
     /// The token is malformed.
-    pub fn read(text: &'a str) -> Result<Self, TokenError> {
+    pub fn parse(text: &'a str) -> Result<Self, TokenError> {
         if text.len() > MAX_TOKEN_LEN {
             return Err(TokenError::Malformed);
         }
         let (signing_input, signature) = text.rsplit_once('.').ok_or(TokenError::Malformed)?;
         let (header, payload) = signing_input.split_once('.').ok_or(TokenError::Malformed)?;
         let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Malformed);
-        let object = |part| Json::object(&decode(part)?).ok_or(TokenError::Malformed);
+        let object = |part| Json::parse_object(&decode(part)?).ok_or(TokenError::Malformed);
         let (header, claims) = (object(header)?, object(payload)?);
-        let name = header.get("alg").and_then(Json::text).ok_or(TokenError::Algorithm)?;
-        let algorithm = JwsAlgorithm::from_name(name).ok_or(TokenError::Algorithm)?;
+        let name =
+            header.get("alg").and_then(Json::as_str).ok_or(TokenError::UnsupportedAlgorithm)?;
+        let algorithm = JwsAlgorithm::from_name(name).ok_or(TokenError::UnsupportedAlgorithm)?;
         if header.contains_key("crit") {
             return Err(TokenError::CriticalHeader);
         }
         let key_id = match header.get("kid") {
             None => None,
-            Some(id) => Some(id.text().ok_or(TokenError::Malformed)?.to_owned()),
+            Some(id) => Some(id.as_str().ok_or(TokenError::Malformed)?.to_owned()),
         };
-        let issuer = claims.get("iss").ok_or(TokenError::MissingClaim("iss"))?.text();
-        let issuer = issuer.and_then(|url| Issuer::from_url(url).ok()).ok_or(TokenError::Issuer)?;
+        let issuer = claims.get("iss").ok_or(TokenError::MissingClaim("iss"))?.as_str();
+        let issuer =
+            issuer.and_then(|url| Issuer::from_url(url).ok()).ok_or(TokenError::InvalidIssuer)?;
         let (signing_input, signature) = (signing_input.as_bytes(), decode(signature)?);
         Ok(Self { algorithm, key_id, signing_input, signature, issuer, claims })
     }
@@ -116,9 +118,6 @@ impl<'a> Token<'a> {
 
     /// Verifies the token with the `keys` of [`Token::issuer`] and returns its claims. `nbf` and
     /// `iat` are checked against the node's time `node`, and `exp` against `latest`.
-    ///
-    /// # Errors
-    /// See [`TokenError`].
     pub fn verify(
         self,
         keys: &KeySet,
@@ -127,29 +126,29 @@ impl<'a> Token<'a> {
     ) -> Result<Claims, TokenError> {
         let id = self.key_id.as_deref();
         let mut tried = keys.candidates(self.algorithm, id).take(MAX_KEYS_TRIED);
-        let mut known = id.is_some_and(|id| keys.has(id));
+        let mut known = id.is_some_and(|id| keys.has_key_id(id));
         let genuine = tried.any(|key| {
             known = true;
             key.verifies(self.algorithm, self.signing_input, &self.signature)
         });
         if !genuine {
-            return Err(if known { TokenError::Signature } else { TokenError::UnknownKey });
+            return Err(if known { TokenError::InvalidSignature } else { TokenError::UnknownKey });
         }
         self.check_times(node, latest)?;
         let Self { issuer, claims: all, .. } = self;
         let text = |name: &'static str| match all.get(name) {
             None => Ok(None),
-            Some(value) => value.text().map(Some).ok_or(TokenError::Malformed),
+            Some(value) => value.as_str().map(Some).ok_or(TokenError::Malformed),
         };
         let subject = text("sub")?.ok_or(TokenError::MissingClaim("sub"))?.to_owned();
         let audiences = all.get("aud").ok_or(TokenError::MissingClaim("aud"))?;
-        let audiences = audiences.texts().ok_or(TokenError::Malformed)?;
+        let audiences = audiences.as_strings().ok_or(TokenError::Malformed)?;
         let audiences: Vec<String> = audiences.into_iter().map(str::to_owned).collect();
         let authorised_party = text("azp")?.map(str::to_owned);
         if !(1..=MAX_SUBJECT_LEN).contains(&subject.len()) || audiences.is_empty() {
             return Err(TokenError::Malformed);
         }
-        Ok(Claims { issuer, subject, audiences, authorised_party, all })
+        Ok(Claims { issuer, subject, audiences, authorised_party, all_claims: all })
     }
 
     fn check_times(&self, node: UnixMillis, latest: UnixMillis) -> Result<(), TokenError> {
@@ -158,11 +157,11 @@ impl<'a> Token<'a> {
             Some(Json::Number(seconds)) => Ok(Some(*seconds)),
             Some(_) => Err(TokenError::Malformed),
         };
-        if time("exp")?.ok_or(TokenError::MissingClaim("exp"))? <= seconds(latest) {
+        if time("exp")?.ok_or(TokenError::MissingClaim("exp"))? <= to_seconds(latest) {
             return Err(TokenError::Expired);
         }
         for name in ["nbf", "iat"] {
-            if time(name)?.is_some_and(|from| from > seconds(node) + LEEWAY_SECONDS) {
+            if time(name)?.is_some_and(|from| from > to_seconds(node) + LEEWAY_SECONDS) {
                 return Err(TokenError::TooEarly);
             }
         }
@@ -174,9 +173,9 @@ impl<'a> Token<'a> {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct SessionClaims {
     /// The ARNs of the roles that the token may assume; `None` allows any role.
-    pub roles: Option<Vec<String>>,
+    pub allowed_roles: Option<Vec<String>>,
     /// The maximum duration of a session, in seconds.
-    pub seconds: Option<i32>,
+    pub max_session_seconds: Option<i32>,
     pub tags: Vec<(String, String)>,
     pub transitive_tag_keys: Vec<String>,
     pub source_identity: Option<String>,
@@ -187,7 +186,7 @@ pub struct SessionClaims {
 impl Claims {
     /// Returns the audience that matches one of a provider's `client_ids`: the authorised party if
     /// the token names one, and otherwise the first matching audience.
-    pub fn audience(&self, client_ids: &[String]) -> Option<&str> {
+    pub fn matching_audience(&self, client_ids: &[String]) -> Option<&str> {
         let known = |audience: &&String| client_ids.contains(audience);
         let audience = match &self.authorised_party {
             Some(party) => Some(party).filter(known),
@@ -200,65 +199,70 @@ impl Claims {
     ///
     /// AWS defines keys for `aud`, `oaud`, `sub` and `amr`. All other string claims are added too,
     /// unless their names could collide with another claim or with a key of another issuer.
-    pub fn conditions(&self, audience: &str) -> Vec<(String, String)> {
+    pub fn condition_values(&self, audience: &str) -> Vec<(String, String)> {
         let key = |name: &str| format!("{}:{name}", self.issuer);
         let mut list = vec![(key("aud"), audience.to_owned()), (key("sub"), self.subject.clone())];
         if self.authorised_party.is_some() {
             list.extend(self.audiences.iter().map(|audience| (key("oaud"), audience.clone())));
         }
-        let references = self.all.get("amr").and_then(Json::texts).unwrap_or_default();
+        let references = self.all_claims.get("amr").and_then(Json::as_strings).unwrap_or_default();
         list.extend(references.into_iter().map(|value| (key("amr"), value.to_owned())));
         let plain =
             |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._/".contains(&b));
         let taken = |name: &str| {
             let same = |other: &String| other != name && other.eq_ignore_ascii_case(name);
             let ours = ["aud", "oaud", "sub", "amr"];
-            ours.iter().any(|own| own.eq_ignore_ascii_case(name)) || self.all.keys().any(same)
+            ours.iter().any(|own| own.eq_ignore_ascii_case(name))
+                || self.all_claims.keys().any(same)
         };
-        for (name, value) in self.all.iter().filter(|(name, _)| plain(name) && !taken(name)) {
-            list.extend(value.text().map(|text| (key(name), text.to_owned())));
+        for (name, value) in self.all_claims.iter().filter(|(name, _)| plain(name) && !taken(name))
+        {
+            list.extend(value.as_str().map(|text| (key(name), text.to_owned())));
         }
         list
     }
 
-    fn roles(&self) -> Result<Option<Vec<String>>, TokenError> {
-        const ROLES: &str = "https://aws.amazon.com/roles";
-        let Some(value) = self.all.get(ROLES) else { return Ok(None) };
-        let roles = value.texts().ok_or(TokenError::InvalidClaim(ROLES))?;
+    fn allowed_roles(&self) -> Result<Option<Vec<String>>, TokenError> {
+        const ROLES_CLAIM: &str = "https://aws.amazon.com/roles";
+        let Some(value) = self.all_claims.get(ROLES_CLAIM) else { return Ok(None) };
+        let roles = value.as_strings().ok_or(TokenError::InvalidClaim(ROLES_CLAIM))?;
         Ok(Some(roles.into_iter().map(str::to_owned).collect()))
     }
 
     /// Reads the session duration, which may be a number or a numeric string.
-    fn seconds(&self) -> Result<Option<i32>, TokenError> {
-        const DURATION: &str = "https://aws.amazon.com/session_duration";
-        let refused = || TokenError::InvalidClaim(DURATION);
-        let text = match self.all.get(DURATION) {
+    fn max_session_seconds(&self) -> Result<Option<i32>, TokenError> {
+        const DURATION_CLAIM: &str = "https://aws.amazon.com/session_duration";
+        let refused = || TokenError::InvalidClaim(DURATION_CLAIM);
+        let text = match self.all_claims.get(DURATION_CLAIM) {
             None => return Ok(None),
             Some(Json::Number(seconds)) => seconds.to_string(),
-            Some(value) => value.text().ok_or_else(refused)?.to_owned(),
+            Some(value) => value.as_str().ok_or_else(refused)?.to_owned(),
         };
-        let seconds = text.parse().ok().filter(|seconds| SESSION_SECONDS.contains(seconds));
+        let seconds = text.parse().ok().filter(|seconds| SESSION_SECONDS_RANGE.contains(seconds));
         seconds.map(Some).ok_or_else(refused)
     }
 
     /// Reads the session claims that AWS defines. Rejects values of the wrong type.
-    pub fn session(&self) -> Result<SessionClaims, TokenError> {
-        let mut session =
-            SessionClaims { roles: self.roles()?, seconds: self.seconds()?, ..Default::default() };
-        if let Some(value) = self.all.get("https://aws.amazon.com/source_identity") {
-            session.source_identity = Some(value.text().ok_or(TokenError::Malformed)?.to_owned());
+    pub fn session_claims(&self) -> Result<SessionClaims, TokenError> {
+        let mut session = SessionClaims {
+            allowed_roles: self.allowed_roles()?,
+            max_session_seconds: self.max_session_seconds()?,
+            ..Default::default()
+        };
+        if let Some(value) = self.all_claims.get("https://aws.amazon.com/source_identity") {
+            session.source_identity = Some(value.as_str().ok_or(TokenError::Malformed)?.to_owned());
         }
         let names = ["https://aws.amazon.com/role_session_name", "role_session_name"];
-        if let Some(value) = names.iter().find_map(|name| self.all.get(*name)) {
-            session.session_name = Some(value.text().ok_or(TokenError::Malformed)?.to_owned());
+        if let Some(value) = names.iter().find_map(|name| self.all_claims.get(*name)) {
+            session.session_name = Some(value.as_str().ok_or(TokenError::Malformed)?.to_owned());
         }
-        let tags = match self.all.get("https://aws.amazon.com/tags") {
+        let tags = match self.all_claims.get("https://aws.amazon.com/tags") {
             None => return Ok(session),
             Some(Json::Object(tags)) => tags,
             Some(_) => return Err(TokenError::Malformed),
         };
         if let Some(keys) = tags.get("transitive_tag_keys") {
-            let keys = keys.texts().ok_or(TokenError::Malformed)?;
+            let keys = keys.as_strings().ok_or(TokenError::Malformed)?;
             session.transitive_tag_keys = keys.into_iter().map(str::to_owned).collect();
         }
         let principal = match tags.get("principal_tags") {
@@ -268,7 +272,7 @@ impl Claims {
         };
         for (key, value) in principal {
             // A tag has one value, which is written as a list.
-            let values = value.texts().ok_or(TokenError::Malformed)?;
+            let values = value.as_strings().ok_or(TokenError::Malformed)?;
             let [value] = values[..] else { return Err(TokenError::Malformed) };
             session.tags.push((key.clone(), value.to_owned()));
         }
@@ -277,6 +281,6 @@ impl Claims {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "times are far below 2^53")]
-fn seconds(time: UnixMillis) -> f64 {
+fn to_seconds(time: UnixMillis) -> f64 {
     time.0 as f64 / 1000.0
 }

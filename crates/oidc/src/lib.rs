@@ -9,7 +9,7 @@ mod jwks;
 mod jwks_store;
 mod jwt;
 
-pub use fetch::secure_url;
+pub use fetch::parse_secure_url;
 pub use issuers::{IssuerConfig, IssuerConfigError, Issuers, KeySource};
 pub use jwks_store::JwksStore;
 pub use jwt::{Claims, Token, TokenError};

@@ -67,14 +67,14 @@ fn claims() -> Value {
 }
 
 fn key_set(keys: &[Value]) -> KeySet {
-    KeySet::read(json!({ "keys": keys }).to_string().as_bytes()).unwrap()
+    KeySet::parse(json!({ "keys": keys }).to_string().as_bytes()).unwrap()
 }
 
 fn verify_token(token: &str, keys: &KeySet) -> Result<Claims, TokenError> {
-    Token::read(token)?.verify(keys, NOW, NOW)
+    Token::parse(token)?.verify(keys, NOW, NOW)
 }
 
-fn with_member(mut value: Value, name: &str, member: Value) -> Value {
+fn with_field(mut value: Value, name: &str, member: Value) -> Value {
     value[name] = member;
     value
 }
@@ -107,30 +107,33 @@ fn header_algorithm_and_key_id_must_match_the_signing_key() {
     let (signer, other) = (Signer::new("a"), Signer::new("b"));
     let keys = key_set(&[signer.jwk(), other.jwk()]);
     for (name, refused) in [
-        (json!("none"), TokenError::Algorithm),
-        (json!("None"), TokenError::Algorithm),
-        (json!("HS256"), TokenError::Algorithm),
-        (json!("es256"), TokenError::Algorithm),
-        (json!(256), TokenError::Algorithm),
-        (json!("RS256"), TokenError::Signature),
-        (json!("ES384"), TokenError::Signature),
+        (json!("none"), TokenError::UnsupportedAlgorithm),
+        (json!("None"), TokenError::UnsupportedAlgorithm),
+        (json!("HS256"), TokenError::UnsupportedAlgorithm),
+        (json!("es256"), TokenError::UnsupportedAlgorithm),
+        (json!(256), TokenError::UnsupportedAlgorithm),
+        (json!("RS256"), TokenError::InvalidSignature),
+        (json!("ES384"), TokenError::InvalidSignature),
     ] {
-        let token = signer.token(&with_member(header(&signer), "alg", name), &claims());
+        let token = signer.token(&with_field(header(&signer), "alg", name), &claims());
         assert_eq!(verify_token(&token, &keys).unwrap_err(), refused);
     }
     let swapped = signer.token(&header(&other), &claims());
-    assert_eq!(verify_token(&swapped, &keys).unwrap_err(), TokenError::Signature);
-    let unknown = signer.token(&with_member(header(&signer), "kid", json!("c")), &claims());
+    assert_eq!(verify_token(&swapped, &keys).unwrap_err(), TokenError::InvalidSignature);
+    let unknown = signer.token(&with_field(header(&signer), "kid", json!("c")), &claims());
     assert_eq!(verify_token(&unknown, &keys).unwrap_err(), TokenError::UnknownKey);
     let unnamed = signer.token(&json!({"alg": "ES256"}), &claims());
     assert!(verify_token(&unnamed, &keys).is_ok());
-    let critical = with_member(header(&signer), "crit", json!(["exp"]));
+    let critical = with_field(header(&signer), "crit", json!(["exp"]));
     let token = signer.token(&critical, &claims());
     assert_eq!(verify_token(&token, &keys).unwrap_err(), TokenError::CriticalHeader);
     // A key embedded in the token is ignored.
-    let brought = with_member(json!({"alg": "ES256"}), "jwk", signer.jwk());
+    let brought = with_field(json!({"alg": "ES256"}), "jwk", signer.jwk());
     let token = signer.token(&brought, &claims());
-    assert_eq!(verify_token(&token, &key_set(&[other.jwk()])).unwrap_err(), TokenError::Signature);
+    assert_eq!(
+        verify_token(&token, &key_set(&[other.jwk()])).unwrap_err(),
+        TokenError::InvalidSignature
+    );
 }
 
 #[test]
@@ -138,7 +141,7 @@ fn unusable_jwks_are_skipped_and_invalid_key_sets_are_rejected() {
     let signer = Signer::new("a");
     let token = signer.token(&header(&signer), &claims());
     let judged_by = |name: &str, member: Value| {
-        verify_token(&token, &key_set(&[with_member(signer.jwk(), name, member)])).err()
+        verify_token(&token, &key_set(&[with_field(signer.jwk(), name, member)])).err()
     };
     assert_eq!(judged_by("use", json!("sig")), None);
     assert_eq!(judged_by("alg", json!("ES256")), None);
@@ -157,9 +160,9 @@ fn unusable_jwks_are_skipped_and_invalid_key_sets_are_rejected() {
         assert_eq!(judged_by(name, member), Some(TokenError::UnknownKey), "{name}");
     }
     let many = vec![signer.jwk(); 101];
-    assert!(KeySet::read(json!({ "keys": many }).to_string().as_bytes()).is_none());
+    assert!(KeySet::parse(json!({ "keys": many }).to_string().as_bytes()).is_none());
     for text in ["", "{}", "[]", r#"{"keys":{}}"#, r#"{"keys":[],"keys":[]}"#] {
-        assert!(KeySet::read(text.as_bytes()).is_none(), "{text}");
+        assert!(KeySet::parse(text.as_bytes()).is_none(), "{text}");
     }
 }
 
@@ -168,7 +171,7 @@ fn missing_mistyped_and_out_of_range_claims_are_rejected() {
     let signer = Signer::new("a");
     let keys = key_set(&[signer.jwk()]);
     let judged_with = |name: &str, member: Value| {
-        verify_token(&signer.token(&header(&signer), &with_member(claims(), name, member)), &keys)
+        verify_token(&signer.token(&header(&signer), &with_field(claims(), name, member)), &keys)
             .err()
     };
     for name in ["exp", "sub", "aud", "iss"] {
@@ -194,18 +197,18 @@ fn missing_mistyped_and_out_of_range_claims_are_rejected() {
         ("aud", json!([]), Some(TokenError::Malformed)),
         ("aud", json!(["us", 7]), Some(TokenError::Malformed)),
         ("azp", json!(7), Some(TokenError::Malformed)),
-        ("iss", json!("http://idp.example.com"), Some(TokenError::Issuer)),
-        ("iss", json!(7), Some(TokenError::Issuer)),
+        ("iss", json!("http://idp.example.com"), Some(TokenError::InvalidIssuer)),
+        ("iss", json!(7), Some(TokenError::InvalidIssuer)),
     ] {
         assert_eq!(judged_with(name, member.clone()), refused, "{name} = {member}");
     }
     // Expiry is checked against the argument `latest`, not the node's time.
     let token = signer.token(&header(&signer), &claims());
     let later = UnixMillis(NOW.0 + 60_000);
-    let refused = Token::read(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
+    let refused = Token::parse(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
     assert_eq!(refused, TokenError::Expired);
     let long =
-        signer.token(&header(&signer), &with_member(claims(), "x", json!("x".repeat(20_000))));
+        signer.token(&header(&signer), &with_field(claims(), "x", json!("x".repeat(20_000))));
     assert_eq!(verify_token(&long, &keys).unwrap_err(), TokenError::Malformed);
 }
 
@@ -215,7 +218,7 @@ fn claims_with_colliding_names_do_not_become_condition_keys() {
     let keys = key_set(&[signer.jwk()]);
     let conditions = |claims: &Value| {
         let claims = verify_token(&signer.token(&header(&signer), claims), &keys).unwrap();
-        claims.conditions("us")
+        claims.condition_values("us")
     };
     let key = |name: &str, value: &str| (format!("idp.example.com:{name}"), value.to_owned());
     let iss = key("iss", "https://idp.example.com");
@@ -249,13 +252,13 @@ fn claims_with_colliding_names_do_not_become_condition_keys() {
 
 #[test]
 fn duplicate_json_keys_are_rejected_at_any_depth() {
-    assert!(Json::object(br#"{"a":{"b":[1,{"c":null,"d":true}]}}"#).is_some());
+    assert!(Json::parse_object(br#"{"a":{"b":[1,{"c":null,"d":true}]}}"#).is_some());
     for text in [r#"{"a":1,"a":1}"#, r#"{"a":[{"b":1,"b":2}]}"#, r#"{"a":1,"\u0061":1}"#] {
-        assert!(Json::object(text.as_bytes()).is_none(), "{text}");
+        assert!(Json::parse_object(text.as_bytes()).is_none(), "{text}");
     }
     for text in ["", "[]", "{}x", "\u{feff}{}", "{\"a\":1e999}"] {
-        assert!(Json::object(text.as_bytes()).is_none(), "{text:?}");
+        assert!(Json::parse_object(text.as_bytes()).is_none(), "{text:?}");
     }
     let deep = "{\"a\":".repeat(1000) + "1" + &"}".repeat(1000);
-    assert!(Json::object(deep.as_bytes()).is_none());
+    assert!(Json::parse_object(deep.as_bytes()).is_none());
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use keystead_net::cause::root_cause;
-use keystead_raft::peer::{PeerIdentity, member_name};
+use keystead_raft::peer::{NodeTlsIdentity, member_dns_name};
 use keystead_state::RegionPeer;
 use keystead_types::Region;
 use rustls::pki_types::ServerName;
@@ -28,11 +28,11 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A gRPC transport that uses one endpoint per peer, and switches to the next after a failure.
 pub struct GrpcRegionTransport {
-    identity: Arc<PeerIdentity>,
-    links: Mutex<BTreeMap<Region, Link>>,
+    identity: Arc<NodeTlsIdentity>,
+    connections: Mutex<BTreeMap<Region, PeerConnection>>,
 }
 
-struct Link {
+struct PeerConnection {
     peer: RegionPeer,
     /// The index of the current endpoint. It is incremented after each failure.
     endpoint_index: usize,
@@ -41,17 +41,17 @@ struct Link {
 
 impl GrpcRegionTransport {
     /// Creates a transport that presents this node's certificate.
-    pub fn new(identity: Arc<PeerIdentity>) -> Self {
-        Self { identity, links: Mutex::default() }
+    pub fn new(identity: Arc<NodeTlsIdentity>) -> Self {
+        Self { identity, connections: Mutex::default() }
     }
 
     fn client(&self, peer: &RegionPeer) -> Result<RegionPeersClient<Channel>, ExchangeError> {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         let found = links.get(&peer.region).filter(|link| link.peer == *peer);
         if let Some(link) = found {
             return Ok(link.client.clone());
         }
-        let link = self.new_link(peer, 0)?;
+        let link = self.new_connection(peer, 0)?;
         let client = link.client.clone();
         links.insert(peer.region.clone(), link);
         Ok(client)
@@ -59,14 +59,18 @@ impl GrpcRegionTransport {
 
     /// Moves to the peer's next endpoint after a failure.
     fn switch_endpoint(&self, peer: &RegionPeer) {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(old) = links.remove(&peer.region) else { return };
-        if let Ok(link) = self.new_link(peer, old.endpoint_index.wrapping_add(1)) {
+        if let Ok(link) = self.new_connection(peer, old.endpoint_index.wrapping_add(1)) {
             links.insert(peer.region.clone(), link);
         }
     }
 
-    fn new_link(&self, peer: &RegionPeer, endpoint_index: usize) -> Result<Link, ExchangeError> {
+    fn new_connection(
+        &self,
+        peer: &RegionPeer,
+        endpoint_index: usize,
+    ) -> Result<PeerConnection, ExchangeError> {
         let failed = |error: &dyn std::fmt::Display| ExchangeError::Peer(error.to_string());
         let none = || failed(&"it has no endpoints");
         let count = peer.endpoints.len();
@@ -84,10 +88,10 @@ impl GrpcRegionTransport {
             .keep_alive_timeout(KEEP_ALIVE_INTERVAL);
         let config = self
             .identity
-            .cross_region_client_config(&peer.authority)
+            .cross_region_client_config(&peer.ca_certificate)
             .map_err(|error| failed(&error))?;
         let connector = TlsConnector::from(config);
-        let name = ServerName::try_from(member_name(peer.cluster));
+        let name = ServerName::try_from(member_dns_name(peer.cluster));
         let name = name.map_err(|error| failed(&error))?;
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
             let (connector, name, address) = (connector.clone(), name.clone(), address.clone());
@@ -96,7 +100,7 @@ impl GrpcRegionTransport {
         let client = RegionPeersClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        Ok(Link { peer: peer.clone(), endpoint_index, client })
+        Ok(PeerConnection { peer: peer.clone(), endpoint_index, client })
     }
 
     fn handle_response(
@@ -139,9 +143,13 @@ impl RegionTransport for GrpcRegionTransport {
         self.handle_response(peer, answer)
     }
 
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError> {
         match self.client(peer)?.ask(question).await {
-            Err(status) if status.code() == Code::Unimplemented => Err(ExchangeError::TooOld),
+            Err(status) if status.code() == Code::Unimplemented => Err(ExchangeError::PeerTooOld),
             answer => self.handle_response(peer, answer),
         }
     }

@@ -25,7 +25,7 @@ use futures::future::BoxFuture;
 use keystead_api::Error;
 use keystead_audit::AuditTrail;
 use keystead_crypto::keyring::Purpose;
-use keystead_crypto::region::{RegionIdentity, RegionKeys};
+use keystead_crypto::region::{RegionIdentity, RegionPublicKeys};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Reason, command};
@@ -62,7 +62,7 @@ pub enum ExchangeError {
     InvalidMessage,
     /// The session is unknown, used or expired.
     #[error("there is no such session")]
-    Session,
+    InvalidSession,
     /// An encrypted payload cannot be decrypted or decoded.
     #[error("a letter of the peer cannot be read")]
     InvalidPayload,
@@ -76,7 +76,7 @@ pub enum ExchangeError {
     #[error("the state refuses it: {0}")]
     Rejected(Reason),
     #[error("the other Region runs an older release that does not support this request")]
-    TooOld,
+    PeerTooOld,
     /// The peer is unreachable, or rejected the request.
     #[error("{0}")]
     Peer(String),
@@ -87,39 +87,33 @@ pub struct NewRegionPeer {
     pub region: Region,
     pub cluster: ClusterId,
     /// The peer's public signing keys.
-    pub identity: Vec<u8>,
+    pub public_keys: Vec<u8>,
     /// The CA certificate that signs the certificates of the peer's nodes, as DER.
-    pub authority: Vec<u8>,
+    pub ca_certificate: Vec<u8>,
     /// The peer's addresses, as `host:port`.
     pub endpoints: Vec<String>,
 }
 
 /// Returns the Region's public identity, and creates the identity first if there is none.
-///
-/// # Errors
-/// [`RegionError`].
 pub fn ensure_identity(server: &RegionServer) -> BoxFuture<'_, Result<Vec<u8>, RegionError>> {
     Box::pin(async move {
         if let Some(identity) = server.view().region_identity() {
-            return Ok(identity.public.clone());
+            return Ok(identity.public_keys.clone());
         }
         let identity = RegionIdentity::generate()?;
-        let (public, private) = (identity.public()?, identity.encode()?);
+        let (public, private) = (identity.encode_public_keys()?, identity.encode()?);
         let sealed_private =
-            server.keyring().seal_value(Purpose::Credential, IDENTITY_AAD, &private)?;
+            server.keyring().encrypt_value(Purpose::Credential, IDENTITY_AAD, &private)?;
         let create = proto::CreateRegionIdentity { public, sealed_private };
         // If another node created an identity first, that one is kept.
         server.propose_system(command::Operation::CreateRegionIdentity(create)).await?;
         let view = server.view();
         let identity = view.region_identity().ok_or(RegionError::NotInitialised)?;
-        Ok(identity.public.clone())
+        Ok(identity.public_keys.clone())
     })
 }
 
 /// Adds another Region as a peer, or updates its endpoints.
-///
-/// # Errors
-/// [`RegionError`].
 pub fn add_peer(
     server: &RegionServer,
     peer: NewRegionPeer,
@@ -127,18 +121,19 @@ pub fn add_peer(
     Box::pin(async move {
         let view = server.view();
         let is_same = |known: &&Arc<RegionPeer>| {
-            (known.cluster, &known.identity) == (peer.cluster, &peer.identity)
-                && (&known.authority, &known.endpoints) == (&peer.authority, &peer.endpoints)
+            (known.cluster, &known.public_keys) == (peer.cluster, &peer.public_keys)
+                && (&known.ca_certificate, &known.endpoints)
+                    == (&peer.ca_certificate, &peer.endpoints)
         };
         if view.region_peer(&peer.region).filter(is_same).is_some() {
             return Ok(());
         }
-        RegionKeys::parse(&peer.identity).map_err(|_| RegionError::PeerIdentity)?;
+        RegionPublicKeys::parse(&peer.public_keys).map_err(|_| RegionError::PeerIdentity)?;
         let record = proto::RegionPeerRecord {
             region: peer.region.to_string(),
             cluster_id: peer.cluster.bytes().to_vec(),
-            identity: peer.identity,
-            authority: peer.authority,
+            identity: peer.public_keys,
+            authority: peer.ca_certificate,
             endpoints: peer.endpoints,
             added_ms: 0,
         };
@@ -149,7 +144,7 @@ pub fn add_peer(
 }
 
 /// A node's endpoint of the protocol between Regions. It sends to and receives from all peers.
-pub struct Exchange {
+pub struct PeerExchange {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
     transport: OnceLock<Arc<dyn RegionTransport>>,
@@ -157,7 +152,7 @@ pub struct Exchange {
     sessions: Sessions,
 }
 
-impl Exchange {
+impl PeerExchange {
     pub fn new(region: Arc<RegionServer>, audit: Arc<AuditTrail>) -> Arc<Self> {
         let (transport, identity) = (OnceLock::new(), OnceLock::new());
         Arc::new(Self { region, audit, transport, identity, sessions: Sessions::default() })
@@ -181,7 +176,7 @@ impl Exchange {
         let private = self
             .region
             .keyring()
-            .open_value(Purpose::Credential, IDENTITY_AAD, &stored.sealed_private)
+            .decrypt_value(Purpose::Credential, IDENTITY_AAD, &stored.encrypted_private_keys)
             .map_err(|_| ExchangeError::Crypto)?;
         let identity = RegionIdentity::decode(&private).map_err(|_| ExchangeError::Crypto)?;
         Ok(Arc::clone(self.identity.get_or_init(|| Arc::new(identity))))

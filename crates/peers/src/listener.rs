@@ -9,7 +9,7 @@ use http::Request;
 use hyper::body::Incoming;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service};
 use keystead_net::tls::TlsIdentity;
-use keystead_raft::peer::{IdentityError, PeerIdentity, is_member};
+use keystead_raft::peer::{IdentityError, NodeTlsIdentity, is_member};
 use keystead_region::region::RegionServer;
 use keystead_types::Region;
 use rustls::client::danger::HandshakeSignatureValid;
@@ -25,7 +25,7 @@ use tower::ServiceExt;
 
 use super::wire::Signed;
 use super::wire::region_peers_server::{RegionPeers, RegionPeersServer};
-use super::{Exchange, ExchangeError};
+use super::{ExchangeError, PeerExchange};
 
 /// The limit on concurrent connections. Each node of each peer uses one.
 const MAX_CONNECTIONS: usize = 256;
@@ -38,7 +38,7 @@ pub(super) const MAX_MESSAGE_BYTES: usize = 4 << 20;
 /// A bound listener for other Regions.
 pub struct RegionListener {
     listener: Listener,
-    exchange: Arc<Exchange>,
+    exchange: Arc<PeerExchange>,
 }
 
 /// Why the listener for other Regions could not start.
@@ -54,13 +54,10 @@ pub enum RegionListenerError {
 
 impl RegionListener {
     /// Binds the address at which this Region serves its peers.
-    ///
-    /// # Errors
-    /// See [`RegionListenerError`].
     pub fn bind(
         address: SocketAddr,
-        exchange: Arc<Exchange>,
-        identity: &PeerIdentity,
+        exchange: Arc<PeerExchange>,
+        identity: &NodeTlsIdentity,
     ) -> BoxFuture<'_, Result<Self, RegionListenerError>> {
         Box::pin(async move {
             let connected = PeerCertVerifier {
@@ -95,7 +92,7 @@ impl RegionListener {
 fn peer_of(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region> {
     let view = region.view();
     let mut peers = view.region_peers();
-    let found = peers.find(|peer| is_member(peer.cluster, &peer.authority, chain))?;
+    let found = peers.find(|peer| is_member(peer.cluster, &peer.ca_certificate, chain))?;
     Some(found.region.clone())
 }
 
@@ -185,7 +182,7 @@ impl Service for PeerService {
 }
 
 struct RpcHandlers {
-    exchange: Arc<Exchange>,
+    exchange: Arc<PeerExchange>,
 }
 
 impl RpcHandlers {
@@ -207,7 +204,7 @@ fn to_status(error: &ExchangeError) -> Status {
         ExchangeError::UnknownPeer
         | ExchangeError::InvalidMessage
         | ExchangeError::InvalidPayload => Status::permission_denied(text),
-        ExchangeError::Session => Status::aborted(text),
+        ExchangeError::InvalidSession => Status::aborted(text),
         ExchangeError::Rejected(_) => Status::failed_precondition(text),
         _ => Status::unavailable(text),
     }

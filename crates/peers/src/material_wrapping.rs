@@ -7,9 +7,9 @@ use keystead_state::{Key, View};
 use keystead_types::{KeyId, KeySpec, KeyUsage, MaterialId, Origin};
 
 use super::ExchangeError;
-use crate::Exchange;
+use crate::PeerExchange;
 
-impl Exchange {
+impl PeerExchange {
     /// Prepares an outbox message for sending: unwraps its key material.
     pub(super) fn unwrap_message(
         &self,
@@ -25,7 +25,8 @@ impl Exchange {
                 }
                 let material = key.materials.iter().find(|one| one.id.bytes()[..] == record.id[..]);
                 let material = material.ok_or(ExchangeError::Crypto)?;
-                record.wrapped = self.region.material(view, key, material)?.encode().to_vec();
+                record.wrapped =
+                    self.region.unwrapped_material(view, key, material)?.encode().to_vec();
             }
         }
         Ok(message)

@@ -3,7 +3,7 @@
 use keystead_state::proto::Reason;
 use std::time::{Duration, Instant};
 
-use keystead_crypto::region::{Receiver, seal_message};
+use keystead_crypto::region::{ReceiverKeys, encrypt_message};
 use keystead_region::peer_queries::PeerQueries;
 use keystead_region::policy_text;
 use keystead_state::{RegionPeer, View};
@@ -13,19 +13,19 @@ use prost::Message;
 use super::ExchangeError;
 use super::receive::BARRIER_TIMEOUT;
 use super::wire::{self, Answer, Inquiry, Question, Signed};
-use crate::{Exchange, ReplicaDetails};
+use crate::{PeerExchange, ReplicaDetails};
 
 /// The timeout for a query, across all nodes of the peer.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// The maximum number of a peer's nodes that a query tries in turn.
 const MAX_NODES_TRIED: usize = 3;
 
-impl Exchange {
+impl PeerExchange {
     /// Asks a peer about its replica of a key.
     ///
     /// # Errors
     /// See [`ExchangeError`]; [`ExchangeError::Rejected`] if the peer has no replica.
-    pub async fn ask(
+    pub async fn query_replica(
         &self,
         view: &View,
         peer: &RegionPeer,
@@ -54,17 +54,17 @@ impl Exchange {
     ) -> Result<ReplicaDetails, ExchangeError> {
         let transport = self.transport()?;
         let (welcome, aad) = self.greet(transport, view, peer).await?;
-        let receiver = Receiver::generate().map_err(|_| ExchangeError::Crypto)?;
+        let receiver = ReceiverKeys::generate().map_err(|_| ExchangeError::Crypto)?;
         let inquiry =
-            Inquiry { key_id: key.bytes().to_vec(), receiver: receiver.public().to_vec() };
-        let letter = seal_message(&welcome.receiver, &aad, &inquiry.encode_to_vec())
+            Inquiry { key_id: key.bytes().to_vec(), receiver: receiver.public_keys().to_vec() };
+        let letter = encrypt_message(&welcome.receiver, &aad, &inquiry.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
         let between = Some(self.addressing(view, peer)?);
         let question = Question { between, session: welcome.session, letter };
         let question = self.sign(view, &question)?;
-        let answer = transport.ask(peer, question.clone()).await?;
+        let answer = transport.ask_about_replica(peer, question.clone()).await?;
         let answer: Answer = self.verify_message_from(view, peer, &answer)?;
-        let letter = receiver.open(&question.statement, &answer.letter);
+        let letter = receiver.decrypt(&question.statement, &answer.letter);
         let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
         let standing =
             wire::ReplicaStanding::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
@@ -78,46 +78,44 @@ impl Exchange {
     }
 
     /// Answers a peer's query about a key that both Regions have.
-    ///
-    /// # Errors
-    /// See [`ExchangeError`].
     pub async fn answer_question(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, question) = self.verify_message::<Question>(&view, signed)?;
         let session = self.sessions.take(&question.session, &peer.region);
-        let session = session.ok_or(ExchangeError::Session)?;
-        let letter = session.receiver.open(&session.aad, &question.letter);
+        let session = session.ok_or(ExchangeError::InvalidSession)?;
+        let letter = session.receiver_keys.decrypt(&session.aad, &question.letter);
         let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
         let inquiry = Inquiry::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
         let id = inquiry.key_id.as_slice().try_into().map_err(|_| ExchangeError::InvalidPayload)?;
         let id = KeyId::new(id, true);
         let key = view.key(&id).filter(|key| {
-            key.multi_region.as_deref().is_some_and(|own| own.is_related(&peer.region))
+            key.multi_region.as_deref().is_some_and(|own| own.has_related_key_in(&peer.region))
         });
         let key = key.ok_or(ExchangeError::Rejected(Reason::ReplicaNotFound))?;
         let standing = wire::ReplicaStanding {
-            state: key.as_of(self.region.node().time()).state.code().into(),
+            state: key.as_of(self.region.node().majority_time()).state.code().into(),
             policy: policy_text::policy_with_current_names(&view, &key.policy),
             tags: key.tags.clone().into_iter().collect(),
-            aliases: view.aliases_to(id).map(AliasName::to_string).collect(),
+            aliases: view.aliases_of_key(id).map(AliasName::to_string).collect(),
         };
-        let letter = seal_message(&inquiry.receiver, &signed.statement, &standing.encode_to_vec());
+        let letter =
+            encrypt_message(&inquiry.receiver, &signed.statement, &standing.encode_to_vec());
         let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
         self.sign(&view, &Answer { between: Some(self.addressing(&view, &peer)?), letter })
     }
 }
 
 #[async_trait::async_trait]
-impl PeerQueries for Exchange {
+impl PeerQueries for PeerExchange {
     async fn describe_replica(
         &self,
         view: &View,
         peer: &RegionPeer,
         key: KeyId,
     ) -> Result<Option<ReplicaDetails>, String> {
-        match self.ask(view, peer, key).await {
+        match self.query_replica(view, peer, key).await {
             Ok(standing) => Ok(Some(standing)),
-            Err(ExchangeError::TooOld) => Ok(None),
+            Err(ExchangeError::PeerTooOld) => Ok(None),
             Err(error) => Err(error.to_string()),
         }
     }

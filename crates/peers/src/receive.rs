@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use keystead_api::messages;
 use keystead_audit::{Event, EventType};
 use keystead_crypto::random;
-use keystead_crypto::region::Receiver;
+use keystead_crypto::region::ReceiverKeys;
 use keystead_region::clock;
 use keystead_state::Key;
 use keystead_state::proto::{self, command, outcome};
@@ -14,26 +14,23 @@ use prost::Message;
 use super::ExchangeError;
 use super::session::Session;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
-use crate::Exchange;
+use crate::PeerExchange;
 
 /// The timeout of the read barrier.
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Exchange {
+impl PeerExchange {
     /// Answers a `Greeting` with a `Welcome`, which has the public keys for one encrypted payload.
-    ///
-    /// # Errors
-    /// See [`ExchangeError`].
     pub async fn answer_greeting(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, greeting) = self.verify_message::<Greeting>(&view, signed)?;
-        let receiver = Receiver::generate().map_err(|_| ExchangeError::Crypto)?;
+        let receiver = ReceiverKeys::generate().map_err(|_| ExchangeError::Crypto)?;
         let session = random::bytes::<16>().map_err(|_| ExchangeError::Crypto)?;
         let welcome = Welcome {
             between: Some(self.addressing(&view, &peer)?),
             nonce: greeting.nonce,
             session: session.to_vec(),
-            receiver: receiver.public().to_vec(),
+            receiver: receiver.public_keys().to_vec(),
             cursors: Some(view.stream_cursors(&peer.region).ok_or(ExchangeError::UnknownPeer)?),
         };
         let signed = self.sign(&view, &welcome)?;
@@ -43,15 +40,12 @@ impl Exchange {
     }
 
     /// Applies the messages in a peer's `Delivery`. Returns a `Receipt` for the applied messages.
-    ///
-    /// # Errors
-    /// See [`ExchangeError`].
     pub async fn receive_delivery(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, delivery) = self.verify_message::<Delivery>(&view, signed)?;
         let session = self.sessions.take(&delivery.session, &peer.region);
-        let session = session.ok_or(ExchangeError::Session)?;
-        let letter = session.receiver.open(&session.aad, &delivery.letter);
+        let session = session.ok_or(ExchangeError::InvalidSession)?;
+        let letter = session.receiver_keys.decrypt(&session.aad, &delivery.letter);
         let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
         let telling = Telling::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
         let messages = telling.messages.into_iter();
@@ -66,7 +60,7 @@ impl Exchange {
             self.region.propose_system(command::Operation::ReceiveMessages(receive)).await?;
         let through = match applied.outcome.result {
             Some(outcome::Result::MessagesReceived(received)) => {
-                self.record_received(&received);
+                self.audit_received_changes(&received);
                 received.through
             }
             Some(outcome::Result::Rejected(rejected)) => {
@@ -79,10 +73,10 @@ impl Exchange {
     }
 }
 
-impl Exchange {
+impl PeerExchange {
     /// Writes the changes that peers made to keys to the audit trail. A write failure is only
     /// logged, because the peer must still receive its receipt.
-    fn record_received(&self, received: &proto::MessagesReceived) {
+    fn audit_received_changes(&self, received: &proto::MessagesReceived) {
         let view = self.region.view();
         for (keys, operation) in [
             (&received.created, "CreateKey"),
@@ -103,7 +97,7 @@ impl Exchange {
         }
         let refused = received.refused.iter().filter_map(|refused| refused.key.as_ref()?.key_id());
         for key in refused.filter_map(|id| view.key(&id)) {
-            let offers = key.multi_region.iter().flat_map(|own| own.refused.last());
+            let offers = key.multi_region.iter().flat_map(|own| own.refused_offers.last());
             for offer in offers {
                 let error = messages::replica_refused(&offer.region, offer.reason);
                 self.audit_change("ReplicateKey", key, |event| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::random;
-use keystead_crypto::region::seal_message;
+use keystead_crypto::region::encrypt_message;
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command, outcome};
@@ -17,7 +17,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use super::receive::BARRIER_TIMEOUT;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use super::{ExchangeError, RegionTransport};
-use crate::Exchange;
+use crate::PeerExchange;
 
 /// How often a leader with an empty outbox sends a heartbeat (a `Greeting`) to a peer.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,7 +32,7 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BATCH_MESSAGES: usize = 200;
 const MAX_BATCH_BYTES: usize = 512 * 1024;
 
-impl Exchange {
+impl PeerExchange {
     /// Runs one sender task for each peer, forever.
     pub async fn run(self: Arc<Self>) {
         // Dropping the set aborts the tasks.
@@ -117,7 +117,7 @@ impl Exchange {
         }
         let Some(telling) = self.next_batch(&view, &peer.region)? else { return Ok(()) };
         let (stream, count) = (telling.stream.clone(), telling.messages.len());
-        let letter = seal_message(&welcome.receiver, &aad, &telling.encode_to_vec())
+        let letter = encrypt_message(&welcome.receiver, &aad, &telling.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
         let between = Some(self.addressing(&view, peer)?);
         let delivery = Delivery { between, session: welcome.session.clone(), letter };
@@ -129,7 +129,7 @@ impl Exchange {
         metrics::count_region_messages(&peer.region, count);
         let (region, through) = (peer.region.to_string(), receipt.through);
         let confirm = proto::ConfirmMessages { region, stream, through };
-        self.propose_checked(command::Operation::ConfirmMessages(confirm)).await
+        self.propose_or_fail(command::Operation::ConfirmMessages(confirm)).await
     }
 
     pub(super) fn transport(&self) -> Result<&dyn RegionTransport, ExchangeError> {
@@ -187,7 +187,7 @@ impl Exchange {
             peer: Some(peer.clone()),
             wanted: wanted.clone(),
         };
-        self.propose_checked(command::Operation::Resynchronise(command)).await?;
+        self.propose_or_fail(command::Operation::Resynchronise(command)).await?;
         let asks = self.region.view().region_stream(region).is_some_and(|stream| {
             stream.sync_request.as_ref().is_some_and(|asked| asked[..] == wanted[..])
         });
@@ -212,11 +212,11 @@ impl Exchange {
             }
             messages.push(message);
         }
-        let stream = stream.outgoing.to_vec();
+        let stream = stream.outgoing_name.to_vec();
         Ok((!messages.is_empty()).then_some(Telling { stream, first, messages }))
     }
 
-    async fn propose_checked(&self, operation: command::Operation) -> Result<(), ExchangeError> {
+    async fn propose_or_fail(&self, operation: command::Operation) -> Result<(), ExchangeError> {
         match self.region.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(rejected)) => {
                 Err(ExchangeError::Rejected(rejected.reason()))
@@ -229,6 +229,6 @@ impl Exchange {
 /// Returns the number of messages queued for a peer, and the age of the oldest in milliseconds.
 pub fn replication_lag(server: &RegionServer, view: &View, peer: &Region) -> (u64, u64) {
     let oldest = view.outbox(peer).next().map(|(_, message)| message.told_ms);
-    let age = oldest.map_or(0, |told| server.node().time().0.saturating_sub(told));
+    let age = oldest.map_or(0, |told| server.node().majority_time().0.saturating_sub(told));
     (view.outbox_len(peer), age)
 }

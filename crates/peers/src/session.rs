@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use keystead_crypto::region::Receiver;
+use keystead_crypto::region::ReceiverKeys;
 use keystead_types::Region;
 
 /// How long an unused session stays valid.
@@ -15,15 +15,15 @@ const MAX_SESSIONS: usize = 256;
 /// An open session that the peer has not used yet.
 pub(super) struct Session {
     pub(super) peer: Region,
-    pub(super) receiver: Receiver,
+    pub(super) receiver_keys: ReceiverKeys,
     /// The associated data (AAD) of the encrypted payload.
     pub(super) aad: Vec<u8>,
     opened_at: Instant,
 }
 
 impl Session {
-    pub(super) fn new(peer: Region, receiver: Receiver, aad: Vec<u8>) -> Self {
-        Self { peer, receiver, aad, opened_at: Instant::now() }
+    pub(super) fn new(peer: Region, receiver: ReceiverKeys, aad: Vec<u8>) -> Self {
+        Self { peer, receiver_keys: receiver, aad, opened_at: Instant::now() }
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use keystead_crypto::region::RegionKeys;
+use keystead_crypto::region::RegionPublicKeys;
 use keystead_state::{RegionPeer, View};
 
 use super::ExchangeError;
 use super::wire::{Answer, Between, Delivery, Greeting, Question, Receipt, Signed, Welcome};
-use crate::Exchange;
+use crate::PeerExchange;
 
 /// A type of protocol message that is sent with a signature.
 pub(super) trait SignedMessage: prost::Message + Default {
@@ -34,7 +34,7 @@ impl_signed_message!(
     Question: "question", Answer: "answer"
 );
 
-impl Exchange {
+impl PeerExchange {
     /// Returns the sender and recipient ids for a message from this Region to `peer`.
     pub(super) fn addressing(
         &self,
@@ -68,7 +68,7 @@ impl Exchange {
     ) -> Result<(Arc<RegionPeer>, S), ExchangeError> {
         let is_from = |peer: &&Arc<RegionPeer>| peer.cluster.bytes()[..] == signed.from[..];
         let peer = view.region_peers().find(is_from).ok_or(ExchangeError::UnknownPeer)?;
-        let keys = RegionKeys::parse(&peer.identity).map_err(|_| ExchangeError::Crypto)?;
+        let keys = RegionPublicKeys::parse(&peer.public_keys).map_err(|_| ExchangeError::Crypto)?;
         keys.verify(S::LABEL, &signed.statement, &signed.signature)
             .map_err(|_| ExchangeError::InvalidMessage)?;
         let statement = S::decode(&*signed.statement).map_err(|_| ExchangeError::InvalidMessage)?;

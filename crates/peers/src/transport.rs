@@ -7,7 +7,7 @@ use keystead_region::error::RegionError;
 use keystead_state::RegionPeer;
 
 use super::wire::Signed;
-use super::{Exchange, ExchangeError, NewRegionPeer, add_peer, ensure_identity};
+use super::{ExchangeError, NewRegionPeer, PeerExchange, add_peer, ensure_identity};
 
 /// Sends signed messages to a peer and returns its responses. The transport is not trusted.
 #[async_trait::async_trait]
@@ -28,24 +28,25 @@ pub trait RegionTransport: Send + Sync {
     ///
     /// # Errors
     /// The peer does not respond; [`ExchangeError::TooOld`] if it does not support questions.
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError>;
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError>;
 }
 
 /// A transport between Regions in the same process.
 pub struct LocalRegionTransport {
-    regions: Vec<Weak<Exchange>>,
+    regions: Vec<Weak<PeerExchange>>,
 }
 
 impl LocalRegionTransport {
-    pub fn new(regions: &[Arc<Exchange>]) -> Self {
+    pub fn new(regions: &[Arc<PeerExchange>]) -> Self {
         Self { regions: regions.iter().map(Arc::downgrade).collect() }
     }
 
     /// Makes the Regions of one process peers of each other, unless they already are.
-    ///
-    /// # Errors
-    /// [`RegionError`].
-    pub fn connect(regions: &[Arc<Exchange>]) -> BoxFuture<'_, Result<(), RegionError>> {
+    pub fn connect(regions: &[Arc<PeerExchange>]) -> BoxFuture<'_, Result<(), RegionError>> {
         Box::pin(async move {
             let transport: Arc<dyn RegionTransport> = Arc::new(Self::new(regions));
             let servers = || regions.iter().map(|exchange| exchange.region());
@@ -57,8 +58,13 @@ impl LocalRegionTransport {
                     let cluster = peer.view().cluster_id().ok_or(RegionError::NotInitialised)?;
                     let (authority, endpoints) = (Vec::new(), Vec::new());
                     let name = peer.name().clone();
-                    let peer =
-                        NewRegionPeer { region: name, cluster, identity, authority, endpoints };
+                    let peer = NewRegionPeer {
+                        region: name,
+                        cluster,
+                        public_keys: identity,
+                        ca_certificate: authority,
+                        endpoints,
+                    };
                     add_peer(region, peer).await?;
                 }
             }
@@ -66,7 +72,7 @@ impl LocalRegionTransport {
         })
     }
 
-    fn find(&self, peer: &RegionPeer) -> Result<Arc<Exchange>, ExchangeError> {
+    fn find(&self, peer: &RegionPeer) -> Result<Arc<PeerExchange>, ExchangeError> {
         let mut regions = self.regions.iter().filter_map(Weak::upgrade);
         let found = regions.find(|exchange| *exchange.region().name() == peer.region);
         found.ok_or_else(|| ExchangeError::Peer(format!("{} is not served here", peer.region)))
@@ -83,7 +89,11 @@ impl RegionTransport for LocalRegionTransport {
         self.find(peer)?.receive_delivery(&delivery).await
     }
 
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError> {
         self.find(peer)?.answer_question(&question).await
     }
 }

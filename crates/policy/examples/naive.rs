@@ -14,8 +14,8 @@ fn main() -> io::Result<()> {
     let mut answers = io::stdout().lock();
     for line in io::stdin().lock().lines() {
         let file: Value = serde_json::from_str(&line?)?;
-        let case = json_cases::case(&file, &file["decision"]);
-        writeln!(answers, "{}", naive::answer(&case).name())?;
+        let case = json_cases::parse_case(&file, &file["decision"]);
+        writeln!(answers, "{}", naive::evaluate(&case).name())?;
         answers.flush()?;
     }
     Ok(())

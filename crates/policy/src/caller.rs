@@ -105,7 +105,7 @@ impl Caller {
         self.kind == Kind::Service
     }
 
-    pub(crate) fn is_provider(&self) -> bool {
+    pub(crate) fn is_federated_provider(&self) -> bool {
         self.kind == Kind::FederatedProvider
     }
 
@@ -183,7 +183,7 @@ impl NamedPrincipal {
         if unique_id {
             return Ok(Self::UniqueId(text.to_owned()));
         }
-        principal_arn(text).ok_or_else(|| Reason::text("a principal", text))
+        parse_principal_arn(text).ok_or_else(|| Reason::invalid_text("a principal", text))
     }
 
     /// Whether this is a federated user, which exists only as a session that an IAM user requested.
@@ -238,24 +238,24 @@ impl NamedPrincipal {
 }
 
 /// Whether a text has only the characters that IAM allows in names and paths.
-fn is_name(text: &str) -> bool {
+fn is_iam_name(text: &str) -> bool {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"+=,.@_-".contains(&b);
     !text.is_empty() && text.bytes().all(allowed)
 }
 
-fn principal_arn(text: &str) -> Option<NamedPrincipal> {
+fn parse_principal_arn(text: &str) -> Option<NamedPrincipal> {
     let arn = keystead_types::Arn::parse(text)?;
     let account: AccountId = arn.account.parse().ok()?;
     if arn.partition != PARTITION || !arn.region.is_empty() || text.len() > 2048 {
         return None;
     }
     let (kind, name) = arn.resource.split_once('/').unwrap_or((arn.resource, ""));
-    let names = name.split('/').all(is_name);
+    let names = name.split('/').all(is_iam_name);
     let well_formed = match (arn.service, kind) {
         ("iam", "root") if arn.resource == "root" => return Some(NamedPrincipal::Account(account)),
         ("iam", "user" | "role") => names,
         ("sts", "assumed-role") => names && name.split('/').count() == 2,
-        ("sts", "federated-user") => is_name(name),
+        ("sts", "federated-user") => is_iam_name(name),
         _ => false,
     };
     well_formed.then(|| NamedPrincipal::Arn(text.to_owned()))
@@ -265,7 +265,7 @@ fn principal_arn(text: &str) -> Option<NamedPrincipal> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Principals {
     pub(crate) negated: bool,
-    pub(crate) named: Vec<NamedPrincipal>,
+    pub(crate) listed: Vec<NamedPrincipal>,
 }
 
 impl Principals {
@@ -276,37 +276,37 @@ impl Principals {
     ) -> Result<Self, PolicyError> {
         if let Json::Text(text) = json {
             if text == "*" {
-                return Ok(Self { negated, named: vec![NamedPrincipal::Wildcard] });
+                return Ok(Self { negated, listed: vec![NamedPrincipal::Wildcard] });
             }
-            return at.reject(Reason::text("a principal", text));
+            return at.reject(Reason::invalid_text("a principal", text));
         }
         let mut named = Vec::new();
-        for (kind, values) in json.object(at)? {
+        for (kind, values) in json.as_object(at)? {
             let at = at.field(kind);
             named.extend(values.one_or_many(&at, |value, at| {
-                let text = value.text(at)?;
+                let text = value.as_text(at)?;
                 parse_principal(kind, text).map_err(|reason| at.error(reason))
             })?);
         }
         if named.is_empty() {
-            return at.reject(Reason::Empty);
+            return at.reject(Reason::EmptyList);
         }
-        Ok(Self { negated, named })
+        Ok(Self { negated, listed: named })
     }
 
     /// Whether the element is a `Principal` that contains `*`.
     pub(crate) fn is_wildcard(&self) -> bool {
-        !self.negated && self.named.contains(&NamedPrincipal::Wildcard)
+        !self.negated && self.listed.contains(&NamedPrincipal::Wildcard)
     }
 
     /// Returns how specifically the element matches a caller, or `None` if it does not match.
     pub(crate) fn match_caller(&self, caller: &Caller) -> Option<PrincipalMatch> {
-        let listed = self.named.iter().filter_map(|named| named.match_caller(caller)).max();
+        let listed = self.listed.iter().filter_map(|named| named.match_caller(caller)).max();
         if !self.negated {
             return listed;
         }
         // `NotPrincipal` exempts a caller only if its account, role and session are all listed.
-        let any = |test: &dyn Fn(&NamedPrincipal) -> bool| self.named.iter().any(test);
+        let any = |test: &dyn Fn(&NamedPrincipal) -> bool| self.listed.iter().any(test);
         let account = || {
             caller.account.is_none_or(|account| any(&|n| *n == NamedPrincipal::Account(account)))
         };
@@ -334,7 +334,7 @@ impl Principals {
 }
 
 fn parse_principal(kind: &str, text: &str) -> Result<NamedPrincipal, Reason> {
-    let bad = || Reason::text("a principal", text);
+    let bad = || Reason::invalid_text("a principal", text);
     let plain = |extra: &[u8]| {
         let allowed =
             |b: u8| b.is_ascii_alphanumeric() || b"-._".contains(&b) || extra.contains(&b);
@@ -348,6 +348,6 @@ fn parse_principal(kind: &str, text: &str) -> Result<NamedPrincipal, Reason> {
         "Federated" if plain(b":/+=,@") => Ok(NamedPrincipal::Federated(text.to_owned())),
         "CanonicalUser" if plain(b"") => Ok(NamedPrincipal::CanonicalUser(text.to_owned())),
         "Service" | "Federated" | "CanonicalUser" => Err(bad()),
-        _ => Err(Reason::Unknown),
+        _ => Err(Reason::UnknownElement),
     }
 }

@@ -30,7 +30,7 @@ impl Document {
             statement.effect == Effect::Allow && statement.has_owner_only_action()
         });
         let named = allowing.map(|(place, statement)| {
-            let all = statement.principals.iter().flat_map(|principals| &principals.named);
+            let all = statement.principals.iter().flat_map(|principals| &principals.listed);
             let foreign = all.filter(|named| named.account().is_some_and(|own| own != owner));
             ((place, statement.sid.as_deref()), foreign.collect())
         });
@@ -41,7 +41,8 @@ impl Document {
 impl Statement {
     fn has_changed_meaning(&self, known: &Context) -> bool {
         let unresolved = self.resources.as_ref().is_some_and(|resources| {
-            resources.negated && resources.patterns.iter().any(|pattern| !pattern.resolvable(known))
+            resources.negated
+                && resources.patterns.iter().any(|pattern| !pattern.all_variables_resolve(known))
         });
         unresolved || self.conditions.iter().any(|condition| condition.has_changed_meaning(known))
     }

@@ -122,9 +122,9 @@ impl Condition {
         language: Language,
     ) -> Result<Vec<Self>, PolicyError> {
         let mut conditions = Vec::new();
-        for (operator, block) in json.object(at)? {
+        for (operator, block) in json.as_object(at)? {
             let at = at.field(operator);
-            for (key, values) in block.object(&at)? {
+            for (key, values) in block.as_object(&at)? {
                 let at = at.field(key);
                 condition_keys::check_name(language, key).map_err(|reason| at.error(reason))?;
                 conditions.push(Self::parse(operator, key, values, &at, language)?);
@@ -140,7 +140,7 @@ impl Condition {
         at: &JsonPath<'_>,
         language: Language,
     ) -> Result<Self, PolicyError> {
-        let unknown = || at.error(Reason::text("a condition operator", operator));
+        let unknown = || at.error(Reason::invalid_text("a condition operator", operator));
         let (quantifier, rest) = match operator.split_once(':') {
             None => (Quantifier::None, operator),
             Some(("ForAllValues", rest)) => (Quantifier::ForAll, rest),
@@ -155,7 +155,7 @@ impl Condition {
             return at.reject(Reason::OverlyPermissive);
         }
         let predicate = if operator == "Null" {
-            Predicate::Null(values.one_or_many(at, boolean)?)
+            Predicate::Null(values.one_or_many(at, parse_boolean)?)
         } else {
             let (family, negated) = parse_operator(name).ok_or_else(unknown)?;
             Predicate::Match { negated, values: Values::parse(family, values, at, language)? }
@@ -195,7 +195,7 @@ impl Condition {
     }
 
     /// Returns an upper bound for the steps of [`Self::holds`].
-    pub(crate) fn steps(&self, context: &Context) -> u64 {
+    pub(crate) fn max_steps(&self, context: &Context) -> u64 {
         let (Predicate::Match { values, .. }, Some(entry)) =
             (&self.predicate, context.entry(&self.lowercase_key))
         else {
@@ -255,7 +255,7 @@ impl Values {
         at: &JsonPath<'_>,
         language: Language,
     ) -> Result<Self, PolicyError> {
-        let syntax = |wildcards| Syntax { wildcards, variables: language.variables };
+        let syntax = |wildcards| Syntax { wildcards, variables: language.supports_variables };
         let pattern = |syntax| move |text: &str| Pattern::parse(text, syntax);
         Ok(match family {
             Comparison::Text { like, ignore_case: false } => {
@@ -266,16 +266,16 @@ impl Values {
             }
             Comparison::Number(order) => Self::Number(
                 order,
-                parse_values(json, at, typed_parser("a number", value::decimal))?,
+                parse_values(json, at, typed_parser("a number", value::parse_decimal))?,
             ),
             Comparison::Date(order) => {
                 let instant = match language.rules {
-                    Rules::Current => value::instant,
-                    Rules::Version8 => value::zoned_instant,
+                    Rules::Current => value::parse_instant,
+                    Rules::Version8 => value::parse_zoned_instant,
                 };
                 Self::Date(order, parse_values(json, at, typed_parser("a date", instant))?)
             }
-            Comparison::Bool => Self::Bool(json.one_or_many(at, boolean)?),
+            Comparison::Bool => Self::Bool(json.one_or_many(at, parse_boolean)?),
             Comparison::Binary => {
                 let read = |text: &str| value::is_base64(text).then(|| text.to_owned());
                 Self::Binary(parse_values(json, at, typed_parser("base64", read))?)
@@ -298,10 +298,10 @@ impl Values {
         let mut see = |known| if known { any = true } else { missing = true };
         match self {
             Self::Text(patterns) | Self::TextIgnoringCase(patterns) => {
-                patterns.iter().for_each(|pattern| see(pattern.resolvable(context)));
+                patterns.iter().for_each(|pattern| see(pattern.all_variables_resolve(context)));
             }
             Self::Arn(patterns) => patterns.iter().for_each(|pattern| {
-                see(pattern.0.iter().all(|section| section.resolvable(context)));
+                see(pattern.0.iter().all(|section| section.all_variables_resolve(context)));
             }),
             _ => see(true),
         }
@@ -311,7 +311,7 @@ impl Values {
     /// Returns the cost of [`Self::any_matches`].
     fn cost(&self, context: &Context) -> Cost {
         let cost = |pattern: &Pattern| pattern.cost(context);
-        let parsed = |count: usize| Cost { per_text: LOOKUP_STEPS + count as u64, per_byte: 1 };
+        let parsed = |count: usize| Cost { per_string: LOOKUP_STEPS + count as u64, per_byte: 1 };
         match self {
             Self::Text(all) => all.iter().map(cost).sum(),
             Self::TextIgnoringCase(all) => all.iter().map(|one| cost(one) + Cost::SCAN).sum(),
@@ -331,12 +331,12 @@ impl Values {
             Self::TextIgnoringCase(patterns) => {
                 patterns.iter().any(|pattern| pattern.equals_ignoring_case(given, context))
             }
-            Self::Number(order, values) => value::decimal(given)
+            Self::Number(order, values) => value::parse_decimal(given)
                 .is_some_and(|given| values.iter().any(|value| order.holds(given, *value))),
-            Self::Date(order, values) => value::instant(given)
+            Self::Date(order, values) => value::parse_instant(given)
                 .is_some_and(|given| values.iter().any(|value| order.holds(given, *value))),
             Self::Bool(values) => {
-                value::boolean(given).is_some_and(|given| values.contains(&given))
+                value::parse_bool(given).is_some_and(|given| values.contains(&given))
             }
             Self::Binary(values) => values.iter().any(|value| value == given),
             Self::Ip(networks) => given
@@ -357,7 +357,7 @@ fn parse_values<T>(
             Json::Text(text) | Json::Number(text) => text.as_str(),
             Json::Bool(true) => "true",
             Json::Bool(false) => "false",
-            _ => return at.reject(Reason::Type("a string, number or Boolean")),
+            _ => return at.reject(Reason::WrongType("a string, number or Boolean")),
         };
         read(text).map_err(|reason| at.error(reason))
     })
@@ -367,16 +367,15 @@ fn typed_parser<T>(
     what: &'static str,
     read: impl Fn(&str) -> Option<T>,
 ) -> impl Fn(&str) -> Result<T, Reason> {
-    move |text| read(text).ok_or_else(|| Reason::text(what, text))
+    move |text| read(text).ok_or_else(|| Reason::invalid_text(what, text))
 }
 
-fn boolean(json: &Json, at: &JsonPath<'_>) -> Result<bool, PolicyError> {
+fn parse_boolean(json: &Json, at: &JsonPath<'_>) -> Result<bool, PolicyError> {
     match json {
         Json::Bool(value) => Ok(*value),
-        Json::Text(text) => {
-            value::boolean(text).ok_or_else(|| at.error(Reason::text("true or false", text)))
-        }
-        _ => at.reject(Reason::Type("true or false")),
+        Json::Text(text) => value::parse_bool(text)
+            .ok_or_else(|| at.error(Reason::invalid_text("true or false", text))),
+        _ => at.reject(Reason::WrongType("true or false")),
     }
 }
 
@@ -395,16 +394,16 @@ impl Relation {
 impl ArnPattern {
     fn parse(text: &str, syntax: Syntax) -> Result<Self, Reason> {
         let whole = Pattern::parse(text, syntax)?;
-        let sections = whole.sections(6);
+        let sections = whole.split_sections(6);
         let well_formed = sections.len() == 6
-            && sections[0].is_literal("arn")
+            && sections[0].equals_literal("arn")
             && ![1, 2, 5].into_iter().any(|section: usize| sections[section].is_empty());
         if whole.is_any() {
             Ok(Self(vec![whole]))
         } else if well_formed {
             Ok(Self(sections))
         } else {
-            Err(Reason::text("an ARN", text))
+            Err(Reason::invalid_text("an ARN", text))
         }
     }
 

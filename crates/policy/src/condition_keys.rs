@@ -7,7 +7,7 @@ use crate::rules::{Language, Rules};
 /// The type of a condition key's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
-pub enum KeyType {
+pub enum ConditionValueType {
     String,
     Bool,
     Numeric,
@@ -22,14 +22,14 @@ pub struct ConditionKey {
     /// The name as documented. It is compared without regard to case.
     pub name: &'static str,
     /// The type of the key's values.
-    pub kind: KeyType,
+    pub kind: ConditionValueType,
     /// Whether a request may have several values for the key.
     pub multi_valued: bool,
 }
 
-use KeyType::{Arn, Bool, Date, IpAddress, Numeric, String};
+use ConditionValueType::{Arn, Bool, Date, IpAddress, Numeric, String};
 
-const fn single_valued(name: &'static str, kind: KeyType) -> ConditionKey {
+const fn single_valued(name: &'static str, kind: ConditionValueType) -> ConditionKey {
     ConditionKey { name, kind, multi_valued: false }
 }
 
@@ -170,7 +170,7 @@ impl ConditionKey {
 /// make a negated condition always true. An OIDC issuer used as the prefix may contain a path.
 pub(crate) fn check_name(language: Language, name: &str) -> Result<(), Reason> {
     let Language { kind, rules, .. } = language;
-    let bad = || Reason::text("a condition key", name);
+    let bad = || Reason::invalid_text("a condition key", name);
     let (service, rest) = name.split_once(':').ok_or_else(bad)?;
     let well_formed = !service.is_empty()
         && !rest.is_empty()

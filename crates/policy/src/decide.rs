@@ -8,7 +8,8 @@ use crate::condition::Condition;
 use crate::document::{Document, Effect, Statement};
 use crate::kind::Kind;
 use crate::query::{
-    Attached, By, Grant, Mismatch, Missing, Policies, Query, Source, StatementRef, Step, Verdict,
+    DecidedBy, ExplanationEntry, Grant, Mismatch, MissingPermission, NamedDocument, Policies,
+    PolicySource, Query, StatementRef, Verdict,
 };
 use crate::rules::{Rules, is_for_owner_only};
 
@@ -18,7 +19,10 @@ pub fn decide<'a>(query: &Query<'_>, policies: &Policies<'a>) -> Verdict<'a> {
 }
 
 /// Decides like [`decide`], and also returns the result of each statement and grant.
-pub fn explain<'a>(query: &Query<'_>, policies: &Policies<'a>) -> (Verdict<'a>, Vec<Step<'a>>) {
+pub fn explain<'a>(
+    query: &Query<'_>,
+    policies: &Policies<'a>,
+) -> (Verdict<'a>, Vec<ExplanationEntry<'a>>) {
     let mut steps = Vec::new();
     let verdict = evaluate(query, policies, |step| steps.push(step));
     (verdict, steps)
@@ -39,17 +43,17 @@ pub fn can_put_key_policy(query: &Query<'_>, policies: &Policies<'_>) -> bool {
 struct Matches<'a> {
     deny: Option<StatementRef<'a>>,
     /// The first allow for each level of [`PrincipalMatch`], in this field and the next two.
-    by_account: Option<By<'a>>,
-    direct: Option<By<'a>>,
-    exact: Option<By<'a>>,
+    account_allow: Option<DecidedBy<'a>>,
+    direct_allow: Option<DecidedBy<'a>>,
+    exact_allow: Option<DecidedBy<'a>>,
 }
 
 impl<'a> Matches<'a> {
-    fn record_allow(&mut self, named: PrincipalMatch, by: By<'a>) {
+    fn record_allow(&mut self, named: PrincipalMatch, by: DecidedBy<'a>) {
         let slot = match named {
-            PrincipalMatch::ByAccount => &mut self.by_account,
-            PrincipalMatch::Direct => &mut self.direct,
-            PrincipalMatch::Exact => &mut self.exact,
+            PrincipalMatch::ByAccount => &mut self.account_allow,
+            PrincipalMatch::Direct => &mut self.direct_allow,
+            PrincipalMatch::Exact => &mut self.exact_allow,
         };
         slot.get_or_insert(by);
     }
@@ -63,28 +67,33 @@ struct Evaluation<'q, 'w, W> {
 }
 
 /// Returns the permissions boundary or session policy that blocks the request, if any.
-pub(crate) fn blocking_limit(query: &Query<'_>, policies: &Policies<'_>) -> Option<Missing> {
-    let mut unwatched = |_: Step<'_>| {};
+pub(crate) fn blocking_boundary_or_session(
+    query: &Query<'_>,
+    policies: &Policies<'_>,
+) -> Option<MissingPermission> {
+    let mut unwatched = |_: ExplanationEntry<'_>| {};
     let mut run = Evaluation::new(query, &mut unwatched);
-    let boundary = run.match_policies(Source::Boundary, policies.boundary.as_slice());
-    let session = run.match_policies(Source::Session, policies.session);
-    let limits = Limits::of(policies, boundary, session);
-    let (boundary, session) = (limits.boundary, limits.session);
-    (!boundary).then_some(Missing::Boundary).or((!session).then_some(Missing::Session))
+    let boundary = run.match_policies(PolicySource::Boundary, policies.boundary.as_slice());
+    let session = run.match_policies(PolicySource::Session, policies.session);
+    let limits = BoundaryAndSession::of(policies, boundary, session);
+    let (boundary, session) = (limits.boundary_allows, limits.session_allows);
+    (!boundary)
+        .then_some(MissingPermission::Boundary)
+        .or((!session).then_some(MissingPermission::Session))
 }
 
 fn evaluate<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,
-    mut on_step: impl FnMut(Step<'a>),
+    mut on_step: impl FnMut(ExplanationEntry<'a>),
 ) -> Verdict<'a> {
     let mut run = Evaluation::new(query, &mut on_step);
-    let identity = run.match_policies(Source::Identity, policies.identity);
-    let boundary = run.match_policies(Source::Boundary, policies.boundary.as_slice());
-    let session = run.match_policies(Source::Session, policies.session);
-    let key = policies.key.map(|document| Attached { name: "", document });
-    let kind = policies.key.map(Document::kind);
-    let source = if kind == Some(Kind::Trust) { Source::Trust } else { Source::Key };
+    let identity = run.match_policies(PolicySource::Identity, policies.identity);
+    let boundary = run.match_policies(PolicySource::Boundary, policies.boundary.as_slice());
+    let session = run.match_policies(PolicySource::Session, policies.session);
+    let key = policies.resource.map(|document| NamedDocument { name: "", document });
+    let kind = policies.resource.map(Document::kind);
+    let source = if kind == Some(Kind::Trust) { PolicySource::Trust } else { PolicySource::Key };
     let key = run.match_policies(source, key.as_slice());
     let grants = run.match_grants(policies.grants);
 
@@ -97,14 +106,14 @@ fn evaluate<'a>(
         && query.rules != Rules::Version8
         && is_for_owner_only(&query.action.to_ascii_lowercase())
     {
-        return Verdict::ImplicitDeny(Missing::Account);
+        return Verdict::ImplicitDeny(MissingPermission::SameAccount);
     }
-    let limits = Limits::of(policies, boundary, session);
-    let own = if query.caller.is_root() { Some(By::Root) } else { identity.direct };
+    let limits = BoundaryAndSession::of(policies, boundary, session);
+    let own = if query.caller.is_root() { Some(DecidedBy::Root) } else { identity.direct_allow };
     let allow_paths = allow_paths(query, kind.map(|kind| (kind, key)), grants, own);
-    match first_allowed(&allow_paths, own, limits) {
-        Verdict::ImplicitDeny(Missing::Key) if kind == Some(Kind::Trust) => {
-            Verdict::ImplicitDeny(Missing::Trust)
+    match verdict_from_paths(&allow_paths, own, limits) {
+        Verdict::ImplicitDeny(MissingPermission::Key) if kind == Some(Kind::Trust) => {
+            Verdict::ImplicitDeny(MissingPermission::Trust)
         }
         verdict => verdict,
     }
@@ -112,74 +121,94 @@ fn evaluate<'a>(
 
 /// Whether the permissions boundary and the session policies each permit the request.
 #[derive(Clone, Copy)]
-struct Limits {
-    boundary: bool,
-    session: bool,
+struct BoundaryAndSession {
+    boundary_allows: bool,
+    session_allows: bool,
 }
 
-impl Limits {
+impl BoundaryAndSession {
     fn of(policies: &Policies<'_>, boundary: Matches<'_>, session: Matches<'_>) -> Self {
         Self {
-            boundary: policies.boundary.is_none() || boundary.direct.is_some(),
-            session: policies.session.is_empty() || session.direct.is_some(),
+            boundary_allows: policies.boundary.is_none() || boundary.direct_allow.is_some(),
+            session_allows: policies.session.is_empty() || session.direct_allow.is_some(),
         }
     }
 }
 
 /// One way to allow a request: a matching allow, and the other policies that must also agree.
 struct AllowPath<'a> {
-    by: Option<By<'a>>,
+    allowed_by: Option<DecidedBy<'a>>,
     needs_identity_policy: bool,
-    limited: bool,
+    needs_boundary_and_session: bool,
 }
 
 fn allow_paths<'a>(
     query: &Query<'_>,
     key: Option<(Kind, Matches<'a>)>,
     grants: Matches<'a>,
-    own: Option<By<'a>>,
+    own: Option<DecidedBy<'a>>,
 ) -> Vec<AllowPath<'a>> {
     let at_home = query.caller.account() == Some(query.owner);
     let Some((kind, key)) = key else {
         // Without a resource policy, only identity policies in the owning account can allow.
         let by = own.filter(|_| at_home);
-        return vec![AllowPath { by, needs_identity_policy: false, limited: true }];
+        return vec![AllowPath {
+            allowed_by: by,
+            needs_identity_policy: false,
+            needs_boundary_and_session: true,
+        }];
     };
     // A caller without an account has no identity policies that could allow anything.
     let of_no_account =
-        query.caller.is_service() || (kind == Kind::Trust && query.caller.is_provider());
+        query.caller.is_service() || (kind == Kind::Trust && query.caller.is_federated_provider());
     let foreign = !at_home && !of_no_account;
     vec![
-        AllowPath { by: key.exact, needs_identity_policy: foreign, limited: foreign },
-        AllowPath { by: key.direct, needs_identity_policy: foreign, limited: true },
-        AllowPath { by: key.by_account, needs_identity_policy: true, limited: true },
         AllowPath {
-            by: grants.exact.or(grants.direct),
-            needs_identity_policy: false,
-            limited: true,
+            allowed_by: key.exact_allow,
+            needs_identity_policy: foreign,
+            needs_boundary_and_session: foreign,
         },
-        AllowPath { by: grants.by_account, needs_identity_policy: true, limited: true },
+        AllowPath {
+            allowed_by: key.direct_allow,
+            needs_identity_policy: foreign,
+            needs_boundary_and_session: true,
+        },
+        AllowPath {
+            allowed_by: key.account_allow,
+            needs_identity_policy: true,
+            needs_boundary_and_session: true,
+        },
+        AllowPath {
+            allowed_by: grants.exact_allow.or(grants.direct_allow),
+            needs_identity_policy: false,
+            needs_boundary_and_session: true,
+        },
+        AllowPath {
+            allowed_by: grants.account_allow,
+            needs_identity_policy: true,
+            needs_boundary_and_session: true,
+        },
     ]
 }
 
 /// Returns the verdict of the first path that allows the request, or else what the last one lacked.
-fn first_allowed<'a>(
+fn verdict_from_paths<'a>(
     allow_paths: &[AllowPath<'a>],
-    own: Option<By<'a>>,
-    limits: Limits,
+    own: Option<DecidedBy<'a>>,
+    limits: BoundaryAndSession,
 ) -> Verdict<'a> {
-    let mut missing = Missing::Key;
-    if let [AllowPath { needs_identity_policy: false, by: None, .. }] = allow_paths {
-        missing = Missing::Identity;
+    let mut missing = MissingPermission::Key;
+    if let [AllowPath { needs_identity_policy: false, allowed_by: None, .. }] = allow_paths {
+        missing = MissingPermission::Identity;
     }
     for path in allow_paths {
-        let Some(by) = path.by else { continue };
+        let Some(by) = path.allowed_by else { continue };
         if path.needs_identity_policy && own.is_none() {
-            missing = Missing::Identity;
-        } else if path.limited && !limits.boundary {
-            missing = Missing::Boundary;
-        } else if path.limited && !limits.session {
-            missing = Missing::Session;
+            missing = MissingPermission::Identity;
+        } else if path.needs_boundary_and_session && !limits.boundary_allows {
+            missing = MissingPermission::Boundary;
+        } else if path.needs_boundary_and_session && !limits.session_allows {
+            missing = MissingPermission::Session;
         } else {
             return Verdict::Allow { by, also_by: own.filter(|_| path.needs_identity_policy) };
         }
@@ -195,19 +224,23 @@ impl<'q, 'w, W> Evaluation<'q, 'w, W> {
 }
 
 impl<W> Evaluation<'_, '_, W> {
-    fn match_policies<'a>(&mut self, source: Source, documents: &[Attached<'a>]) -> Matches<'a>
+    fn match_policies<'a>(
+        &mut self,
+        source: PolicySource,
+        documents: &[NamedDocument<'a>],
+    ) -> Matches<'a>
     where
-        W: FnMut(Step<'a>),
+        W: FnMut(ExplanationEntry<'a>),
     {
         let mut found = Matches::default();
-        for Attached { name, document } in documents {
+        for NamedDocument { name, document } in documents {
             for (index, statement) in document.statements.iter().enumerate() {
                 let sid = statement.sid.as_deref();
-                let place = StatementRef { source, document: name, index, sid };
-                let by = By::Statement(place);
+                let place = StatementRef { source, policy_name: name, index, sid };
+                let by = DecidedBy::Statement(place);
                 let applies = self.applies(statement);
                 let (effect, miss) = (statement.effect, applies.err());
-                (self.on_step)(Step { by, effect, miss });
+                (self.on_step)(ExplanationEntry { by, effect, mismatch: miss });
                 match (applies, effect) {
                     (Ok(_), Effect::Deny) => {
                         found.deny.get_or_insert(place);
@@ -222,13 +255,13 @@ impl<W> Evaluation<'_, '_, W> {
 
     fn match_grants<'a>(&mut self, grants: &[Grant<'a>]) -> Matches<'a>
     where
-        W: FnMut(Step<'a>),
+        W: FnMut(ExplanationEntry<'a>),
     {
         let mut found = Matches::default();
         for grant in grants {
-            let by = By::Grant(grant.id);
+            let by = DecidedBy::Grant(grant.id);
             let covers = grant.covers(self.query);
-            (self.on_step)(Step { by, effect: Effect::Allow, miss: covers.err() });
+            (self.on_step)(ExplanationEntry { by, effect: Effect::Allow, mismatch: covers.err() });
             if let Ok(named) = covers {
                 found.record_allow(named, by);
             }

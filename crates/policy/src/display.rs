@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::query::{By, Mismatch, Missing, Source, StatementRef, Verdict};
+use crate::query::{DecidedBy, Mismatch, MissingPermission, PolicySource, StatementRef, Verdict};
 
-impl fmt::Display for Source {
+impl fmt::Display for PolicySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Key => "key policy",
@@ -20,15 +20,15 @@ impl fmt::Display for Source {
 impl fmt::Display for StatementRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.source.fmt(f)?;
-        if !self.document.is_empty() {
-            write!(f, " {}", self.document)?;
+        if !self.policy_name.is_empty() {
+            write!(f, " {}", self.policy_name)?;
         }
         write!(f, ", statement {}", self.index + 1)?;
         self.sid.map_or(Ok(()), |sid| write!(f, " ({sid})"))
     }
 }
 
-impl fmt::Display for By<'_> {
+impl fmt::Display for DecidedBy<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Statement(statement) => statement.fmt(f),
@@ -38,16 +38,16 @@ impl fmt::Display for By<'_> {
     }
 }
 
-impl fmt::Display for Missing {
+impl fmt::Display for MissingPermission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Account => "another account cannot be allowed it",
+            Self::SameAccount => "another account cannot be allowed it",
             Self::Key => "neither the key policy nor a grant allows it",
             Self::Trust => "the trust policy does not allow it",
             Self::Identity => "no identity-based policy allows it",
             Self::Boundary => "the permissions boundary does not allow it",
             Self::Session => "no session policy allows it",
-            Self::Steps => "comparing the request with the policies takes too many steps",
+            Self::StepBudget => "comparing the request with the policies takes too many steps",
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::caller::{NamedPrincipal, Principals};
 use crate::condition::Condition;
-use crate::elements::{Patterns, action, choose_element, resource};
+use crate::elements::{Patterns, choose_element, parse_action, parse_resource};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::kind::Kind;
@@ -60,7 +60,7 @@ impl Document {
     }
 
     /// Whether a text is a valid policy that members of a version 8 cluster would reject.
-    pub fn is_unknown_to_version8(kind: Kind, text: &str) -> bool {
+    pub fn is_rejected_by_version8(kind: Kind, text: &str) -> bool {
         let Ok(document) = Self::parse(kind, text) else { return false };
         Self::parse_with_rules(Rules::Version8, kind, text).is_err()
             || document.principals().any(NamedPrincipal::is_federated_user)
@@ -71,19 +71,19 @@ impl Document {
     /// # Errors
     /// The same as for [`Document::parse`].
     pub fn parse_with_rules(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
-        check_text(kind, text).map_err(|reason| JsonPath::Top.error(reason))?;
+        check_size_and_characters(kind, text).map_err(|reason| JsonPath::Top.error(reason))?;
         let json = Json::parse(text)?;
         let top = JsonPath::Top;
         let (mut version, mut statements) = (None, None);
-        for (name, value) in json.object(&top)? {
+        for (name, value) in json.as_object(&top)? {
             let at = top.field(name);
             match name.as_str() {
-                "Version" => version = Some(value.text(&at)?),
+                "Version" => version = Some(value.as_text(&at)?),
                 "Id" => {
-                    value.text(&at)?;
+                    value.as_text(&at)?;
                 }
                 "Statement" => statements = Some(value),
-                _ => return at.reject(Reason::Unknown),
+                _ => return at.reject(Reason::UnknownElement),
             }
         }
         let variables = match version {
@@ -91,13 +91,13 @@ impl Document {
             // The older language version, which is the default, has no variables.
             Some("2008-10-17") | None => false,
             Some(other) => {
-                let reason = Reason::text("a version of the policy language", other);
+                let reason = Reason::invalid_text("a version of the policy language", other);
                 return top.field("Version").reject(reason);
             }
         };
         let at = top.field("Statement");
-        let statements = statements.ok_or_else(|| at.error(Reason::Missing))?;
-        let language = Language { rules, kind, variables };
+        let statements = statements.ok_or_else(|| at.error(Reason::MissingElement))?;
+        let language = Language { rules, kind, supports_variables: variables };
         let read = |json: &Json, at: &JsonPath<'_>| Statement::parse(language, json, at);
         let document = Self { kind, statements: statements.one_or_many(&at, read)? };
         document.check_sids(&at)?;
@@ -112,7 +112,7 @@ impl Document {
         let mut seen = std::collections::HashSet::new();
         for (index, statement) in self.statements.iter().enumerate() {
             if statement.sid.as_ref().is_some_and(|sid| !seen.insert(sid)) {
-                return at.item(index).field("Sid").reject(Reason::Duplicate);
+                return at.item(index).field("Sid").reject(Reason::DuplicateElement);
             }
         }
         Ok(())
@@ -146,15 +146,15 @@ impl Document {
     pub fn principals(&self) -> impl Iterator<Item = &NamedPrincipal> {
         let principals =
             self.statements.iter().filter_map(|statement| statement.principals.as_ref());
-        principals.flat_map(|principals| &principals.named)
+        principals.flat_map(|principals| &principals.listed)
     }
 
     /// Replaces each principal ARN that `id_of` resolves with its unique id. A principal that is
     /// created later with the same name then does not match.
     #[must_use]
-    pub fn bound(mut self, id_of: impl Fn(&str) -> Option<String>) -> Self {
+    pub fn bind_to_unique_ids(mut self, id_of: impl Fn(&str) -> Option<String>) -> Self {
         let principals = self.statements.iter_mut().filter_map(|s| s.principals.as_mut());
-        for named in principals.flat_map(|principals| &mut principals.named) {
+        for named in principals.flat_map(|principals| &mut principals.listed) {
             if let NamedPrincipal::Arn(arn) = named
                 && let Some(id) = id_of(arn)
             {
@@ -183,7 +183,7 @@ impl Document {
     }
 }
 
-fn check_text(kind: Kind, text: &str) -> Result<(), Reason> {
+fn check_size_and_characters(kind: Kind, text: &str) -> Result<(), Reason> {
     let counted = || text.bytes().filter(|b| !b.is_ascii_whitespace()).count();
     let (size, limit) = match kind {
         Kind::Key => (text.len(), MAX_KEY_POLICY_BYTES),
@@ -194,7 +194,7 @@ fn check_text(kind: Kind, text: &str) -> Result<(), Reason> {
         return Err(Reason::TooLarge(limit));
     }
     let allowed = |c: char| matches!(c, '\t' | '\n' | '\r' | '\u{20}'..='\u{ff}');
-    text.chars().find(|c| !allowed(*c)).map_or(Ok(()), |c| Err(Reason::Character(c)))
+    text.chars().find(|c| !allowed(*c)).map_or(Ok(()), |c| Err(Reason::ForbiddenCharacter(c)))
 }
 
 /// The unparsed elements of a statement.
@@ -211,7 +211,7 @@ struct Elements<'a> {
 impl<'a> Elements<'a> {
     fn parse(json: &'a Json, at: &JsonPath<'_>) -> Result<Self, PolicyError> {
         let mut elements = Self::default();
-        for (name, value) in json.object(at)? {
+        for (name, value) in json.as_object(at)? {
             let element = match name.as_str() {
                 "Sid" => &mut elements.sid,
                 "Effect" => &mut elements.effect,
@@ -222,7 +222,7 @@ impl<'a> Elements<'a> {
                 "Resource" => &mut elements.resource[0],
                 "NotResource" => &mut elements.resource[1],
                 "Condition" => &mut elements.condition,
-                _ => return at.field(name).reject(Reason::Unknown),
+                _ => return at.field(name).reject(Reason::UnknownElement),
             };
             *element = Some(value);
         }
@@ -232,13 +232,13 @@ impl<'a> Elements<'a> {
 
 impl Statement {
     fn parse(language: Language, json: &Json, at: &JsonPath<'_>) -> Result<Self, PolicyError> {
-        let Language { rules, kind, variables } = language;
+        let Language { rules, kind, supports_variables: variables } = language;
         let elements = Elements::parse(json, at)?;
         let effect = at.field("Effect");
-        let effect = match elements.effect.ok_or_else(|| effect.error(Reason::Missing))? {
+        let effect = match elements.effect.ok_or_else(|| effect.error(Reason::MissingElement))? {
             Json::Text(text) if text == "Allow" => Effect::Allow,
             Json::Text(text) if text == "Deny" => Effect::Deny,
-            _ => return effect.reject(Reason::Type("Allow or Deny")),
+            _ => return effect.reject(Reason::WrongType("Allow or Deny")),
         };
         let principals = parse_principals(kind, effect, elements.principal, at)?;
         let needed = kind != Kind::Key;
@@ -249,14 +249,14 @@ impl Statement {
         };
         let (actions, resources) = if kind == Kind::Trust {
             trust::check_elements(actions, elements.resource, at)?;
-            let read = |text: &str| trust::action(text, rules);
+            let read = |text: &str| trust::parse_action(text, rules);
             (Patterns::parse(actions, at, read)?, Some(Patterns::any()))
         } else {
             let needed = kind == Kind::Identity;
             let resources =
                 choose_element(elements.resource, at, ["Resource", "NotResource"], needed)?;
-            let resources = Patterns::parse(resources, at, |text| resource(text, variables))?;
-            (Patterns::parse(actions, at, action)?, resources)
+            let resources = Patterns::parse(resources, at, |text| parse_resource(text, variables))?;
+            (Patterns::parse(actions, at, parse_action)?, resources)
         };
         let sid = parse_sid(kind, elements.sid, at)?;
         Ok(Self { sid, effect, principals, actions, resources, conditions })
@@ -270,9 +270,9 @@ fn parse_sid(
 ) -> Result<Option<String>, PolicyError> {
     let at = at.field("Sid");
     let Some(json) = json else { return Ok(None) };
-    let text = json.text(&at)?;
+    let text = json.as_text(&at)?;
     if kind != Kind::Key && !text.bytes().all(|b| b.is_ascii_alphanumeric()) {
-        return at.reject(Reason::text("a statement id of letters and digits", text));
+        return at.reject(Reason::invalid_text("a statement id of letters and digits", text));
     }
     // An empty `Sid` counts as none.
     Ok((!text.is_empty()).then(|| text.to_owned()))
@@ -288,10 +288,10 @@ fn parse_principals(
     let Some((json, name, negated)) = chosen else { return Ok(None) };
     let at = at.field(name);
     if kind == Kind::Identity {
-        return at.reject(Reason::Forbidden("an identity policy names no principals"));
+        return at.reject(Reason::ForbiddenElement("an identity policy names no principals"));
     }
     if negated && effect == Effect::Allow {
-        return at.reject(Reason::Forbidden("NotPrincipal is for Deny only"));
+        return at.reject(Reason::ForbiddenElement("NotPrincipal is for Deny only"));
     }
     Principals::parse(json, &at, negated).map(Some)
 }

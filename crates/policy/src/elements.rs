@@ -23,10 +23,12 @@ pub(crate) fn choose_element<'a>(
     needed: bool,
 ) -> Result<ChosenElement<'a>, PolicyError> {
     match pair {
-        [Some(_), Some(_)] => at.field(negated).reject(Reason::Forbidden("its opposite is given")),
+        [Some(_), Some(_)] => {
+            at.field(negated).reject(Reason::ForbiddenElement("its opposite is given"))
+        }
         [Some(json), None] => Ok(Some((json, plain, false))),
         [None, Some(json)] => Ok(Some((json, negated, true))),
-        [None, None] if needed => at.field(plain).reject(Reason::Missing),
+        [None, None] if needed => at.field(plain).reject(Reason::MissingElement),
         [None, None] => Ok(None),
     }
 }
@@ -44,7 +46,7 @@ impl Patterns {
     ) -> Result<Option<Self>, PolicyError> {
         let Some((json, name, negated)) = chosen else { return Ok(None) };
         let patterns = json.one_or_many(&at.field(name), |json, at| {
-            read(json.text(at)?).map_err(|reason| at.error(reason))
+            read(json.as_text(at)?).map_err(|reason| at.error(reason))
         })?;
         Ok(Some(Self { negated, patterns }))
     }
@@ -58,13 +60,13 @@ impl Patterns {
         }
         let strict = rules == Rules::Version8;
         patterns.all(|pattern| {
-            !pattern.matches(text, context) && (!strict || pattern.resolvable(context))
+            !pattern.matches(text, context) && (!strict || pattern.all_variables_resolve(context))
         })
     }
 }
 
 /// Parses `*` or `service:Name`, with wildcards in the name. Actions are compared in lower case.
-pub(crate) fn action(text: &str) -> Result<Pattern, Reason> {
+pub(crate) fn parse_action(text: &str) -> Result<Pattern, Reason> {
     let well_formed = text == "*"
         || text.split_once(':').is_some_and(|(service, name)| {
             let named = |b: u8| b.is_ascii_alphanumeric() || b == b'*' || b == b'?';
@@ -74,30 +76,30 @@ pub(crate) fn action(text: &str) -> Result<Pattern, Reason> {
                 && name.bytes().all(named)
         });
     if !well_formed {
-        return Err(Reason::text("an action", text));
+        return Err(Reason::invalid_text("an action", text));
     }
     Pattern::parse(&text.to_ascii_lowercase(), Syntax { wildcards: true, variables: false })
 }
 
 /// Whether the `Action` pattern `text` matches the action `known`.
 pub fn matches_action(text: &str, known: &str) -> bool {
-    let pattern = action(text);
+    let pattern = parse_action(text);
     pattern.is_ok_and(|pattern| pattern.matches(&known.to_ascii_lowercase(), &Context::new()))
 }
 
 /// Parses `*` or an ARN. Sections that are omitted at the end of the ARN match anything.
-pub(crate) fn resource(text: &str, variables: bool) -> Result<Pattern, Reason> {
+pub(crate) fn parse_resource(text: &str, variables: bool) -> Result<Pattern, Reason> {
     let pattern = Pattern::parse(text, Syntax { wildcards: true, variables })?;
     if pattern.is_any() {
         return Ok(pattern);
     }
-    let sections = pattern.sections(6);
+    let sections = pattern.split_sections(6);
     let named = |index: usize| sections.get(index).is_some_and(|section| !section.is_empty());
-    let well_formed = sections[0].is_literal("arn")
+    let well_formed = sections[0].equals_literal("arn")
         && [1, 2].into_iter().all(named)
         && (sections.len() < 6 || named(5));
     if !well_formed {
-        return Err(Reason::text("a resource ARN or *", text));
+        return Err(Reason::invalid_text("a resource ARN or *", text));
     }
     Ok(pattern.pad_sections(6 - sections.len()))
 }

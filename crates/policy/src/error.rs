@@ -4,10 +4,10 @@ use std::fmt;
 
 /// An invalid policy. The position is written as in `Statement[2].Condition.StringLike`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{at}: {reason}")]
+#[error("{position}: {reason}")]
 pub struct PolicyError {
     /// The position; `policy` for the whole document.
-    pub at: String,
+    pub position: String,
     /// The reason why the policy is invalid.
     pub reason: Reason,
 }
@@ -22,33 +22,33 @@ pub enum Reason {
     TooLarge(usize),
     /// A character that policies must not contain.
     #[error("the character {0:?} is not allowed in a policy")]
-    Character(char),
+    ForbiddenCharacter(char),
     /// The text is not valid JSON.
     #[error("not valid JSON: {0}")]
-    Json(String),
+    InvalidJson(String),
     /// An element occurs twice in one object.
     #[error("the element is given twice")]
-    Duplicate,
+    DuplicateElement,
     /// The policy language has no such element.
     #[error("no such element")]
-    Unknown,
+    UnknownElement,
     /// A required element is missing.
     #[error("the element is missing")]
-    Missing,
+    MissingElement,
     /// An element that is not allowed in this kind of policy, or together with another one.
     #[error("not allowed here: {0}")]
-    Forbidden(&'static str),
+    ForbiddenElement(&'static str),
     /// A value of the wrong JSON type.
     #[error("must be {0}")]
-    Type(&'static str),
+    WrongType(&'static str),
     /// An empty list.
     #[error("the list is empty")]
-    Empty,
+    EmptyList,
     /// A string with an invalid value.
-    #[error("{text:?} is not {what}")]
-    Text {
+    #[error("{text:?} is not {expected}")]
+    InvalidText {
         /// A description of the expected value.
-        what: &'static str,
+        expected: &'static str,
         /// The start of the text.
         text: String,
     },
@@ -58,9 +58,9 @@ pub enum Reason {
 }
 
 impl Reason {
-    pub(crate) fn text(what: &'static str, text: &str) -> Self {
+    pub(crate) fn invalid_text(what: &'static str, text: &str) -> Self {
         // Keep enough of the text to recognise it, but bound the size of the error.
-        Self::Text { what, text: text.chars().take(128).collect() }
+        Self::InvalidText { expected: what, text: text.chars().take(128).collect() }
     }
 }
 
@@ -82,7 +82,7 @@ impl<'a> JsonPath<'a> {
     }
 
     pub(crate) fn error(&self, reason: Reason) -> PolicyError {
-        PolicyError { at: self.to_string(), reason }
+        PolicyError { position: self.to_string(), reason }
     }
 
     pub(crate) fn reject<T>(&self, reason: Reason) -> Result<T, PolicyError> {

@@ -2,7 +2,7 @@
 
 use crate::caller::PrincipalMatch;
 use crate::document::Effect;
-use crate::query::{By, Grant, Mismatch, Query, Step};
+use crate::query::{DecidedBy, ExplanationEntry, Grant, Mismatch, Query};
 
 /// Operations that have no encryption context of their own.
 const CONTEXT_FREE_OPERATIONS: [&str; 2] = ["DescribeKey", "RetireGrant"];
@@ -26,9 +26,9 @@ impl<'a> Grant<'a> {
     }
 
     /// Returns the explanation step that says whether this grant covers a request.
-    pub fn step(&self, query: &Query<'_>) -> Step<'a> {
+    pub fn explanation_step(&self, query: &Query<'_>) -> ExplanationEntry<'a> {
         let miss = self.covers(query).err();
-        Step { by: By::Grant(self.id), effect: Effect::Allow, miss }
+        ExplanationEntry { by: DecidedBy::Grant(self.id), effect: Effect::Allow, mismatch: miss }
     }
 
     /// Whether another grant on the same key allows no more than this one: no other operations, and
@@ -52,14 +52,17 @@ impl<'a> Grant<'a> {
     fn context_matches(&self, given: &[(&str, &str)]) -> bool {
         // Check both directions and the length: grants ignore case, so two keys may match one pair.
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
-            contains(given, wanted) && contains(wanted, given) && given.len() == wanted.len()
+            contains_all_pairs(given, wanted)
+                && contains_all_pairs(wanted, given)
+                && given.len() == wanted.len()
         });
-        let subset = self.encryption_context_subset.is_none_or(|wanted| contains(given, wanted));
+        let subset =
+            self.encryption_context_subset.is_none_or(|wanted| contains_all_pairs(given, wanted));
         equals && subset
     }
 }
 
-fn contains(all: &[(&str, &str)], some: &[(&str, &str)]) -> bool {
+fn contains_all_pairs(all: &[(&str, &str)], some: &[(&str, &str)]) -> bool {
     some.iter().all(|(key, value)| {
         all.iter().any(|(k, v)| v == value && (k == key || k.to_lowercase() == key.to_lowercase()))
     })

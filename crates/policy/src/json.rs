@@ -21,25 +21,25 @@ pub(crate) enum Json {
 impl Json {
     pub(crate) fn parse(text: &str) -> Result<Self, PolicyError> {
         serde_json::from_str(text)
-            .map_err(|error| JsonPath::Top.error(Reason::Json(error.to_string())))
+            .map_err(|error| JsonPath::Top.error(Reason::InvalidJson(error.to_string())))
     }
 
-    pub(crate) fn text(&self, at: &JsonPath<'_>) -> Result<&str, PolicyError> {
+    pub(crate) fn as_text(&self, at: &JsonPath<'_>) -> Result<&str, PolicyError> {
         match self {
             Self::Text(text) => Ok(text),
-            _ => at.reject(Reason::Type("a string")),
+            _ => at.reject(Reason::WrongType("a string")),
         }
     }
 
     /// Returns an object's elements, and rejects duplicates.
-    pub(crate) fn object(&self, at: &JsonPath<'_>) -> Result<&[(String, Self)], PolicyError> {
+    pub(crate) fn as_object(&self, at: &JsonPath<'_>) -> Result<&[(String, Self)], PolicyError> {
         let Self::Object(fields) = self else {
-            return at.reject(Reason::Type("an object"));
+            return at.reject(Reason::WrongType("an object"));
         };
         let mut names: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).collect();
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => at.field(pair[0]).reject(Reason::Duplicate),
+            Some(pair) => at.field(pair[0]).reject(Reason::DuplicateElement),
             None => Ok(fields),
         }
     }
@@ -51,7 +51,7 @@ impl Json {
         read: impl Fn(&Self, &JsonPath<'_>) -> Result<T, PolicyError>,
     ) -> Result<Vec<T>, PolicyError> {
         match self {
-            Self::List(items) if items.is_empty() => at.reject(Reason::Empty),
+            Self::List(items) if items.is_empty() => at.reject(Reason::EmptyList),
             Self::List(items) => {
                 let read = |(index, item)| read(item, &at.item(index));
                 items.iter().enumerate().map(read).collect()

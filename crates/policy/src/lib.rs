@@ -12,6 +12,7 @@ mod condition_keys;
 mod context;
 mod cost;
 mod decide;
+mod decision_cost;
 mod display;
 mod document;
 mod elements;
@@ -25,14 +26,14 @@ mod query;
 mod rename;
 mod retire;
 mod rules;
-mod steps;
 mod trust;
 mod value;
 
 pub use caller::{Caller, NamedPrincipal};
-pub use condition_keys::{ConditionKey, KeyType, condition_key};
+pub use condition_keys::{ConditionKey, ConditionValueType, condition_key};
 pub use context::Context;
 pub use decide::{can_put_key_policy, decide, explain};
+pub use decision_cost::{MAX_DECISION_STEPS, decision_steps};
 pub use document::{
     Document, Effect, MAX_IDENTITY_POLICY_BYTES, MAX_KEY_POLICY_BYTES, MAX_TRUST_POLICY_BYTES,
 };
@@ -40,12 +41,12 @@ pub use elements::matches_action;
 pub use error::{PolicyError, Reason};
 pub use kind::Kind;
 pub use query::{
-    Attached, By, Grant, Mismatch, Missing, Policies, Query, Source, StatementRef, Step, Verdict,
+    DecidedBy, ExplanationEntry, Grant, Mismatch, MissingPermission, NamedDocument, Policies,
+    PolicySource, Query, StatementRef, Verdict,
 };
 pub use rename::rename_principals;
 pub use retire::may_retire;
 pub use rules::Rules;
-pub use steps::{MAX_DECISION_STEPS, decision_steps};
 
 use keystead_types::{AccountId, PARTITION};
 

@@ -53,7 +53,7 @@ impl Pattern {
             self.push_text(inside);
             return Ok(());
         }
-        let bad = || Reason::text("a policy variable", inside);
+        let bad = || Reason::invalid_text("a policy variable", inside);
         let (key, default) = match inside.split_once(',') {
             None => (inside.trim(), None),
             Some((key, default)) => {
@@ -87,7 +87,7 @@ impl Pattern {
     }
 
     /// Whether all variables in the pattern have a value.
-    pub(crate) fn resolvable(&self, context: &Context) -> bool {
+    pub(crate) fn all_variables_resolve(&self, context: &Context) -> bool {
         self.0.iter().all(|atom| match atom {
             Atom::Variable(key, default) => default.is_some() || context.variable(key).is_some(),
             _ => true,
@@ -96,7 +96,7 @@ impl Pattern {
 
     /// Whether the pattern matches the whole text. A variable without a value matches nothing.
     pub(crate) fn matches(&self, text: &str, context: &Context) -> bool {
-        self.resolvable(context) && matches(&self.0, text, context)
+        self.all_variables_resolve(context) && matches(&self.0, text, context)
     }
 
     /// Whether the pattern has no wildcards and equals `text`, ignoring case. Variables are not
@@ -112,12 +112,12 @@ impl Pattern {
 
     /// Returns the cost of [`Self::matches`]. The atoms between two `*` may be tried at every byte.
     pub(crate) fn cost(&self, context: &Context) -> Cost {
-        let steps = |run: &[Atom]| run.iter().map(|atom| atom.steps(context)).sum::<u64>();
+        let steps = |run: &[Atom]| run.iter().map(|atom| atom.cost_in_steps(context)).sum::<u64>();
         let mut searched = self.0.split(|atom| *atom == Atom::AnyString);
         searched.next();
         searched.next_back();
         let per_byte = searched.map(|run| if run.len() > 1 { steps(run) } else { 1 }).max();
-        Cost { per_text: 1 + steps(&self.0), per_byte: per_byte.unwrap_or(0) }
+        Cost { per_string: 1 + steps(&self.0), per_byte: per_byte.unwrap_or(0) }
     }
 
     /// Returns the keys of the pattern's variables, in lower case.
@@ -133,7 +133,7 @@ impl Pattern {
     }
 
     /// Splits the pattern at its first colons into at most `count` sections.
-    pub(crate) fn sections(&self, count: usize) -> Vec<Self> {
+    pub(crate) fn split_sections(&self, count: usize) -> Vec<Self> {
         let mut done = Vec::new();
         let mut current = Self::default();
         for atom in &self.0 {
@@ -169,7 +169,7 @@ impl Pattern {
         self
     }
 
-    pub(crate) fn is_literal(&self, text: &str) -> bool {
+    pub(crate) fn equals_literal(&self, text: &str) -> bool {
         matches!(self.0.as_slice(), [Atom::Text(only)] if only == text)
     }
 
@@ -189,12 +189,12 @@ fn split_variable(text: &str) -> Result<(&str, &str), Reason> {
             _ => {}
         }
     }
-    Err(Reason::text("a policy variable", text))
+    Err(Reason::invalid_text("a policy variable", text))
 }
 
 impl Atom {
     /// Returns the cost of matching this atom once. One step compares eight bytes.
-    fn steps(&self, context: &Context) -> u64 {
+    fn cost_in_steps(&self, context: &Context) -> u64 {
         let lookup = match self {
             Self::Variable(key, _) => LOOKUP_STEPS + key.len() as u64,
             _ => 1,
@@ -282,12 +282,12 @@ fn skip_past_run<'t>(
 mod tests {
     use super::*;
 
-    const ALL: Syntax = Syntax { wildcards: true, variables: true };
+    const FULL_SYNTAX: Syntax = Syntax { wildcards: true, variables: true };
 
-    fn check(pattern: &str, text: &str) -> bool {
+    fn pattern_matches(pattern: &str, text: &str) -> bool {
         let mut context = Context::new();
         context.add("aws:username", "a*b");
-        Pattern::parse(pattern, ALL).unwrap().matches(text, &context)
+        Pattern::parse(pattern, FULL_SYNTAX).unwrap().matches(text, &context)
     }
 
     #[test]
@@ -313,19 +313,22 @@ mod tests {
             ("${aws:nobody, 'x}y'}*", "x}y!", true),
             ("${aws:nobody}", "", false),
         ] {
-            assert_eq!(check(pattern, text), expected, "{pattern} on {text}");
+            assert_eq!(pattern_matches(pattern, text), expected, "{pattern} on {text}");
         }
         for bad in ["${", "${aws:username", "${username}", "${aws:a, b}", "${}", "${aws:${x}}"] {
-            assert!(Pattern::parse(bad, ALL).is_err(), "{bad}");
+            assert!(Pattern::parse(bad, FULL_SYNTAX).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn colons_in_variables_do_not_split_arn_sections() {
-        let pattern = Pattern::parse("arn:aws:iam::*:user/${aws:username}:x:y", ALL).unwrap();
-        let sections = pattern.sections(6);
+        let pattern =
+            Pattern::parse("arn:aws:iam::*:user/${aws:username}:x:y", FULL_SYNTAX).unwrap();
+        let sections = pattern.split_sections(6);
         assert_eq!(sections.len(), 6);
-        assert!(sections[0].is_literal("arn") && sections[3].is_empty() && sections[4].is_any());
+        assert!(
+            sections[0].equals_literal("arn") && sections[3].is_empty() && sections[4].is_any()
+        );
         let mut context = Context::new();
         context.add("aws:username", "b:c");
         assert!(sections[5].matches("user/b:c:x:y", &context));

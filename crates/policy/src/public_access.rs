@@ -4,7 +4,7 @@ use crate::caller::Caller;
 use crate::condition::Condition;
 use crate::context::Context;
 use crate::document::{Document, Effect, Statement};
-use crate::query::{Source, StatementRef};
+use crate::query::{PolicySource, StatementRef};
 use crate::rules::Rules;
 
 /// Condition keys that identify the caller or its origin, and whose values a caller cannot choose.
@@ -51,7 +51,7 @@ impl Document {
         });
         open.map(|(index, statement)| {
             let sid = statement.sid.as_deref();
-            StatementRef { source: Source::Key, document: "", index, sid }
+            StatementRef { source: PolicySource::Key, policy_name: "", index, sid }
         })
         .collect()
     }
@@ -88,7 +88,7 @@ mod tests {
     const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/k";
 
     /// Whether a statement with this principal and these conditions allows public access.
-    fn is_open(principal: &str, conditions: &str) -> bool {
+    fn is_public(principal: &str, conditions: &str) -> bool {
         let text = format!(
             r#"{{"Version": "2012-10-17", "Statement": [
                 {{"Effect": "Deny", "Principal": "*", "Action": "kms:Sign", "Resource": "*"}},
@@ -110,10 +110,10 @@ mod tests {
 
     #[test]
     fn only_the_wildcard_principal_is_public() {
-        assert!(is_open(r#""*""#, ""));
-        assert!(is_open(r#"{"AWS": ["111122223333", "*"]}"#, ""));
-        assert!(!is_open(r#"{"AWS": "111122223333"}"#, ""));
-        assert!(!is_open(r#"{"Service": "logs.amazonaws.com"}"#, ""));
+        assert!(is_public(r#""*""#, ""));
+        assert!(is_public(r#"{"AWS": ["111122223333", "*"]}"#, ""));
+        assert!(!is_public(r#"{"AWS": "111122223333"}"#, ""));
+        assert!(!is_public(r#"{"Service": "logs.amazonaws.com"}"#, ""));
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
             (r#""StringEquals": {"kms:EncryptionContext:dept": "finance"}"#, false),
             (r#""StringEquals": {"aws:PrincipalTag/team": "x"}"#, false),
         ] {
-            assert_eq!(is_open(r#""*""#, condition), !narrows, "{condition}");
+            assert_eq!(is_public(r#""*""#, condition), !narrows, "{condition}");
         }
     }
 }

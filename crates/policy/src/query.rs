@@ -28,7 +28,7 @@ pub struct Query<'a> {
 
 /// A policy with the name that explanations show for it.
 #[derive(Debug, Clone, Copy)]
-pub struct Attached<'a> {
+pub struct NamedDocument<'a> {
     /// The display name, such as the policy's ARN or name.
     pub name: &'a str,
     /// The policy.
@@ -40,20 +40,20 @@ pub struct Attached<'a> {
 pub struct Policies<'a> {
     /// The resource's policy: a key policy, or a role's trust policy. `None` if the resource has no
     /// policy or does not exist.
-    pub key: Option<&'a Document>,
+    pub resource: Option<&'a Document>,
     /// The caller's identity policies: inline, attached, and those of its groups.
-    pub identity: &'a [Attached<'a>],
+    pub identity: &'a [NamedDocument<'a>],
     /// The caller's permissions boundary.
-    pub boundary: Option<Attached<'a>>,
+    pub boundary: Option<NamedDocument<'a>>,
     /// The caller's session policies. An allow in any of them suffices.
-    pub session: &'a [Attached<'a>],
+    pub session: &'a [NamedDocument<'a>],
     /// The key's grants, or at least those that may apply.
     pub grants: &'a [Grant<'a>],
 }
 
 /// The role that a policy has in a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub enum PolicySource {
     /// The key's policy.
     Key,
     /// The role's trust policy.
@@ -70,9 +70,9 @@ pub enum Source {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StatementRef<'a> {
     /// The kind of policy that contains the statement.
-    pub source: Source,
+    pub source: PolicySource,
     /// The name of the policy; empty for a key policy or trust policy.
-    pub document: &'a str,
+    pub policy_name: &'a str,
     /// The zero-based position of the statement.
     pub index: usize,
     /// The statement's `Sid`.
@@ -81,7 +81,7 @@ pub struct StatementRef<'a> {
 
 /// The statement, grant or identity that allows or denies a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum By<'a> {
+pub enum DecidedBy<'a> {
     /// A statement of a policy.
     Statement(StatementRef<'a>),
     /// A grant, by id.
@@ -96,21 +96,21 @@ pub enum Verdict<'a> {
     /// Allowed.
     Allow {
         /// The allow in the resource policy or grant; without a resource policy, the caller's.
-        by: By<'a>,
+        by: DecidedBy<'a>,
         /// The caller's identity-based allow, if the request needed that too.
-        also_by: Option<By<'a>>,
+        also_by: Option<DecidedBy<'a>>,
     },
     /// Denied by a statement. A deny in the caller's own policies is reported first.
     ExplicitDeny(StatementRef<'a>),
     /// Denied because nothing allows the request.
-    ImplicitDeny(Missing),
+    ImplicitDeny(MissingPermission),
 }
 
 /// The permission that an implicitly denied request lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Missing {
+pub enum MissingPermission {
     /// The caller is not in the resource's account, and the action is reserved for that account.
-    Account,
+    SameAccount,
     /// Neither the resource policy nor a grant allows the request.
     Key,
     /// The role's trust policy does not allow the request.
@@ -122,7 +122,7 @@ pub enum Missing {
     /// No session policy allows the request.
     Session,
     /// The evaluation would be too expensive; see [`decision_steps`](crate::decision_steps).
-    Steps,
+    StepBudget,
 }
 
 /// Why a statement or grant does not apply.
@@ -151,13 +151,13 @@ pub enum Mismatch<'a> {
 
 /// One statement or grant in an explanation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Step<'a> {
+pub struct ExplanationEntry<'a> {
     /// The statement or grant.
-    pub by: By<'a>,
+    pub by: DecidedBy<'a>,
     /// The effect of the statement or grant, if it applies.
     pub effect: Effect,
     /// Why the statement or grant did not apply; `None` if it did.
-    pub miss: Option<Mismatch<'a>>,
+    pub mismatch: Option<Mismatch<'a>>,
 }
 
 impl Verdict<'_> {

@@ -47,7 +47,7 @@ struct Rewriter<'a, R> {
 
 impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
     fn copy_value(&mut self, place: JsonPosition) -> Option<()> {
-        match self.peek()? {
+        match self.peek_after_whitespace()? {
             '{' => self.copy_members('}', |scan| {
                 let name = scan.read_string()?;
                 scan.out.push_str(name.0);
@@ -78,14 +78,14 @@ impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
         mut one: impl FnMut(&mut Self) -> Option<()>,
     ) -> Option<()> {
         self.copy(1);
-        if self.peek()? == end {
+        if self.peek_after_whitespace()? == end {
             self.copy(1);
             return Some(());
         }
         loop {
-            self.peek()?;
+            self.peek_after_whitespace()?;
             one(self)?;
-            match self.peek()? {
+            match self.peek_after_whitespace()? {
                 ',' => self.copy(1),
                 next if next == end => {
                     self.copy(1);
@@ -111,11 +111,11 @@ impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
     }
 
     fn expect(&mut self, next: char) -> Option<()> {
-        (self.peek()? == next).then(|| self.copy(1))
+        (self.peek_after_whitespace()? == next).then(|| self.copy(1))
     }
 
     /// Copies white space and returns the next character.
-    fn peek(&mut self) -> Option<char> {
+    fn peek_after_whitespace(&mut self) -> Option<char> {
         let start = self.rest.find(|c: char| !c.is_ascii_whitespace())?;
         self.copy(start);
         self.rest.chars().next()

@@ -3,8 +3,8 @@
 use keystead_types::AccountId;
 
 use crate::caller::{NamedPrincipal, PrincipalMatch};
-use crate::decide::{blocking_limit, decide};
-use crate::query::{By, Grant, Missing, Policies, Query, Verdict};
+use crate::decide::{blocking_boundary_or_session, decide};
+use crate::query::{DecidedBy, Grant, MissingPermission, Policies, Query, Verdict};
 
 /// Decides whether the caller may retire a grant: as its retiring principal, as a grantee with
 /// `RetireGrant`, or as the issuing account. Users who qualify only through their account also need
@@ -20,7 +20,7 @@ pub fn may_retire<'a>(
     let home = query.caller.account();
     let own = decide(
         &Query { owner: home.unwrap_or(query.owner), ..*query },
-        &Policies { key: None, ..*policies },
+        &Policies { resource: None, ..*policies },
     );
     if let Verdict::ExplicitDeny(statement) = own {
         return Verdict::ExplicitDeny(statement);
@@ -30,12 +30,16 @@ pub fn may_retire<'a>(
     let named = named.filter_map(|principal| principal.match_caller(query.caller)).max();
     let through_account = named.is_some() || home == Some(issuer);
     let directly = named > Some(PrincipalMatch::ByAccount);
-    let limit = if directly { blocking_limit(query, policies) } else { None };
+    let limit = if directly { blocking_boundary_or_session(query, policies) } else { None };
     if let Some(missing) = limit {
         Verdict::ImplicitDeny(missing)
     } else if directly || (through_account && own.is_allow()) {
-        Verdict::Allow { by: By::Grant(grant.id), also_by: None }
+        Verdict::Allow { by: DecidedBy::Grant(grant.id), also_by: None }
     } else {
-        Verdict::ImplicitDeny(if through_account { Missing::Identity } else { Missing::Key })
+        Verdict::ImplicitDeny(if through_account {
+            MissingPermission::Identity
+        } else {
+            MissingPermission::Key
+        })
     }
 }

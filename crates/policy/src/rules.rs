@@ -25,7 +25,7 @@ pub(crate) struct Language {
     pub(crate) rules: Rules,
     pub(crate) kind: Kind,
     /// Whether policy variables are supported. The older language version has none.
-    pub(crate) variables: bool,
+    pub(crate) supports_variables: bool,
 }
 
 /// The operations on keys that the AWS KMS API reference marks "Cross-account use: No". Only the

@@ -35,11 +35,11 @@ pub(crate) fn check_elements(
     at: &JsonPath<'_>,
 ) -> Result<(), PolicyError> {
     if let Some((_, name, true)) = actions {
-        return at.field(name).reject(Reason::Forbidden("a trust policy lists its actions"));
+        return at.field(name).reject(Reason::ForbiddenElement("a trust policy lists its actions"));
     }
     for (resource, name) in resources.iter().zip(["Resource", "NotResource"]) {
         if resource.is_some() {
-            let reason = Reason::Forbidden("a trust policy is about the role that has it");
+            let reason = Reason::ForbiddenElement("a trust policy is about the role that has it");
             return at.field(name).reject(reason);
         }
     }
@@ -47,9 +47,9 @@ pub(crate) fn check_elements(
 }
 
 /// Parses an action pattern, which must match one of [`TRUST_ACTIONS`].
-pub(crate) fn action(text: &str, rules: Rules) -> Result<Pattern, Reason> {
+pub(crate) fn parse_action(text: &str, rules: Rules) -> Result<Pattern, Reason> {
     let (pattern, folded) =
-        (elements::action(text)?, elements::action(&text.to_ascii_lowercase())?);
+        (elements::parse_action(text)?, elements::parse_action(&text.to_ascii_lowercase())?);
     let context = crate::Context::new();
     let known = match rules {
         Rules::Current => &TRUST_ACTIONS[..],
@@ -58,6 +58,6 @@ pub(crate) fn action(text: &str, rules: Rules) -> Result<Pattern, Reason> {
     if known.iter().any(|action| folded.matches(&action.to_ascii_lowercase(), &context)) {
         Ok(pattern)
     } else {
-        Err(Reason::text("an action on a role", text))
+        Err(Reason::invalid_text("an action on a role", text))
     }
 }

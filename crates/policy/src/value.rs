@@ -7,7 +7,7 @@ pub(crate) type Decimal = i128;
 const FRACTION_DIGITS: usize = 9;
 
 /// Parses a decimal with up to 18 digits before the point and nine after it.
-pub(crate) fn decimal(text: &str) -> Option<Decimal> {
+pub(crate) fn parse_decimal(text: &str) -> Option<Decimal> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
         None => (false, text),
@@ -28,19 +28,19 @@ pub(crate) fn decimal(text: &str) -> Option<Decimal> {
 /// Parses a time into nanoseconds since 1970. Accepts a number of seconds, or the ISO 8601 forms in
 /// the W3C's note on dates: `2026-11`, `2026-11-24`, `2026-11-24T10:00Z`,
 /// `2026-11-24T10:00:00.5+01:00`. A time without a zone is UTC.
-pub(crate) fn instant(text: &str) -> Option<Decimal> {
-    let zoned = zoned_instant(text);
+pub(crate) fn parse_instant(text: &str) -> Option<Decimal> {
+    let zoned = parse_zoned_instant(text);
     zoned.or_else(|| match text.split_once('T') {
-        Some((_, time)) if !time.is_empty() => zoned_instant(&format!("{text}Z")),
+        Some((_, time)) if !time.is_empty() => parse_zoned_instant(&format!("{text}Z")),
         Some(_) => None,
-        None if text.len() == "2026-11".len() => zoned_instant(&format!("{text}-01")),
+        None if text.len() == "2026-11".len() => parse_zoned_instant(&format!("{text}-01")),
         None => None,
     })
 }
 
 /// Like [`instant`], but a date needs a day and a time needs a zone.
-pub(crate) fn zoned_instant(text: &str) -> Option<Decimal> {
-    if let Some(seconds) = decimal(text) {
+pub(crate) fn parse_zoned_instant(text: &str) -> Option<Decimal> {
+    if let Some(seconds) = parse_decimal(text) {
         return Some(seconds);
     }
     let (date, time) = match text.split_once('T') {
@@ -58,12 +58,12 @@ pub(crate) fn zoned_instant(text: &str) -> Option<Decimal> {
         return None;
     }
     let day_start = i128::from(days_since_1970(year, month, day)) * 86_400;
-    let in_day = time.map_or(Some(0), time_of_day)?;
+    let in_day = time.map_or(Some(0), parse_time_of_day)?;
     Some(day_start * 1_000_000_000 + in_day)
 }
 
 /// Parses `hh:mm`, `hh:mm:ss` or `hh:mm:ss.f`, followed by `Z` or an offset.
-fn time_of_day(text: &str) -> Option<Decimal> {
+fn parse_time_of_day(text: &str) -> Option<Decimal> {
     let (clock, offset_minutes) = match text.strip_suffix('Z') {
         Some(clock) => (clock, 0),
         None => {
@@ -80,7 +80,7 @@ fn time_of_day(text: &str) -> Option<Decimal> {
         None => 0,
         Some(seconds) => {
             parse_digits(seconds.get(..2)?, 2)?;
-            decimal(seconds)?
+            parse_decimal(seconds)?
         }
     };
     // A leap second counts as the following second.
@@ -121,7 +121,7 @@ fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
 }
 
 /// Parses `true` or `false`, ignoring case.
-pub(crate) fn boolean(text: &str) -> Option<bool> {
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     [true, false].into_iter().find(|value| text.eq_ignore_ascii_case(&value.to_string()))
 }
 
@@ -168,9 +168,9 @@ mod tests {
             ("2026-11-24T10:00", 1_795_514_400),
             ("2000-03", 951_868_800),
         ] {
-            assert_eq!(instant(text), Some(seconds * 1_000_000_000), "{text}");
+            assert_eq!(parse_instant(text), Some(seconds * 1_000_000_000), "{text}");
         }
-        assert_eq!(instant("1970-01-01T00:00:00.5Z"), Some(500_000_000));
+        assert_eq!(parse_instant("1970-01-01T00:00:00.5Z"), Some(500_000_000));
         for bad in [
             "",
             "T",
@@ -191,17 +191,20 @@ mod tests {
             ".5",
             "+1",
         ] {
-            assert_eq!(instant(bad), None, "{bad}");
+            assert_eq!(parse_instant(bad), None, "{bad}");
         }
     }
 
     #[test]
     fn decimals_parse_without_rounding() {
-        assert_eq!(decimal("1.10"), decimal("1.1"));
-        assert_eq!(decimal("-0"), decimal("0"));
-        assert!(decimal("999999999999999999.999999999") > decimal("999999999999999999.999999998"));
+        assert_eq!(parse_decimal("1.10"), parse_decimal("1.1"));
+        assert_eq!(parse_decimal("-0"), parse_decimal("0"));
+        assert!(
+            parse_decimal("999999999999999999.999999999")
+                > parse_decimal("999999999999999999.999999998")
+        );
         for bad in ["", "-", "1.", "1.0000000001", "1000000000000000000", "0x1", "1 "] {
-            assert_eq!(decimal(bad), None, "{bad}");
+            assert_eq!(parse_decimal(bad), None, "{bad}");
         }
     }
 

@@ -5,7 +5,7 @@ mod support;
 
 use std::collections::HashMap;
 
-use support::{Answer, Compiled, cases, naive};
+use support::{Answer, CompiledCase, cases, naive};
 
 fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
@@ -17,9 +17,9 @@ fn evaluator_agrees_with_the_reference_on_random_cases() {
     let first = env_number("KEYSTEAD_POLICY_SEED", 0);
     let mut answers: HashMap<Answer, u64> = HashMap::new();
     for seed in first..first + count {
-        let case = cases::case(seed);
-        let expected = naive::answer(&case);
-        let got = Compiled::new(&case).answer(&case);
+        let case = cases::case_from_seed(seed);
+        let expected = naive::evaluate(&case);
+        let got = CompiledCase::new(&case).answer(&case);
         assert_eq!(got, expected, "seed {seed}: {case:#?}");
         *answers.entry(got).or_default() += 1;
     }

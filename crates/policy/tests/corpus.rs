@@ -4,8 +4,8 @@ mod support;
 
 use keystead_policy::Rules;
 use serde_json::Value;
-use support::json_cases::{case, list, text};
-use support::{Compiled, naive};
+use support::json_cases::{parse_case, to_list, to_static_str};
+use support::{CompiledCase, naive};
 
 /// Cases with their verdicts under `Rules::Version8` and `Rules::Current`. The stored state of
 /// version 8 clusters depends on the former, so no line of the file may ever change.
@@ -19,10 +19,10 @@ fn example_policies_give_their_documented_decisions() {
         let path = entry.unwrap().path();
         let file: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
         files += 1;
-        for decision in list(&file["decisions"]) {
-            let case = case(&file, &decision);
-            let expected = text(&decision["expect"]);
-            let got = (Compiled::new(&case).answer(&case), naive::answer(&case));
+        for decision in to_list(&file["decisions"]) {
+            let case = parse_case(&file, &decision);
+            let expected = to_static_str(&decision["expect"]);
+            let got = (CompiledCase::new(&case).answer(&case), naive::evaluate(&case));
             if (got.0.name(), got.1.name()) != (expected, expected) {
                 wrong.push(format!("{}: {decision}: {got:?}", path.display()));
             }
@@ -41,8 +41,8 @@ fn recorded_verdicts_are_unchanged_under_both_rule_versions() {
             panic!("{line}")
         };
         let file: Value = serde_json::from_str(file).unwrap();
-        let case = case(&file, &file["decision"]);
-        let compiled = Compiled::new(&case);
+        let case = parse_case(&file, &file["decision"]);
+        let compiled = CompiledCase::new(&case);
         let got = [Rules::Version8, Rules::Current]
             .map(|rules| compiled.answer_with_rules(&case, rules).name());
         assert_eq!(got, [of_version_8, current], "{file}");

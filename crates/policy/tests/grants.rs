@@ -5,22 +5,22 @@
 
 use fastrand::Rng;
 use keystead_policy::{
-    Attached, Caller, Context, Document, Grant, Kind, Missing, NamedPrincipal, Policies, Query,
-    Rules, Verdict, decide, may_retire,
+    Caller, Context, Document, Grant, Kind, MissingPermission, NamedDocument, NamedPrincipal,
+    Policies, Query, Rules, Verdict, decide, may_retire,
 };
 use keystead_types::AccountId;
 
 const OWN_ACCOUNT: &str = "111122223333";
 const OTHER_ACCOUNT: &str = "444455556666";
-const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
+const KEY_ARN: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 const CHAIN_LEN: usize = 5;
 const QUERY_COUNT: usize = 20;
 
 const OPERATIONS: [&str; 7] =
     ["CreateGrant", "Encrypt", "Decrypt", "ReEncryptFrom", "Sign", "DescribeKey", "RetireGrant"];
-const PAIRS: [(&str, &str); 6] =
+const CONTEXT_PAIRS: [(&str, &str); 6] =
     [("App", "a"), ("app", "a"), ("App", "b"), ("Tier", "x"), ("Tier", "y"), ("Zone", "a")];
-const SOURCES: [&str; 2] = ["arn:aws:s3:::one", "arn:aws:s3:::two"];
+const SOURCE_ARNS: [&str; 2] = ["arn:aws:s3:::one", "arn:aws:s3:::two"];
 
 type Pairs = Vec<(&'static str, &'static str)>;
 
@@ -28,9 +28,9 @@ type Pairs = Vec<(&'static str, &'static str)>;
 #[derive(Debug, Clone, Default)]
 struct TestGrant {
     operations: Vec<&'static str>,
-    equals: Option<Pairs>,
-    subset: Option<Pairs>,
-    source: Option<&'static str>,
+    context_equals: Option<Pairs>,
+    context_subset: Option<Pairs>,
+    source_arn: Option<&'static str>,
 }
 
 impl TestGrant {
@@ -39,9 +39,9 @@ impl TestGrant {
         operations.retain(|_| rng.u8(..100) < 70);
         Self {
             operations,
-            equals: (rng.u8(..100) < 15).then(|| pairs(rng)),
-            subset: (rng.u8(..100) < 30).then(|| pairs(rng)),
-            source: (rng.u8(..100) < 25).then(|| SOURCES[rng.usize(..2)]),
+            context_equals: (rng.u8(..100) < 15).then(|| random_pairs(rng)),
+            context_subset: (rng.u8(..100) < 30).then(|| random_pairs(rng)),
+            source_arn: (rng.u8(..100) < 25).then(|| SOURCE_ARNS[rng.usize(..2)]),
         }
     }
 
@@ -52,35 +52,42 @@ impl TestGrant {
             match rng.u8(..8) {
                 0 | 1 => child.operations.retain(|operation| other.operations.contains(operation)),
                 2 => child.operations.clone_from(&other.operations),
-                3 => child.equals.clone_from(&other.equals),
-                4 => child.subset.clone_from(&other.subset),
-                5 => child.source = other.source,
+                3 => child.context_equals.clone_from(&other.context_equals),
+                4 => child.context_subset.clone_from(&other.context_subset),
+                5 => child.source_arn = other.source_arn,
                 // Swap the two forms of the constraint, or make it stricter.
-                6 => (child.equals, child.subset) = (child.subset, child.equals),
-                _ => child.subset.get_or_insert_default().push(PAIRS[rng.usize(..PAIRS.len())]),
+                6 => {
+                    (child.context_equals, child.context_subset) =
+                        (child.context_subset, child.context_equals)
+                }
+                _ => child
+                    .context_subset
+                    .get_or_insert_default()
+                    .push(CONTEXT_PAIRS[rng.usize(..CONTEXT_PAIRS.len())]),
             }
         }
-        for pairs in [&mut child.equals, &mut child.subset].into_iter().flatten() {
+        for pairs in [&mut child.context_equals, &mut child.context_subset].into_iter().flatten() {
             dedup_keys(pairs);
         }
         child
     }
 
-    fn grant<'a>(&'a self, grantee: &'a NamedPrincipal) -> Grant<'a> {
+    fn to_grant<'a>(&'a self, grantee: &'a NamedPrincipal) -> Grant<'a> {
         Grant {
             id: "g",
             grantee,
             operations: &self.operations,
-            encryption_context_equals: self.equals.as_deref(),
-            encryption_context_subset: self.subset.as_deref(),
-            source_arn: self.source,
+            encryption_context_equals: self.context_equals.as_deref(),
+            encryption_context_subset: self.context_subset.as_deref(),
+            source_arn: self.source_arn,
         }
     }
 }
 
 /// Returns a random encryption context with unique keys.
-fn pairs(rng: &mut Rng) -> Pairs {
-    let mut pairs = (0..rng.usize(..4)).map(|_| PAIRS[rng.usize(..PAIRS.len())]).collect();
+fn random_pairs(rng: &mut Rng) -> Pairs {
+    let mut pairs =
+        (0..rng.usize(..4)).map(|_| CONTEXT_PAIRS[rng.usize(..CONTEXT_PAIRS.len())]).collect();
     dedup_keys(&mut pairs);
     pairs
 }
@@ -101,8 +108,8 @@ fn env_number(name: &str, default: u64) -> u64 {
 /// The grantees of a chain of grants, and a key policy that names none of them.
 struct ChainFixture {
     callers: Vec<Caller>,
-    names: Vec<NamedPrincipal>,
-    key: Document,
+    grantees: Vec<NamedPrincipal>,
+    key_policy: Document,
 }
 
 impl ChainFixture {
@@ -115,8 +122,8 @@ impl ChainFixture {
                 .clone()
                 .map(|index| Caller::user(account(OWN_ACCOUNT), &index.to_string()))
                 .collect(),
-            names: names.map(|index| NamedPrincipal::parse_aws(&arn(index)).unwrap()).collect(),
-            key: Document::parse(Kind::Key, &policy).unwrap(),
+            grantees: names.map(|index| NamedPrincipal::parse_aws(&arn(index)).unwrap()).collect(),
+            key_policy: Document::parse(Kind::Key, &policy).unwrap(),
         }
     }
 
@@ -126,14 +133,15 @@ impl ChainFixture {
         let query = Query {
             caller: &self.callers[place],
             action: &action,
-            resource: KEY,
+            resource: KEY_ARN,
             owner: account(OWN_ACCOUNT),
             context: &asked.context,
-            encryption_context: &asked.pairs,
+            encryption_context: &asked.encryption_context,
             rules: Rules::Current,
         };
-        let grants = [given.grant(&self.names[place])];
-        let policies = Policies { key: Some(&self.key), grants: &grants, ..Policies::default() };
+        let grants = [given.to_grant(&self.grantees[place])];
+        let policies =
+            Policies { resource: Some(&self.key_policy), grants: &grants, ..Policies::default() };
         decide(&query, &policies).is_allow()
     }
 }
@@ -141,23 +149,28 @@ impl ChainFixture {
 #[derive(Debug)]
 struct TestRequest {
     operation: &'static str,
-    pairs: Pairs,
+    encryption_context: Pairs,
     context: Context,
 }
 
 impl TestRequest {
     /// Creates a random request that meets each constraint of the grant about half of the time.
     fn random(rng: &mut Rng, of: &TestGrant) -> Self {
-        let wanted = of.equals.as_ref().or(of.subset.as_ref());
+        let wanted = of.context_equals.as_ref().or(of.context_subset.as_ref());
         let mut context = Context::new();
-        let source =
-            of.source.filter(|_| rng.bool()).or(rng.bool().then(|| SOURCES[rng.usize(..2)]));
+        let source = of
+            .source_arn
+            .filter(|_| rng.bool())
+            .or(rng.bool().then(|| SOURCE_ARNS[rng.usize(..2)]));
         if let Some(source) = source {
             context.add("aws:SourceArn", source);
         }
         Self {
             operation: OPERATIONS[rng.usize(..OPERATIONS.len())],
-            pairs: wanted.filter(|_| rng.bool()).cloned().unwrap_or_else(|| pairs(rng)),
+            encryption_context: wanted
+                .filter(|_| rng.bool())
+                .cloned()
+                .unwrap_or_else(|| random_pairs(rng)),
             context,
         }
     }
@@ -175,9 +188,11 @@ fn child_grants_allow_no_more_than_their_ancestors() {
         for attempt in 0..3 * CHAIN_LEN {
             let (parent, place) = (&line[line.len() - 1], line.len());
             let child = parent.child(rng);
-            let names = &world.names;
+            let names = &world.grantees;
             let may = parent.operations.contains(&"CreateGrant")
-                && parent.grant(&names[0]).includes(&child.grant(&names[attempt % CHAIN_LEN]));
+                && parent
+                    .to_grant(&names[0])
+                    .includes(&child.to_grant(&names[attempt % CHAIN_LEN]));
             if may && place <= CHAIN_LEN {
                 line.push(child);
                 made += 1;
@@ -209,17 +224,17 @@ fn child_grants_allow_no_more_than_their_ancestors() {
 /// One test case: the caller, the grant and policies, and the expected result.
 struct RetireCase {
     caller: Caller,
-    retiring: Option<String>,
+    retiring_principal: Option<String>,
     operations: &'static [&'static str],
     issuer: &'static str,
-    policy: Option<&'static str>,
+    policy_effect: Option<&'static str>,
     /// The only action that the boundary allows. `session` is the equivalent for a session policy.
-    boundary: Option<&'static str>,
-    session: Option<&'static str>,
-    expected: Result<(), Option<Missing>>,
+    boundary_action: Option<&'static str>,
+    session_policy_action: Option<&'static str>,
+    expected: Result<(), Option<MissingPermission>>,
 }
 
-fn user(account: &str, name: &str) -> String {
+fn user_arn(account: &str, name: &str) -> String {
     format!("arn:aws:iam::{account}:user/{name}")
 }
 
@@ -233,17 +248,17 @@ fn only_authorised_principals_may_retire_a_grant() {
     let no = |missing| Err(Some(missing));
     let row = |caller, retiring, operations, issuer, policy, expected| RetireCase {
         caller,
-        retiring,
+        retiring_principal: retiring,
         operations,
         issuer,
-        policy,
-        boundary: None,
-        session: None,
+        policy_effect: policy,
+        boundary_action: None,
+        session_policy_action: None,
         expected,
     };
-    let bounded = |row, action| RetireCase { boundary: Some(action), ..row };
-    let in_session = |row, action| RetireCase { session: Some(action), ..row };
-    let named = || Some(user(OWN_ACCOUNT, "alice"));
+    let bounded = |row, action| RetireCase { boundary_action: Some(action), ..row };
+    let in_session = |row, action| RetireCase { session_policy_action: Some(action), ..row };
+    let named = || Some(user_arn(OWN_ACCOUNT, "alice"));
     let by_account = || Some(OWN_ACCOUNT.to_owned());
     let rows = [
         // The retiring principal needs no other permission, but an explicit deny wins.
@@ -255,7 +270,7 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OTHER_ACCOUNT,
             allow,
-            no(Missing::Key),
+            no(MissingPermission::Key),
         ),
         row(
             Caller::user(account(OTHER_ACCOUNT), "alice"),
@@ -263,11 +278,11 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OWN_ACCOUNT,
             allow,
-            no(Missing::Key),
+            no(MissingPermission::Key),
         ),
         // If the retiring principal is an account, its root and its permitted users may retire.
         row(root(OWN_ACCOUNT), by_account(), plain, OTHER_ACCOUNT, None, Ok(())),
-        row(alice(), by_account(), plain, OTHER_ACCOUNT, None, no(Missing::Identity)),
+        row(alice(), by_account(), plain, OTHER_ACCOUNT, None, no(MissingPermission::Identity)),
         row(alice(), by_account(), plain, OTHER_ACCOUNT, allow, Ok(())),
         row(alice(), by_account(), plain, OTHER_ACCOUNT, deny, Err(None)),
         // The grantee may retire only if the grant includes `RetireGrant`.
@@ -285,41 +300,56 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OTHER_ACCOUNT,
             allow,
-            no(Missing::Key),
+            no(MissingPermission::Key),
         ),
         // The issuing account's root may retire, and so may users whose policies allow it.
         row(root(OWN_ACCOUNT), nobody.clone(), plain, OWN_ACCOUNT, None, Ok(())),
-        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, None, no(Missing::Identity)),
+        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, None, no(MissingPermission::Identity)),
         row(alice(), nobody.clone(), plain, OWN_ACCOUNT, allow, Ok(())),
         row(alice(), nobody.clone(), plain, OWN_ACCOUNT, deny, Err(None)),
         // No other caller may retire, not even the account that owns the key.
-        row(root(OWN_ACCOUNT), nobody.clone(), plain, OTHER_ACCOUNT, None, no(Missing::Key)),
-        row(root(OTHER_ACCOUNT), nobody.clone(), retires, OWN_ACCOUNT, None, no(Missing::Key)),
+        row(
+            root(OWN_ACCOUNT),
+            nobody.clone(),
+            plain,
+            OTHER_ACCOUNT,
+            None,
+            no(MissingPermission::Key),
+        ),
+        row(
+            root(OTHER_ACCOUNT),
+            nobody.clone(),
+            retires,
+            OWN_ACCOUNT,
+            None,
+            no(MissingPermission::Key),
+        ),
         // Boundaries and session policies apply here too.
         bounded(row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())), "kms:RetireGrant"),
         bounded(
-            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(Missing::Boundary)),
+            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(MissingPermission::Boundary)),
             "kms:Decrypt",
         ),
         in_session(row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())), "kms:RetireGrant"),
         in_session(
-            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(Missing::Session)),
+            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(MissingPermission::Session)),
             "kms:Decrypt",
         ),
         in_session(
-            row(alice(), nobody, plain, OWN_ACCOUNT, allow, no(Missing::Identity)),
+            row(alice(), nobody, plain, OWN_ACCOUNT, allow, no(MissingPermission::Identity)),
             "kms:Decrypt",
         ),
     ];
     for (index, row) in rows.iter().enumerate() {
-        assert_eq!(retire(row), row.expected, "row {index}");
+        assert_eq!(decide_retire(row), row.expected, "row {index}");
     }
 }
 
 /// Decides whether the row's caller may retire a grant to the user `grantee` on a key of `OWN_ACCOUNT`.
-fn retire(row: &RetireCase) -> Result<(), Option<Missing>> {
-    let grantee = NamedPrincipal::parse_aws(&user(OWN_ACCOUNT, "grantee")).unwrap();
-    let retiring = row.retiring.as_ref().map(|name| NamedPrincipal::parse_aws(name).unwrap());
+fn decide_retire(row: &RetireCase) -> Result<(), Option<MissingPermission>> {
+    let grantee = NamedPrincipal::parse_aws(&user_arn(OWN_ACCOUNT, "grantee")).unwrap();
+    let retiring =
+        row.retiring_principal.as_ref().map(|name| NamedPrincipal::parse_aws(name).unwrap());
     let given = TestGrant { operations: row.operations.to_vec(), ..TestGrant::default() };
     let document = |effect: &str, action: &str| {
         let statement =
@@ -327,17 +357,17 @@ fn retire(row: &RetireCase) -> Result<(), Option<Missing>> {
         let text = format!(r#"{{"Version": "2012-10-17", "Statement": [{statement}]}}"#);
         Document::parse(Kind::Identity, &text).unwrap()
     };
-    let attached = |document| Attached { name: "p", document };
-    let policy = row.policy.map(|effect| document(effect, "kms:RetireGrant"));
+    let attached = |document| NamedDocument { name: "p", document };
+    let policy = row.policy_effect.map(|effect| document(effect, "kms:RetireGrant"));
     let identity: Vec<_> = policy.iter().map(attached).collect();
-    let boundary = row.boundary.map(|action| document("Allow", action));
-    let session = row.session.map(|action| document("Allow", action));
+    let boundary = row.boundary_action.map(|action| document("Allow", action));
+    let session = row.session_policy_action.map(|action| document("Allow", action));
     let session: Vec<_> = session.iter().map(attached).collect();
     // The key policy allows the owner's account, but must have no effect.
     let key = keystead_policy::default_key_policy(account(OWN_ACCOUNT));
     let key = Document::parse(Kind::Key, &key).unwrap();
     let policies = Policies {
-        key: Some(&key),
+        resource: Some(&key),
         identity: &identity,
         boundary: boundary.as_ref().map(attached),
         session: &session,
@@ -346,13 +376,13 @@ fn retire(row: &RetireCase) -> Result<(), Option<Missing>> {
     let query = Query {
         caller: &row.caller,
         action: "kms:RetireGrant",
-        resource: KEY,
+        resource: KEY_ARN,
         owner: account(OWN_ACCOUNT),
         context: &Context::new(),
         encryption_context: &[],
         rules: Rules::Current,
     };
-    let grant = given.grant(&grantee);
+    let grant = given.to_grant(&grantee);
     match may_retire(&query, &policies, &grant, retiring.as_ref(), account(row.issuer)) {
         Verdict::Allow { .. } => Ok(()),
         Verdict::ExplicitDeny(_) => Err(None),

@@ -14,7 +14,7 @@ use crate::traits::{Batch, Column, NoAnswer, Store};
 use crate::types::{LogId, Vote};
 
 /// The key of the table in the column `raft_meta`.
-const META_KEY: [u8; 1] = [0x07];
+const ACK_TABLE_ROW_KEY: [u8; 1] = [0x07];
 
 /// The highest log index that each member has acknowledged, as far as this node knows. All these
 /// entries are committed, so no election can lose them.
@@ -24,16 +24,16 @@ pub(crate) struct AckTable {
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-struct Form {
+struct AckTableProto {
     #[prost(btree_map = "fixed64, uint64", tag = "1")]
     indexes: BTreeMap<u64, u64>,
 }
 
 impl AckTable {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
-        let found = store.get(Column::RaftMeta, &META_KEY)?.unwrap_or_default();
+        let found = store.get(Column::RaftMeta, &ACK_TABLE_ROW_KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-        let indexes = Mutex::new(Form::decode(&found[..]).map_err(invalid)?.indexes);
+        let indexes = Mutex::new(AckTableProto::decode(&found[..]).map_err(invalid)?.indexes);
         Ok(Self { store, indexes })
     }
 
@@ -50,7 +50,11 @@ impl AckTable {
             return Ok(());
         }
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, META_KEY, Form { indexes: indexes.clone() }.encode_to_vec());
+        batch.put(
+            Column::RaftMeta,
+            ACK_TABLE_ROW_KEY,
+            AckTableProto { indexes: indexes.clone() }.encode_to_vec(),
+        );
         self.store.write(batch)
     }
 
@@ -72,30 +76,30 @@ impl AckTable {
 /// Keeps a starting node out of consensus until its disk is known not to be rolled back.
 #[derive(Debug, Default)]
 pub(crate) struct RollbackGuard {
-    cleared: AtomicBool,
+    is_verified: AtomicBool,
     /// The node votes only in terms after this one.
-    term: AtomicU64,
+    last_term_before_start: AtomicU64,
     /// The last entry of the longest reported log, and when that log's election priority expires.
     longest_log: Mutex<Option<(LogId, Instant)>>,
 }
 
 impl RollbackGuard {
     /// Whether the node is known to have every entry that it acknowledged.
-    pub(crate) fn is_cleared(&self) -> bool {
-        self.cleared.load(Ordering::Acquire)
+    pub(crate) fn is_verified(&self) -> bool {
+        self.is_verified.load(Ordering::Acquire)
     }
 
     /// # Errors
     /// Fails while the node may not take part in consensus.
-    pub(crate) fn check(&self) -> Result<(), NoAnswer> {
+    pub(crate) fn ensure_verified(&self) -> Result<(), NoAnswer> {
         let text =
             "this node has just started, and nobody has confirmed yet that it forgot nothing";
-        if self.is_cleared() { Ok(()) } else { Err(NoAnswer(text.to_owned())) }
+        if self.is_verified() { Ok(()) } else { Err(NoAnswer(text.to_owned())) }
     }
 
     /// Whether the node may have voted in the term of `vote` before it started.
     pub(crate) fn may_have_voted(&self, vote: &Vote) -> bool {
-        vote.leader_id.term <= self.term.load(Ordering::Acquire)
+        vote.leader_id.term <= self.last_term_before_start.load(Ordering::Acquire)
     }
 
     /// Whether a member whose log goes beyond `last` still has priority in elections.
@@ -104,9 +108,9 @@ impl RollbackGuard {
         longest_log.is_some_and(|(longest_log, until)| now < until && last < Some(longest_log))
     }
 
-    pub(crate) fn clear(&self, term: u64, longest_log: Option<(LogId, Instant)>) {
-        self.term.store(term, Ordering::Release);
+    pub(crate) fn mark_verified(&self, term: u64, longest_log: Option<(LogId, Instant)>) {
+        self.last_term_before_start.store(term, Ordering::Release);
         *self.longest_log.lock().unwrap_or_else(PoisonError::into_inner) = longest_log;
-        self.cleared.store(true, Ordering::Release);
+        self.is_verified.store(true, Ordering::Release);
     }
 }

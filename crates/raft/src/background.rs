@@ -17,7 +17,7 @@ const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// How often the voters' clocks are compared.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a diverged or disk-full node waits for another leader before it stands for election.
-const UNFIT_ELECTION_DELAY: Duration = Duration::from_secs(2);
+const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// How far the Region's time may be ahead of all clocks before an error is logged. The Region's
 /// time never goes back, even when the clocks are corrected.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
@@ -41,7 +41,7 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(view_rounds.run()),
         tokio::spawn(read_index_rounds.run()),
         tokio::spawn(compare_clocks(Arc::clone(core))),
-        tokio::spawn(avoid_leading_if_unfit(Arc::clone(core))),
+        tokio::spawn(avoid_leading_if_unhealthy(Arc::clone(core))),
         tokio::spawn(log_leader_changes(Arc::clone(core))),
         tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
         tokio::spawn(run_rollback_detection(Arc::clone(core))),
@@ -69,13 +69,13 @@ async fn compare_clocks(core: Arc<Core>) {
 
 /// A node with a full disk or a diverged state cannot propose, so it leads only if no other can.
 /// Without a leader, reads would fail too, and a member with a shorter log would never catch up.
-async fn avoid_leading_if_unfit(core: Arc<Core>) {
+async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
     loop {
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
         let may_lead =
-            !unfit || core.is_leader() || core.leader_silent_for(UNFIT_ELECTION_DELAY).await;
-        core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_cleared());
+            !unfit || core.is_leader() || core.leader_silent_for(UNHEALTHY_ELECTION_DELAY).await;
+        core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_verified());
         if unfit {
             core.transfer_to_healthier_member().await;
         }
@@ -104,7 +104,7 @@ async fn log_leader_changes(core: Arc<Core>) {
 /// Waits until this node is known not to be rolled back, then broadcasts acknowledged indexes so
 /// that other members can make the same check.
 async fn run_rollback_detection(core: Arc<Core>) {
-    core.wait_until_cleared().await;
+    core.wait_for_rollback_check().await;
     core.broadcast_acks().await;
 }
 
@@ -113,11 +113,11 @@ async fn run_rollback_detection(core: Arc<Core>) {
 async fn make_snapshots(core: Arc<Core>, timings: Timings) {
     let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
     loop {
-        let view = core.publisher.wait_for(last + timings.snapshot_every).await;
+        let view = core.view_publisher.wait_for(last + timings.snapshot_every).await;
         let rows = view.row_count() as u64;
-        let enough = timings.snapshot_every.max(rows / timings.snapshot_rows_per_entry);
-        let view = core.publisher.wait_for(last + enough).await;
-        last = view.applied();
+        let enough = timings.snapshot_every.max(rows / timings.snapshot_row_budget_per_log_entry);
+        let view = core.view_publisher.wait_for(last + enough).await;
+        last = view.applied_index();
         // A snapshot that cannot be written would stop the node.
         while core.disk.is_full(core.clock.monotonic()) {
             tokio::time::sleep(DISK_CHECK_INTERVAL).await;

@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::node_core::Core;
 use crate::requests::{NotLeader, Unavailable};
 use crate::rounds::Round;
-use crate::traits::Traffic;
+use crate::traits::ConnectionPurpose;
 use crate::types::{LogId, StoredMembership, TypeConfig, Vote};
 
 type ServerMetricsWatch = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
@@ -53,7 +53,7 @@ impl ViewRound {
                 error => error,
             });
         }
-        let peer = self.core.peers.get(leader, &member, Traffic::Heartbeat);
+        let peer = self.core.peers.get(leader, &member, ConnectionPurpose::Heartbeat);
         let limit = attempt.saturating_duration_since(self.core.clock.monotonic());
         let began = self.core.clock.monotonic();
         match peer.read_index(limit).await {
@@ -77,7 +77,7 @@ impl Round for ViewRound {
 
     async fn confirm(&self, attempt: Instant, latest: Instant) -> Result<Arc<View>, Unavailable> {
         let index = self.read_index(attempt).await?;
-        let applied = self.core.publisher.wait_for(index);
+        let applied = self.core.view_publisher.wait_for(index);
         timeout_at(latest, applied).await.map_err(|_| Unavailable::Timeout)
     }
 
@@ -150,8 +150,8 @@ async fn majority_follows(
     let mut answers: FuturesUnordered<_> = others
         .filter_map(|id| {
             let member = membership.membership().get_node(&id)?;
-            let peer = core.peers.get(NodeId(id), member, Traffic::Heartbeat);
-            Some(async move { (id, peer.confirm(vote, limit).await) })
+            let peer = core.peers.get(NodeId(id), member, ConnectionPurpose::Heartbeat);
+            Some(async move { (id, peer.confirm_leadership(vote, limit).await) })
         })
         .collect();
     let sets = membership.membership().get_joint_config();
@@ -165,7 +165,7 @@ async fn majority_follows(
         let Some((id, answer)) = answers.next().await else { return false };
         let Ok(answer) = answer else { continue };
         core.time.record_clock(NodeId(id), answer.clock, asked, core.clock.boottime());
-        if answer.follows {
+        if answer.follows_leader {
             followers.push(id);
         }
     }

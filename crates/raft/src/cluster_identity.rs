@@ -18,31 +18,31 @@ pub struct ClusterIdentity {
 impl ClusterIdentity {
     /// The DNS names in the certificate of a node.
     pub fn dns_names(self, node: NodeId) -> Vec<String> {
-        let mut names = vec![self.node_name(node), self.member_name()];
+        let mut names = vec![self.node_dns_name(node), self.member_dns_name()];
         if self.incarnation != Incarnation::FIRST {
-            names.push(member_name(self.cluster));
+            names.push(member_dns_name(self.cluster));
         }
         names
     }
 
-    pub(crate) fn node_name(self, node: NodeId) -> String {
-        format!("n-{node}.{}", self.suffix())
+    pub(crate) fn node_dns_name(self, node: NodeId) -> String {
+        format!("n-{node}.{}", self.dns_suffix())
     }
 
-    pub(crate) fn member_name(self) -> String {
-        format!("member.{}", self.suffix())
+    pub(crate) fn member_dns_name(self) -> String {
+        format!("member.{}", self.dns_suffix())
     }
 
-    fn suffix(self) -> String {
+    fn dns_suffix(self) -> String {
         match self.incarnation {
-            Incarnation::FIRST => cluster_suffix(self.cluster),
-            later => format!("{later}.{}", cluster_suffix(self.cluster)),
+            Incarnation::FIRST => cluster_dns_suffix(self.cluster),
+            later => format!("{later}.{}", cluster_dns_suffix(self.cluster)),
         }
     }
 
     /// Returns the node that a certificate from this cluster's CA names.
-    pub(crate) fn node_of(self, certificate: &CertificateDer<'_>) -> Option<NodeId> {
-        let names = node_labels(certificate, &self.suffix())?;
+    pub(crate) fn node_id_of(self, certificate: &CertificateDer<'_>) -> Option<NodeId> {
+        let names = node_dns_labels(certificate, &self.dns_suffix())?;
         match names.as_slice() {
             [id] => parse_node_id(id),
             _ => None,
@@ -51,16 +51,19 @@ impl ClusterIdentity {
 }
 
 /// Returns the DNS name by which other Regions identify members of this cluster.
-pub fn member_name(cluster: ClusterId) -> String {
-    format!("member.{}", cluster_suffix(cluster))
+pub fn member_dns_name(cluster: ClusterId) -> String {
+    format!("member.{}", cluster_dns_suffix(cluster))
 }
 
-pub(crate) fn cluster_suffix(cluster: ClusterId) -> String {
+pub(crate) fn cluster_dns_suffix(cluster: ClusterId) -> String {
     format!("{cluster}.{DNS_SUFFIX}")
 }
 
 /// Returns the text between `n-` and `suffix` in each node name of a certificate.
-pub(crate) fn node_labels(certificate: &CertificateDer<'_>, suffix: &str) -> Option<Vec<String>> {
+pub(crate) fn node_dns_labels(
+    certificate: &CertificateDer<'_>,
+    suffix: &str,
+) -> Option<Vec<String>> {
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let suffix = format!(".{suffix}");
     let names = certificate.valid_dns_names();

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_crypto::seal::{self, SealedRoot};
+use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_types::ClusterId;
 
 /// Encrypts and decrypts stored data.
@@ -31,7 +31,7 @@ pub(crate) enum CodecError {
         "the root key of the cluster was rotated: restart this node and unseal it with one of the \
         new seals"
     )]
-    RootRotated,
+    RootKeyRotated,
 }
 
 impl From<CodecError> for io::Error {
@@ -54,17 +54,19 @@ impl Codec {
     }
 
     /// Returns a codec that encrypts with the root key that these seals wrap.
-    pub(crate) fn for_sealed_roots(&self, sealed: &[SealedRoot]) -> Self {
-        let keyring = self.keyring.until_epoch(seal::newest_epoch(sealed));
+    pub(crate) fn for_sealed_roots(&self, sealed: &[WrappedRootKey]) -> Self {
+        let keyring = self.keyring.copy_up_to_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }
 
     /// Switches to the root key that `sealed` wraps.
     ///
     /// # Errors
-    /// [`CodecError::RootRotated`]: this node lacks that key and cannot read later data.
-    pub(crate) fn switch_root(&self, sealed: &[SealedRoot]) -> Result<(), CodecError> {
-        self.keyring.switch_root(sealed, self.cluster_id).map_err(|_| CodecError::RootRotated)
+    /// [`CodecError::RootKeyRotated`]: this node lacks that key and cannot read later data.
+    pub(crate) fn switch_root_key(&self, sealed: &[WrappedRootKey]) -> Result<(), CodecError> {
+        self.keyring
+            .switch_root_key(sealed, self.cluster_id)
+            .map_err(|_| CodecError::RootKeyRotated)
     }
 
     pub(crate) fn encrypt_command(
@@ -91,11 +93,19 @@ impl Codec {
         self.decrypt(Purpose::StateValue, key, sealed, "state value")
     }
 
-    pub(crate) fn encrypt_record(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
+    pub(crate) fn encrypt_snapshot_record(
+        &self,
+        key: &[u8],
+        plain: &[u8],
+    ) -> Result<Vec<u8>, CodecError> {
         self.encrypt(Purpose::Snapshot, &self.associated_data(key), plain, "snapshot record")
     }
 
-    pub(crate) fn decrypt_record(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
+    pub(crate) fn decrypt_snapshot_record(
+        &self,
+        key: &[u8],
+        sealed: &[u8],
+    ) -> Result<Vec<u8>, CodecError> {
         self.decrypt(Purpose::Snapshot, &self.associated_data(key), sealed, "snapshot record")
     }
 
@@ -110,7 +120,7 @@ impl Codec {
         plain: &[u8],
         what: &'static str,
     ) -> Result<Vec<u8>, CodecError> {
-        self.keyring.seal_value(purpose, binding, plain).map_err(|_| CodecError::Encrypt(what))
+        self.keyring.encrypt_value(purpose, binding, plain).map_err(|_| CodecError::Encrypt(what))
     }
 
     fn decrypt(
@@ -122,7 +132,7 @@ impl Codec {
     ) -> Result<Vec<u8>, CodecError> {
         let mut plain = self
             .keyring
-            .open_value(purpose, binding, sealed)
+            .decrypt_value(purpose, binding, sealed)
             .map_err(|_| CodecError::Decrypt(what))?;
         Ok(std::mem::take(&mut *plain))
     }

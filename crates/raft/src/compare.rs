@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use crate::blocking::run_blocking;
 use crate::divergence::{Comparison, DivergenceMark, Verdict};
 use crate::node_core::Core;
-use crate::traits::Traffic;
+use crate::traits::ConnectionPurpose;
 
 /// The time between two comparisons.
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(2);
@@ -35,15 +35,15 @@ impl Core {
     /// Returns this node's digest at a log index. Returns `None` if the node is far behind or far
     /// ahead of that index, or has restarted since applying it.
     pub(crate) async fn digest_at(&self, index: u64) -> Option<StateDigest> {
-        timeout(CATCH_UP_TIMEOUT, self.publisher.wait_for(index)).await.ok()?;
-        self.publisher.digest_at(index)
+        timeout(CATCH_UP_TIMEOUT, self.view_publisher.wait_for(index)).await.ok()?;
+        self.view_publisher.digest_at(index)
     }
 
     pub(crate) async fn compare_states_forever(&self) {
         if let Some(mark) = self.divergence.mark() {
             log_divergence(mark.index);
         }
-        self.publisher.wait_for(0).await;
+        self.view_publisher.wait_for(0).await;
         loop {
             let state_lock = self.divergence.state_lock.lock().await;
             self.compare_states().await;
@@ -58,18 +58,20 @@ impl Core {
         let verdict = comparison.verdict();
         metrics::counter!("keystead_state_comparisons_total", "result" => verdict.as_str())
             .increment(1);
-        let last = self.divergence.last.swap(Some(Arc::clone(&comparison)));
+        let last = self.divergence.last_comparison.swap(Some(Arc::clone(&comparison)));
         let has_changed = last.is_none_or(|last| {
-            last.verdict() != verdict || !last.differing().eq(comparison.differing())
+            last.verdict() != verdict
+                || !last.differing_members().eq(comparison.differing_members())
         });
-        let (index, members) = (comparison.index, self.member_names(comparison.differing()));
+        let (index, members) =
+            (comparison.index, self.member_names(comparison.differing_members()));
         match verdict {
             Verdict::Diverged if !self.divergence.has_diverged() => {
                 self.stop_serving(DivergenceMark { index, digest: comparison.own_digest }).await;
             }
             Verdict::Agrees if self.divergence.is_repair_source.load(Ordering::Relaxed) => {
                 tracing::info!(index, "the majority has taken the state of this node");
-                self.set_mark(None).await;
+                self.set_divergence_mark(None).await;
             }
             Verdict::NoMajority if has_changed => tracing::error!(
                 index,
@@ -86,16 +88,19 @@ impl Core {
     }
 
     pub(crate) async fn collect_digests(&self) -> Comparison {
-        let (view, membership) = (self.publisher.view(), self.membership());
-        let (index, own) = (view.applied(), view.digest());
+        let (view, membership) = (self.view_publisher.view(), self.membership());
+        let (index, own) = (view.applied_index(), view.digest());
         drop(view);
         let asked = membership.membership().nodes().map(|(id, member)| async move {
             let id = NodeId(*id);
             if id == self.node_id {
                 return Some((id, own));
             }
-            let answer =
-                self.peers.get(id, member, Traffic::Request).digest(index, REQUEST_TIMEOUT).await;
+            let answer = self
+                .peers
+                .get(id, member, ConnectionPurpose::Forwarding)
+                .state_digest(index, REQUEST_TIMEOUT)
+                .await;
             let answer = answer.inspect_err(|error| {
                 tracing::debug!(%error, %member, "a member did not send its digest");
             });
@@ -107,7 +112,7 @@ impl Core {
 
     async fn stop_serving(&self, mark: DivergenceMark) {
         log_divergence(mark.index);
-        self.set_mark(Some(mark)).await;
+        self.set_divergence_mark(Some(mark)).await;
         self.transfer_to_healthier_member().await;
         // The next entries may overwrite the records that differ.
         if let Err(error) = self.archive_state().await {
@@ -115,7 +120,7 @@ impl Core {
         }
     }
 
-    async fn set_mark(&self, mark: Option<DivergenceMark>) {
+    async fn set_divergence_mark(&self, mark: Option<DivergenceMark>) {
         if let Err(error) = self.divergence.set_mark(mark).await {
             self.health.fail("recording whether the state has diverged", error);
         }
@@ -129,8 +134,8 @@ impl Core {
             return Err(io::Error::other("the disk of this node is full"));
         }
         let (view, term) =
-            (self.publisher.view(), self.server_metrics.borrow_watched().vote.leader_id.term);
-        let present = DivergenceMark { index: view.applied(), digest: view.digest() };
+            (self.view_publisher.view(), self.server_metrics.borrow_watched().vote.leader_id.term);
+        let present = DivergenceMark { index: view.applied_index(), digest: view.digest() };
         let DivergenceMark { index, digest } = self.divergence.mark().unwrap_or(present);
         let name = format!("{index}-{:.8}", digest.to_string());
         run_blocking(true, move || archive.save(&name, &view, term).map(Some)).await

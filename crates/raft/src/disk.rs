@@ -21,7 +21,7 @@ const CACHE_TTL: Duration = Duration::from_millis(500);
 
 /// The space of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Space {
+pub struct DiskSpace {
     /// The space that is available for writing.
     pub free: u64,
     /// The size of the file system.
@@ -38,35 +38,40 @@ pub enum MinFree {
     Bytes(u64),
 }
 
-type Probe = Box<dyn Fn() -> io::Result<Space> + Send + Sync>;
+type SpaceProbe = Box<dyn Fn() -> io::Result<DiskSpace> + Send + Sync>;
 
 /// Monitors the free space of a disk. It recovers automatically when space is freed.
 pub struct DiskGuard {
-    probe: Option<Probe>,
+    probe: Option<SpaceProbe>,
     min_free: MinFree,
-    reserve: Option<PathBuf>,
+    reserve_file: Option<PathBuf>,
     last_check: Mutex<Option<(Instant, bool)>>,
 }
 
 impl DiskGuard {
     /// Monitors the file system of this directory, and reserves some of its space.
-    pub fn for_folder(folder: &Path, min_free: MinFree) -> Self {
+    pub fn for_dir(folder: &Path, min_free: MinFree) -> Self {
         let (probed, reserve) = (folder.to_owned(), Some(folder.join(RESERVE_FILE)));
-        Self { reserve, ..Self::with_probe(move || disk_space(&probed), min_free) }
+        Self { reserve_file: reserve, ..Self::with_probe(move || disk_space(&probed), min_free) }
     }
 
     /// Monitors the space that `probe` reports.
     pub fn with_probe(
-        probe: impl Fn() -> io::Result<Space> + Send + Sync + 'static,
+        probe: impl Fn() -> io::Result<DiskSpace> + Send + Sync + 'static,
         min_free: MinFree,
     ) -> Self {
-        Self { probe: Some(Box::new(probe)), min_free, reserve: None, last_check: Mutex::new(None) }
+        Self {
+            probe: Some(Box::new(probe)),
+            min_free,
+            reserve_file: None,
+            last_check: Mutex::new(None),
+        }
     }
 
     /// Monitors nothing. Used by nodes that do not write to a disk.
     pub fn disabled() -> Self {
         let min_free = MinFree::default();
-        Self { probe: None, min_free, reserve: None, last_check: Mutex::new(None) }
+        Self { probe: None, min_free, reserve_file: None, last_check: Mutex::new(None) }
     }
 
     /// Releases the reserve if the disk is too full for the node to start.
@@ -105,8 +110,8 @@ impl DiskGuard {
     }
 
     /// Releases the reserve when little other space is left, and restores it when there is enough.
-    fn update_reserve(&self, space: Space) {
-        let Some(path) = &self.reserve else { return };
+    fn update_reserve(&self, space: DiskSpace) {
+        let Some(path) = &self.reserve_file else { return };
         let min_free = self.min_free.bytes(space.total);
         let bytes = MAX_RESERVE_BYTES.min(min_free / 4);
         let changed = match path.exists() {
@@ -156,10 +161,10 @@ impl MinFree {
     }
 }
 
-fn disk_space(folder: &Path) -> io::Result<Space> {
+fn disk_space(folder: &Path) -> io::Result<DiskSpace> {
     let stat = rustix::fs::statvfs(folder)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-    Ok(Space { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
+    Ok(DiskSpace { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
 }
 
 #[cfg(test)]
@@ -180,7 +185,7 @@ mod tests {
     fn recovers_when_space_is_freed() {
         let free = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&free);
-        let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 100 });
+        let probe = move || Ok(DiskSpace { free: seen.load(Ordering::SeqCst), total: 100 });
         let guard = DiskGuard::with_probe(probe, MinFree::Bytes(10));
         let start = Instant::now();
         assert!(guard.is_full(start));
@@ -194,10 +199,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let free = Arc::new(AtomicU64::new(1000 << 20));
         let seen = Arc::clone(&free);
-        let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 1 << 30 });
+        let probe = move || Ok(DiskSpace { free: seen.load(Ordering::SeqCst), total: 1 << 30 });
         let mut guard = DiskGuard::with_probe(probe, MinFree::Bytes(40 << 20));
         let file = folder.path().join(RESERVE_FILE);
-        guard.reserve = Some(file.clone());
+        guard.reserve_file = Some(file.clone());
         let start = Instant::now();
         let full = |free_mib: u64, looks: u32| {
             free.store(free_mib << 20, Ordering::SeqCst);
@@ -220,7 +225,7 @@ mod tests {
         let space = disk_space(Path::new("/")).unwrap();
         assert!(space.total > 0 && space.free <= space.total);
         assert!(
-            DiskGuard::for_folder(Path::new("/absent"), MinFree::Bytes(0)).is_full(Instant::now())
+            DiskGuard::for_dir(Path::new("/absent"), MinFree::Bytes(0)).is_full(Instant::now())
         );
     }
 }

@@ -48,7 +48,7 @@ pub struct Comparison {
     /// The digest of this node.
     pub own_digest: StateDigest,
     /// The digest that a majority of the voters has.
-    pub majority: Option<StateDigest>,
+    pub majority_digest: Option<StateDigest>,
     /// The members that answered, this node among them.
     pub digests: Vec<(NodeId, StateDigest)>,
 }
@@ -70,26 +70,26 @@ impl Comparison {
             .iter()
             .map(|(_, digest)| *digest)
             .find(|digest| !voters.is_empty() && voters.iter().all(|set| is_majority(digest, set)));
-        Self { index, own_digest, majority, digests }
+        Self { index, own_digest, majority_digest: majority, digests }
     }
 
     /// Returns the verdict for this node.
     pub fn verdict(&self) -> Verdict {
-        match self.majority {
+        match self.majority_digest {
             Some(majority) if majority == self.own_digest => Verdict::Agrees,
             Some(_) => Verdict::Diverged,
-            None if self.differing().next().is_some() => Verdict::NoMajority,
+            None if self.differing_members().next().is_some() => Verdict::NoMajority,
             None => Verdict::Unconfirmed,
         }
     }
 
     /// Whether this node agrees with the majority, and `member` does not.
-    pub(crate) fn outvotes(&self, member: NodeId) -> bool {
-        self.verdict() == Verdict::Agrees && self.differing().any(|id| id == member)
+    pub(crate) fn differs_from_majority(&self, member: NodeId) -> bool {
+        self.verdict() == Verdict::Agrees && self.differing_members().any(|id| id == member)
     }
 
     /// The members whose state differs from that of this node.
-    pub fn differing(&self) -> impl Iterator<Item = NodeId> {
+    pub fn differing_members(&self) -> impl Iterator<Item = NodeId> {
         self.digests.iter().filter(|(_, digest)| *digest != self.own_digest).map(|(id, _)| *id)
     }
 }
@@ -118,7 +118,7 @@ impl DivergenceMark {
 pub(crate) struct Divergence {
     store: Arc<dyn Store>,
     mark: ArcSwapOption<DivergenceMark>,
-    pub(crate) last: ArcSwapOption<Comparison>,
+    pub(crate) last_comparison: ArcSwapOption<Comparison>,
     /// Whether an operator has repaired another member from this node since this node diverged.
     pub(crate) is_repair_source: AtomicBool,
     /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
@@ -136,7 +136,7 @@ impl Divergence {
         Ok(Self {
             store,
             mark: ArcSwapOption::from_pointee(mark),
-            last: ArcSwapOption::empty(),
+            last_comparison: ArcSwapOption::empty(),
             is_repair_source: AtomicBool::new(false),
             state_lock: tokio::sync::Mutex::new(()),
             repair_lock: tokio::sync::Mutex::new(()),
@@ -152,8 +152,11 @@ impl Divergence {
     }
 
     /// Whether this node agreed with the majority at the last comparison, and `member` did not.
-    pub(crate) fn is_outvoted(&self, member: NodeId) -> bool {
-        self.last.load().as_deref().is_some_and(|last| last.outvotes(member))
+    pub(crate) fn differs_from_majority(&self, member: NodeId) -> bool {
+        self.last_comparison
+            .load()
+            .as_deref()
+            .is_some_and(|last| last.differs_from_majority(member))
     }
 
     /// Sets or removes the divergence mark, first in memory and then on disk.

@@ -6,19 +6,19 @@ use futures::future::BoxFuture;
 use keystead_types::NodeId;
 
 use crate::node::Node;
-use crate::requests::{Change, ChangeError, MembershipStatus};
-use crate::traits::Traffic;
+use crate::requests::{MembershipChange, MembershipChangeError, MembershipStatus};
+use crate::traits::ConnectionPurpose;
 
 /// How long a seed may take to answer.
 const SEED_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl Node {
     /// Changes the membership through the current leader.
-    ///
-    /// # Errors
-    /// See [`ChangeError`].
-    pub fn change(&self, change: Change) -> BoxFuture<'_, Result<MembershipStatus, ChangeError>> {
-        Box::pin(self.core.change(change))
+    pub fn change_membership(
+        &self,
+        change: MembershipChange,
+    ) -> BoxFuture<'_, Result<MembershipStatus, MembershipChangeError>> {
+        Box::pin(self.core.change_membership(change))
     }
 
     /// Takes this node one step from non-member to learner to voter. Asks the leader, or the seeds
@@ -26,16 +26,20 @@ impl Node {
     /// standing.
     ///
     /// # Errors
-    /// Returns the last [`ChangeError`] if no member made the change.
+    /// Returns the last [`MembershipChangeError`] if no member made the change.
     pub fn enrol<'a>(
         &'a self,
         seeds: &'a [String],
         learner: bool,
-    ) -> BoxFuture<'a, Result<MembershipStatus, ChangeError>> {
+    ) -> BoxFuture<'a, Result<MembershipStatus, MembershipChangeError>> {
         Box::pin(async move {
             let (id, member) = (self.core.node_id, self.core.member.clone());
             let returning = self.core.is_committed_member(id).await;
-            self.change_via_seeds(seeds, Change::Enrol { id, member, learner, returning }).await
+            self.change_via_seeds(
+                seeds,
+                MembershipChange::Enrol { id, member, learner, was_member: returning },
+            )
+            .await
         })
     }
 
@@ -47,8 +51,8 @@ impl Node {
             if !self.core.is_committed_member(id).await {
                 return self.core.removed_members.contains(id);
             }
-            let answer = self.change_via_seeds(seeds, Change::CheckMembership(id)).await;
-            matches!(answer, Err(ChangeError::Refused(_)))
+            let answer = self.change_via_seeds(seeds, MembershipChange::CheckMembership(id)).await;
+            matches!(answer, Err(MembershipChangeError::Refused(_)))
         })
     }
 
@@ -56,18 +60,20 @@ impl Node {
     async fn change_via_seeds(
         &self,
         seeds: &[String],
-        change: Change,
-    ) -> Result<MembershipStatus, ChangeError> {
-        let mut result = self.core.change(change.clone()).await;
+        change: MembershipChange,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        let mut result = self.core.change_membership(change.clone()).await;
         for seed in seeds {
-            if !matches!(result, Err(ChangeError::NoLeader { .. })) {
+            if !matches!(result, Err(MembershipChangeError::NoLeader { .. })) {
                 break;
             }
-            let peer = self.transport.peer(None, seed, Traffic::Request);
-            result = peer.change(change.clone(), SEED_TIMEOUT).await.unwrap_or_else(|error| {
-                tracing::debug!(%error, %seed, "a seed gave no answer");
-                Err(ChangeError::NoLeader { leader: None })
-            });
+            let peer = self.transport.peer(None, seed, ConnectionPurpose::Forwarding);
+            result = peer.change_membership(change.clone(), SEED_TIMEOUT).await.unwrap_or_else(
+                |error| {
+                    tracing::debug!(%error, %seed, "a seed gave no answer");
+                    Err(MembershipChangeError::NoLeader { leader: None })
+                },
+            );
         }
         result
     }
@@ -78,7 +84,7 @@ impl Node {
     }
 
     /// Whether the voters still have a majority without the `absent` members.
-    pub fn is_majority_without(&self, absent: &[NodeId]) -> bool {
+    pub fn has_majority_without(&self, absent: &[NodeId]) -> bool {
         let membership = self.core.membership();
         let is_there = |id: &&u64| !absent.contains(&NodeId(**id));
         let mut sets = membership.membership().get_joint_config().iter();

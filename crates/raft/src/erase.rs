@@ -42,7 +42,7 @@ pub enum EraseError {
 }
 
 /// Erases from this node's disk everything that was deleted up to the log index `through`.
-pub(crate) async fn run(
+pub(crate) async fn erase_through(
     core: &Core,
     log: &LogStore,
     store: &Arc<dyn Store>,
@@ -52,7 +52,7 @@ pub(crate) async fn run(
         return Err(EraseError::DiskFull);
     }
     let deadline = core.clock.monotonic() + ERASE_TIMEOUT;
-    core.publisher.wait_for(through).await;
+    core.view_publisher.wait_for(through).await;
     while core.snapshots.current_digest().is_none_or(|(index, _)| index < through) {
         core.raft.trigger().snapshot().await.map_err(|_| Unavailable::Stopped)?;
         wait_to_retry(core, deadline, "the snapshot").await?;
@@ -63,7 +63,7 @@ pub(crate) async fn run(
         wait_to_retry(core, deadline, "purging the log").await?;
     }
     let rewritten = Arc::clone(store);
-    Ok(run_blocking(store.is_blocking(), move || rewritten.rewrite()).await?)
+    Ok(run_blocking(store.is_blocking(), move || rewritten.erase_obsolete_data()).await?)
 }
 
 async fn wait_to_retry(

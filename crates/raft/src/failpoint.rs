@@ -19,7 +19,7 @@ pub const CRASH_POINTS: [&str; 19] = [
     SNAPSHOT_AFTER_WRITE,
     SNAPSHOT_AFTER_SYNC,
     SNAPSHOT_AFTER_RENAME,
-    SNAPSHOT_AFTER_FOLDER_SYNC,
+    SNAPSHOT_AFTER_DIR_SYNC,
     PURGE_BEFORE_WRITE,
     PURGE_AFTER_WRITE,
     INSTALL_AFTER_MARK,
@@ -40,7 +40,7 @@ pub(crate) const SNAPSHOT_BEFORE_WRITE: &str = "snapshot_before_write";
 pub(crate) const SNAPSHOT_AFTER_WRITE: &str = "snapshot_after_write";
 pub(crate) const SNAPSHOT_AFTER_SYNC: &str = "snapshot_after_sync";
 pub(crate) const SNAPSHOT_AFTER_RENAME: &str = "snapshot_after_rename";
-pub(crate) const SNAPSHOT_AFTER_FOLDER_SYNC: &str = "snapshot_after_folder_sync";
+pub(crate) const SNAPSHOT_AFTER_DIR_SYNC: &str = "snapshot_after_folder_sync";
 pub(crate) const PURGE_BEFORE_WRITE: &str = "purge_before_write";
 pub(crate) const PURGE_AFTER_WRITE: &str = "purge_after_write";
 pub(crate) const INSTALL_AFTER_MARK: &str = "install_after_mark";

@@ -43,7 +43,11 @@ impl Health {
     }
 
     /// Runs `step` unless the node has failed. An error from `step` is recorded as fatal.
-    pub(crate) fn run<T>(&self, what: &str, step: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    pub(crate) fn run_or_fail<T>(
+        &self,
+        what: &str,
+        step: impl FnOnce() -> io::Result<T>,
+    ) -> io::Result<T> {
         self.check()?;
         step().map_err(|error| self.fail(what, error))
     }
@@ -54,7 +58,7 @@ impl Health {
     }
 
     /// Waits for the first failure and returns its reason.
-    pub(crate) async fn failed(&self) -> Arc<str> {
+    pub(crate) async fn wait_for_failure(&self) -> Arc<str> {
         let mut failures = self.failure.subscribe();
         let seen = failures.wait_for(Option::is_some).await;
         match seen.ok().and_then(|failure| failure.clone()) {

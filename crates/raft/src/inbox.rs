@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::{ClusterId, NodeId};
 use openraft::errors::RaftError;
@@ -18,14 +18,14 @@ use openraft::raft::{
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
-    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader,
-    ProposeError, Unavailable,
+    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
+    NotLeader, ProposeError, Unavailable,
 };
 use crate::stale_commit;
-use crate::traits::{AppendRequests, Confirmation, NoAnswer, PeerSnapshot};
+use crate::traits::{AppendRequests, LeadershipConfirmation, NoAnswer, PeerSnapshot};
 use crate::types::{Proposal, TypeConfig, Vote};
 
-/// The server side of a node. Each [`Peer`](crate::seams::Peer) request is handled by the method
+/// The server side of a node. Each [`Peer`](crate::traits::Peer) request is handled by the method
 /// with the same name.
 #[derive(Clone)]
 pub struct Inbox(Arc<Core>);
@@ -69,19 +69,24 @@ impl Inbox {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Answer<AppendEntriesResponse<TypeConfig>> {
-        self.0.rollback_guard.check()?;
-        self.0.raft.append_entries(stale_commit::remove(request)).await.map_err(no_answer)
+        self.0.rollback_guard.ensure_verified()?;
+        self.0
+            .raft
+            .append_entries(stale_commit::strip_later_leader_commit(request))
+            .await
+            .map_err(no_answer)
     }
 
     /// Appends log entries from a pipelined stream of requests.
-    pub fn append_all(
+    pub fn append_stream(
         &self,
         requests: AppendRequests,
     ) -> BoxStream<'static, Answer<StreamAppendResult<TypeConfig>>> {
-        if let Err(error) = self.0.rollback_guard.check() {
+        if let Err(error) = self.0.rollback_guard.ensure_verified() {
             return futures::stream::iter([Err(error)]).boxed();
         }
-        let answers = self.0.raft.stream_append(requests.map(stale_commit::remove));
+        let answers =
+            self.0.raft.stream_append(requests.map(stale_commit::strip_later_leader_commit));
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()
     }
 
@@ -94,7 +99,7 @@ impl Inbox {
         request: VoteRequest<TypeConfig>,
         pre: bool,
     ) -> Answer<VoteResponse<TypeConfig>> {
-        self.0.rollback_guard.check()?;
+        self.0.rollback_guard.ensure_verified()?;
         if self.0.membership().voter_ids().next().is_none() {
             // This node may have voted before its disk was emptied.
             return Err(NoAnswer("this node has no log yet".to_owned()));
@@ -116,12 +121,12 @@ impl Inbox {
     ///
     /// # Errors
     /// The node has stopped, or cannot archive its diverged state.
-    pub async fn snapshot(
+    pub async fn install_snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
     ) -> Answer<SnapshotResponse<TypeConfig>> {
-        self.0.rollback_guard.check()?;
+        self.0.rollback_guard.ensure_verified()?;
         if self.0.divergence.has_diverged() {
             self.0.archive_state().await?;
         }
@@ -137,7 +142,7 @@ impl Inbox {
         &self,
         request: TransferLeaderRequest<TypeConfig>,
     ) -> Answer<TransferLeaderResponse<TypeConfig>> {
-        self.0.rollback_guard.check()?;
+        self.0.rollback_guard.ensure_verified()?;
         let answer = self.0.raft.handle_transfer_leader(request).await;
         answer.map_err(|error| NoAnswer(error.to_string()))
     }
@@ -146,11 +151,14 @@ impl Inbox {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn confirm(&self, vote: Vote) -> Answer<Confirmation> {
-        self.0.rollback_guard.check()?;
+    pub async fn confirm_leader(&self, vote: Vote) -> Answer<LeadershipConfirmation> {
+        self.0.rollback_guard.ensure_verified()?;
         let seen = self.0.raft.with_raft_state(|state| *state.vote_ref()).await;
         let seen = seen.map_err(|error| NoAnswer(error.to_string()))?;
-        Ok(Confirmation { follows: seen == vote, clock: self.0.clock.unix_millis() })
+        Ok(LeadershipConfirmation {
+            follows_leader: seen == vote,
+            clock: self.0.clock.unix_millis(),
+        })
     }
 
     /// On the leader, returns an index that includes everything acknowledged before the call.
@@ -214,8 +222,8 @@ impl Inbox {
     ///
     /// # Errors
     /// The message is not encrypted for the most recently generated keys.
-    pub fn add_pending_root(&self, next: NextRoot) -> Answer<Vec<SealedRoot>> {
-        self.0.add_pending_root(next)
+    pub fn add_pending_root_key(&self, next: NextRootKey) -> Answer<Vec<WrappedRootKey>> {
+        self.0.add_pending_root_key(next)
     }
 
     /// On the leader, proposes a command that another member forwarded.
@@ -229,15 +237,16 @@ impl Inbox {
 
     /// Changes the membership. A node that is not the leader forwards the change, unless
     /// `forwarded` is set.
-    ///
-    /// # Errors
-    /// See [`ChangeError`].
-    pub async fn change(
+    pub async fn change_membership(
         &self,
-        change: Change,
+        change: MembershipChange,
         forwarded: bool,
-    ) -> Result<MembershipStatus, ChangeError> {
-        if forwarded { self.0.change_as_leader(change).await } else { self.0.change(change).await }
+    ) -> Result<MembershipStatus, MembershipChangeError> {
+        if forwarded {
+            self.0.change_membership_as_leader(change).await
+        } else {
+            self.0.change_membership(change).await
+        }
     }
 }
 

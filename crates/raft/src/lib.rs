@@ -22,16 +22,17 @@ mod divergence;
 mod enrol;
 mod erase;
 mod failpoint;
-mod format;
 mod health;
 mod inbox;
 mod log;
 mod machine;
 mod member;
+mod member_info;
 mod membership;
 mod network;
 mod node;
 mod node_core;
+mod node_metadata;
 mod options;
 pub mod peer;
 mod peers;
@@ -42,7 +43,7 @@ mod removed_members;
 mod repair;
 mod requests;
 mod rollback_detection;
-mod root_rotation;
+mod root_key_rotation;
 mod rounds;
 #[cfg(feature = "testkit")]
 mod runtime;
@@ -55,24 +56,23 @@ mod store;
 mod time;
 pub mod traits;
 mod types;
-mod versions;
 mod wire;
 
-pub use disk::{DiskGuard, MinFree, Space};
+pub use disk::{DiskGuard, DiskSpace, MinFree};
 pub use divergence::{Comparison, Verdict};
 pub use erase::EraseError;
 #[cfg(feature = "failpoints")]
 pub use failpoint::CRASH_POINTS;
-pub use format::{FORMAT_VERSION, Format, FormatError};
 pub use inbox::Inbox;
 pub use machine::{SnapshotStore, offline};
 pub use member::Member;
 pub use node::{InitialiseError, Node, StartError};
-pub use options::{NodeOptions, Reads, Timings};
+pub use node_metadata::{FORMAT_VERSION, NodeMetadata, NodeMetadataError};
+pub use options::{NodeOptions, ReadConsistency, Timings};
 pub use repair::{RepairError, RepairReport};
 pub use requests::{
-    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader,
-    ProposeError, Unavailable,
+    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
+    NotLeader, ProposeError, Unavailable,
 };
 #[cfg(feature = "testkit")]
 pub use runtime::{SeedableRuntime, seed_elections};

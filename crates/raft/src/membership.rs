@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::member::Member;
 use crate::node_core::Core;
-use crate::requests::{Change, ChangeError, MembershipStatus};
-use crate::traits::Traffic;
+use crate::requests::{MembershipChange, MembershipChangeError, MembershipStatus};
+use crate::traits::ConnectionPurpose;
 use crate::types::{StoredMembership, TypeConfig};
 
 /// The maximum number of entries by which a learner may lag and still be promoted.
@@ -31,31 +31,34 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// Makes a change through the current leader.
-    pub(crate) async fn change(&self, change: Change) -> Result<MembershipStatus, ChangeError> {
+    pub(crate) async fn change_membership(
+        &self,
+        change: MembershipChange,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
         match self.leader() {
-            Some((id, _)) if id == self.node_id => self.change_as_leader(change).await,
+            Some((id, _)) if id == self.node_id => self.change_membership_as_leader(change).await,
             Some((id, member)) => {
-                let peer = self.peers.get(id, &member, Traffic::Request);
-                peer.change(change, CHANGE_TIMEOUT).await.unwrap_or_else(|error| {
+                let peer = self.peers.get(id, &member, ConnectionPurpose::Forwarding);
+                peer.change_membership(change, CHANGE_TIMEOUT).await.unwrap_or_else(|error| {
                     tracing::debug!(%error, leader = %id, "the leader gave no answer to a change");
-                    Err(ChangeError::NoLeader { leader: Some(id) })
+                    Err(MembershipChangeError::NoLeader { leader: Some(id) })
                 })
             }
-            None => Err(ChangeError::NoLeader { leader: None }),
+            None => Err(MembershipChangeError::NoLeader { leader: None }),
         }
     }
 
     /// Makes a change on this node, which must lead.
-    pub(crate) async fn change_as_leader(
+    pub(crate) async fn change_membership_as_leader(
         &self,
-        change: Change,
-    ) -> Result<MembershipStatus, ChangeError> {
+        change: MembershipChange,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
         if !self.is_leader() {
             let leader = self.leader().map(|(id, _)| id);
-            return Err(ChangeError::NoLeader { leader });
+            return Err(MembershipChangeError::NoLeader { leader });
         }
         match change {
-            Change::Enrol { id, member, learner, returning } => {
+            MembershipChange::Enrol { id, member, learner, was_member: returning } => {
                 // Do not rely on `returning` alone: a removed node may still have a certificate.
                 let was_here = returning || self.removed_members.contains(id);
                 if was_here && self.membership_status(id) == MembershipStatus::Absent {
@@ -63,10 +66,10 @@ impl Core {
                 }
                 self.enrol(id, member, learner).await
             }
-            Change::CheckMembership(id) => {
+            MembershipChange::CheckMembership(id) => {
                 // Confirm leadership first: a deposed leader may not know of a new member.
                 let confirmed = self.read_index(self.clock.monotonic() + CHANGE_TIMEOUT).await;
-                confirmed.map_err(|_| ChangeError::NoLeader { leader: None })?;
+                confirmed.map_err(|_| MembershipChangeError::NoLeader { leader: None })?;
                 match self.membership_status(id) {
                     // An uncommitted removal may still be lost, so it does not count.
                     MembershipStatus::Absent if !self.is_committed_member(id).await => {
@@ -75,9 +78,9 @@ impl Core {
                     standing => Ok(standing),
                 }
             }
-            Change::Promote(id) => self.promote(id).await,
-            Change::Remove(id) => self.remove(id).await,
-            Change::TransferLeader(to) => self.transfer(to).await,
+            MembershipChange::Promote(id) => self.promote(id).await,
+            MembershipChange::Remove(id) => self.remove(id).await,
+            MembershipChange::TransferLeader(to) => self.transfer_leadership_to(to).await,
         }
     }
 
@@ -108,7 +111,7 @@ impl Core {
         id: NodeId,
         member: Member,
         learner: bool,
-    ) -> Result<MembershipStatus, ChangeError> {
+    ) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
         let known = membership.membership().get_node(&id.0);
         match (self.membership_status(id), known) {
@@ -138,7 +141,7 @@ impl Core {
     }
 
     /// Promotes a learner to voter, and removes a dead member of the same name.
-    async fn promote(&self, id: NodeId) -> Result<MembershipStatus, ChangeError> {
+    async fn promote(&self, id: NodeId) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
         match self.membership_status(id) {
             MembershipStatus::Voter if !is_joint(&membership) => {
@@ -174,7 +177,7 @@ impl Core {
         Ok(self.membership_status(id))
     }
 
-    async fn remove(&self, id: NodeId) -> Result<MembershipStatus, ChangeError> {
+    async fn remove(&self, id: NodeId) -> Result<MembershipStatus, MembershipChangeError> {
         let one = BTreeSet::from([id.0]);
         match self.membership_status(id) {
             MembershipStatus::Absent => return Err(not_a_member(id)),
@@ -194,7 +197,11 @@ impl Core {
     }
 
     /// Returns the other members with this name. Fails if one of them is alive.
-    fn members_to_replace(&self, id: NodeId, name: &str) -> Result<Vec<u64>, ChangeError> {
+    fn members_to_replace(
+        &self,
+        id: NodeId,
+        name: &str,
+    ) -> Result<Vec<u64>, MembershipChangeError> {
         let membership = self.membership();
         let same = membership
             .membership()
@@ -220,10 +227,10 @@ impl Core {
 
     /// Whether a member differed from the majority at the last comparison, and still does.
     async fn has_diverged(&self, id: NodeId) -> bool {
-        if !self.divergence.is_outvoted(id) {
+        if !self.divergence.differs_from_majority(id) {
             return false;
         }
-        self.collect_digests().await.outvotes(id)
+        self.collect_digests().await.differs_from_majority(id)
     }
 
     /// Whether a member lags by at most `MAX_PROMOTION_LAG` entries.
@@ -243,7 +250,10 @@ impl Core {
         Some(matched)
     }
 
-    async fn transfer(&self, to: Option<NodeId>) -> Result<MembershipStatus, ChangeError> {
+    async fn transfer_leadership_to(
+        &self,
+        to: Option<NodeId>,
+    ) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
         let others = || membership.voter_ids().map(NodeId).filter(|id| *id != self.node_id);
         let to = match to {
@@ -258,10 +268,12 @@ impl Core {
             Some(id) => return refused(format!("node {id} has no vote and cannot lead")),
             None => others()
                 .filter(|id| self.is_alive(id.0))
-                .max_by_key(|id| (!self.divergence.is_outvoted(*id), self.matched_index(*id)))
-                .ok_or_else(|| ChangeError::Refused("no other voter is alive".into()))?,
+                .max_by_key(|id| {
+                    (!self.divergence.differs_from_majority(*id), self.matched_index(*id))
+                })
+                .ok_or_else(|| MembershipChangeError::Refused("no other voter is alive".into()))?,
         };
-        let stopped = |_| ChangeError::NoLeader { leader: None };
+        let stopped = |_| MembershipChangeError::NoLeader { leader: None };
         self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
         let moved = async {
             while self.leader().is_none_or(|(leader, _)| leader == self.node_id) {
@@ -275,11 +287,11 @@ impl Core {
     }
 
     /// Transfers the leadership, if this node leads and another voter can take over.
-    pub(crate) async fn transfer_leadership(&self) {
+    pub(crate) async fn try_transfer_leadership(&self) {
         if !self.is_leader() || self.leads_as_sole_voter() {
             return;
         }
-        match self.transfer(None).await {
+        match self.transfer_leadership_to(None).await {
             Ok(_) => tracing::info!("transferred leadership"),
             Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
         }
@@ -298,7 +310,7 @@ impl Core {
             let peer = self.peers.get(
                 NodeId(id),
                 membership.membership().get_node(&id)?,
-                Traffic::Request,
+                ConnectionPurpose::Forwarding,
             );
             Some(async move { (NodeId(id), peer.member_info(MEMBER_INFO_TIMEOUT).await) })
         });
@@ -310,14 +322,17 @@ impl Core {
         let best =
             fitter.max_by_key(|(id, info)| (!info.is_short_of_space, self.matched_index(*id)));
         let Some((to, _)) = best else { return };
-        match self.transfer(Some(to)).await {
+        match self.transfer_leadership_to(Some(to)).await {
             Ok(_) if has_diverged => tracing::info!(node = %to, "transferred leadership"),
             Ok(_) => tracing::warn!(node = %to, "transferred leadership: this disk is full"),
             Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
         }
     }
 
-    async fn apply_change(&self, change: ChangeMembers<u64, Member>) -> Result<(), ChangeError> {
+    async fn apply_change(
+        &self,
+        change: ChangeMembers<u64, Member>,
+    ) -> Result<(), MembershipChangeError> {
         let membership = self.membership();
         let voters = next_voters(&membership);
         if voters.contains(&self.node_id.0) {
@@ -329,15 +344,18 @@ impl Core {
         if is_joint(&membership) {
             self.propose_change(ChangeMembers::ReplaceAllVoters(voters)).await?;
         }
-        Err(ChangeError::NoLeader { leader: None })
+        Err(MembershipChangeError::NoLeader { leader: None })
     }
 
-    async fn propose_change(&self, change: ChangeMembers<u64, Member>) -> Result<(), ChangeError> {
+    async fn propose_change(
+        &self,
+        change: ChangeMembers<u64, Member>,
+    ) -> Result<(), MembershipChangeError> {
         let changing = self.raft.change_membership(change, false);
         match timeout(CHANGE_TIMEOUT, changing).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(change_error(error)),
-            Err(_) => Err(ChangeError::NoLeader { leader: None }),
+            Err(_) => Err(MembershipChangeError::NoLeader { leader: None }),
         }
     }
 }
@@ -353,28 +371,32 @@ fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }
 
-fn not_a_member(id: NodeId) -> ChangeError {
-    ChangeError::Refused(format!("node {id} is no member of this cluster"))
+fn not_a_member(id: NodeId) -> MembershipChangeError {
+    MembershipChangeError::Refused(format!("node {id} is no member of this cluster"))
 }
 
-fn removed_error<T>(id: NodeId) -> Result<T, ChangeError> {
+fn removed_error<T>(id: NodeId) -> Result<T, MembershipChangeError> {
     refused(format!("node {id} was removed from its cluster; empty its data directory to join"))
 }
 
-fn refused<T>(why: String) -> Result<T, ChangeError> {
-    Err(ChangeError::Refused(why))
+fn refused<T>(why: String) -> Result<T, MembershipChangeError> {
+    Err(MembershipChangeError::Refused(why))
 }
 
-fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
+fn change_error(
+    error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
+) -> MembershipChangeError {
     match error {
         RaftError::APIError(
             ClientWriteError::ForwardToLeader(forward)
             | ClientWriteError::LogEntryDiscarded(forward),
-        ) => ChangeError::NoLeader { leader: forward.leader_id.map(NodeId) },
+        ) => MembershipChangeError::NoLeader { leader: forward.leader_id.map(NodeId) },
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             ChangeMembershipError::InProgress(_),
-        )) => ChangeError::Refused("another membership change is in progress; try again".into()),
-        RaftError::APIError(error) => ChangeError::Refused(error.to_string()),
-        RaftError::Fatal(_) => ChangeError::NoLeader { leader: None },
+        )) => MembershipChangeError::Refused(
+            "another membership change is in progress; try again".into(),
+        ),
+        RaftError::APIError(error) => MembershipChangeError::Refused(error.to_string()),
+        RaftError::Fatal(_) => MembershipChangeError::NoLeader { leader: None },
     }
 }

@@ -18,7 +18,7 @@ use crate::divergence::Divergence;
 use crate::member::Member;
 use crate::snapshot_data::SnapshotData;
 use crate::stale_commit;
-use crate::traits::{NoAnswer, Peer, PeerSnapshot, Traffic, Transport};
+use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
 /// Makes one client per peer and kind of traffic.
@@ -32,7 +32,7 @@ impl Network {
         Self { transport, divergence }
     }
 
-    fn client(&self, target: u64, member: &Member, link: Traffic) -> Client {
+    fn client(&self, target: u64, member: &Member, link: ConnectionPurpose) -> Client {
         let peer = self.transport.peer(Some(NodeId(target)), &member.address, link);
         Client { peer, divergence: Arc::clone(&self.divergence) }
     }
@@ -42,15 +42,15 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Client;
 
     async fn new_client(&mut self, target: u64, member: &Member) -> Client {
-        self.client(target, member, Traffic::Replication)
+        self.client(target, member, ConnectionPurpose::Replication)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, member: &Member) -> Client {
-        self.client(target, member, Traffic::Heartbeat)
+        self.client(target, member, ConnectionPurpose::Heartbeat)
     }
 
     async fn new_snapshot_client(&mut self, target: u64, member: &Member) -> Client {
-        self.client(target, member, Traffic::Snapshot)
+        self.client(target, member, ConnectionPurpose::Snapshot)
     }
 }
 
@@ -76,7 +76,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        self.peer.append(stale_commit::remove(request), option.hard_ttl()).await
+        self.peer.append(stale_commit::strip_later_leader_commit(request), option.hard_ttl()).await
     }
 
     fn stream_append<'s, S>(
@@ -89,7 +89,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     {
         Box::pin(async move {
             if let Some(pipeline) = self.peer.pipeline() {
-                let requests = input.map(stale_commit::remove).boxed();
+                let requests = input.map(stale_commit::strip_later_leader_commit).boxed();
                 let answers = pipeline.append_all(requests, option.hard_ttl()).await?;
                 return Ok(answers as BoxStream<'s, _>);
             }
@@ -123,7 +123,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         if self.divergence.has_diverged() {
             return Err(NoAnswer("this node has diverged and sends no snapshot".to_owned()).into());
         }
-        self.peer.snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
+        self.peer.send_snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
     }
 
     /// Retries an unresponsive peer quickly. Openraft's default waits one second before each

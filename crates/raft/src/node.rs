@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
 use keystead_crypto::keyring::RootKey;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Command, Outcome, View};
 use keystead_types::{ClusterId, NodeId, UnixMillis};
 use openraft::Raft;
@@ -31,12 +31,12 @@ use crate::machine::{Machine, StopSignal};
 use crate::member::Member;
 use crate::network::Network;
 use crate::node_core::Core;
-use crate::options::{NodeOptions, Reads};
+use crate::options::{NodeOptions, ReadConsistency};
 use crate::peers::Peers;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
 use crate::rounds::RoundQueue;
 use crate::time::ReplicatedTime;
-use crate::traits::{Clock, NoAnswer, Store, Traffic, Transport};
+use crate::traits::{Clock, ConnectionPurpose, NoAnswer, Store, Transport};
 use crate::types::TypeConfig;
 
 /// The timeout of a reachability check.
@@ -56,7 +56,7 @@ pub enum StartError {
     Storage(#[from] io::Error),
     /// The state belongs to another cluster.
     #[error("the state belongs to cluster {found}, the data directory to {expected}")]
-    ForeignState {
+    StateOfOtherCluster {
         /// The cluster of the state.
         found: ClusterId,
         /// The cluster of the data directory.
@@ -64,7 +64,7 @@ pub enum StartError {
     },
     /// The timing settings are inconsistent.
     #[error("the timings cannot be used: {0}")]
-    Timings(String),
+    InvalidTimings(String),
     /// Raft did not start or did not recover.
     #[error("consensus cannot start: {0}")]
     Raft(String),
@@ -90,7 +90,7 @@ pub struct Node {
     log: LogStore,
     store: Arc<dyn Store>,
     pub(crate) transport: Arc<dyn Transport>,
-    reads: Reads,
+    read_mode: ReadConsistency,
     tasks: Vec<JoinHandle<()>>,
     machine_stopped: Mutex<Option<StopSignal>>,
 }
@@ -100,16 +100,13 @@ impl Node {
     ///
     /// A sole voter has applied its whole log when this returns. Any other node catches up from its
     /// peers afterwards; [`Node::barrier`] waits for that.
-    ///
-    /// # Errors
-    /// See [`StartError`].
     pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let NodeOptions { format, store, keyring, clock, transport, .. } = options;
+            let NodeOptions { metadata: format, store, keyring, clock, transport, .. } = options;
             let health = Health::new();
             let codec = Codec::new(keyring, format.cluster_id);
-            let config = options.timings.config(format.cluster_id);
-            let config = config.map_err(|error| StartError::Timings(error.to_string()))?;
+            let config = options.timings.to_raft_config(format.cluster_id);
+            let config = config.map_err(|error| StartError::InvalidTimings(error.to_string()))?;
             let snapshots = Arc::new(options.snapshots);
 
             let (machine, ended) = Machine::open(
@@ -120,7 +117,7 @@ impl Node {
             )
             .await?;
             let (publisher, removed_members) = (machine.publisher(), machine.removed_members());
-            check_cluster(&publisher.view(), format.cluster_id)?;
+            check_cluster_id(&publisher.view(), format.cluster_id)?;
             let log = open_log(&store, &health, &clock).await?;
             snapshots.discard_if_before(log.purged_index().unwrap_or_default())?;
 
@@ -139,42 +136,40 @@ impl Node {
                 cluster_identity: format.cluster_identity(),
                 member: options.member,
                 max_cluster_version: options.max_cluster_version,
-                authority_step: AtomicU64::new(0),
+                ca_rotation_step: AtomicU64::new(0),
                 server_metrics: raft.server_metrics(),
                 raft,
                 codec,
                 snapshots,
-                publisher,
+                view_publisher: publisher,
                 removed_members,
                 divergence,
-                replacer,
+                state_replacer: replacer,
                 archive: options.archive,
                 health,
                 clock,
                 entropy: options.entropy,
-                disk: options.disk,
+                disk: options.disk_guard,
                 peers: Peers::new(Arc::clone(&transport)),
                 time: ReplicatedTime::default(),
                 view_rounds: Arc::new(RoundQueue::new()),
                 read_index_rounds: Arc::new(RoundQueue::new()),
                 propose_timeout: options.propose_timeout,
                 stopping: AtomicBool::new(false),
-                acknowledged: AckTable::load(Arc::clone(&store))?,
+                acked_indexes: AckTable::load(Arc::clone(&store))?,
                 rollback_guard: RollbackGuard::default(),
                 log: log.clone(),
-                receiver: Mutex::default(),
+                root_key_receiver: Mutex::default(),
             });
-            let (tasks, reads) = (background::spawn(&core, &options.timings), options.reads);
+            let (tasks, reads) =
+                (background::spawn(&core, &options.timings), options.read_consistency);
             let machine_stopped = Mutex::new(Some(ended));
-            Ok(Self { core, log, store, transport, reads, tasks, machine_stopped })
+            Ok(Self { core, log, store, transport, read_mode: reads, tasks, machine_stopped })
         })
     }
 
     /// Makes this node the only member of a new cluster. Call this once per cluster, on one node
     /// that has never been a member of any cluster.
-    ///
-    /// # Errors
-    /// See [`InitialiseError`].
     pub fn initialize(&self) -> BoxFuture<'_, Result<(), InitialiseError>> {
         Box::pin(async move {
             let members = BTreeMap::from([(self.core.node_id.0, self.core.member.clone())]);
@@ -201,12 +196,9 @@ impl Node {
     }
 
     /// Returns a View that includes every mutation acknowledged on any node before this call. With
-    /// [`Reads::Bounded`], the View may lack the mutations acknowledged within the bound.
-    ///
-    /// # Errors
-    /// See [`Unavailable`].
+    /// [`ReadConsistency::Bounded`], the View may lack the mutations acknowledged within the bound.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
-        if let Reads::Bounded(bound) = self.reads
+        if let ReadConsistency::Bounded(bound) = self.read_mode
             && !self.core.divergence.has_diverged()
             && let Some(age) = self.core.view_rounds.confirmation_age(&*self.core.clock)
         {
@@ -220,10 +212,7 @@ impl Node {
         self.strict_barrier(deadline).await
     }
 
-    /// Like [`Node::barrier`], but ignores [`Reads::Bounded`], so the View is never outdated.
-    ///
-    /// # Errors
-    /// See [`Unavailable`].
+    /// Like [`Node::barrier`], but ignores [`ReadConsistency::Bounded`], so the View is never outdated.
     pub async fn strict_barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if self.core.divergence.has_diverged() {
             return Err(Unavailable::Diverged);
@@ -245,7 +234,7 @@ impl Node {
 
     /// Returns the local View. It may lack mutations that another node has acknowledged.
     pub fn view(&self) -> Arc<View> {
-        self.core.publisher.view()
+        self.core.view_publisher.view()
     }
 
     /// Causes a panic in the Raft task.
@@ -261,7 +250,7 @@ impl Node {
     }
 
     /// Returns the handler for requests from other nodes.
-    pub fn inbox(&self) -> Inbox {
+    pub fn peer_request_handler(&self) -> Inbox {
         Inbox::new(Arc::clone(&self.core))
     }
 
@@ -276,7 +265,7 @@ impl Node {
     }
 
     /// On the leader, returns the time that the clocks of a majority have reached.
-    pub fn time(&self) -> UnixMillis {
+    pub fn majority_time(&self) -> UnixMillis {
         self.core.majority_time()
     }
 
@@ -297,8 +286,8 @@ impl Node {
     }
 
     /// Records which step of a CA rotation this node's connections use.
-    pub fn set_authority_step(&self, step: u64) {
-        self.core.authority_step.store(step, Ordering::Relaxed);
+    pub fn set_ca_rotation_step(&self, step: u64) {
+        self.core.ca_rotation_step.store(step, Ordering::Relaxed);
     }
 
     /// The member that leads, as far as this node knows.
@@ -326,11 +315,8 @@ impl Node {
     /// Erases from this node's disk the data that was deleted up to a log index. Builds a snapshot
     /// that covers the index, purges the log, and rewrites the store. Data that was deleted later
     /// may remain. The call is safe to repeat.
-    ///
-    /// # Errors
-    /// See [`EraseError`].
-    pub fn erase(&self, through: u64) -> BoxFuture<'_, Result<(), EraseError>> {
-        Box::pin(erase::run(&self.core, &self.log, &self.store, through))
+    pub fn erase_through(&self, through: u64) -> BoxFuture<'_, Result<(), EraseError>> {
+        Box::pin(erase::erase_through(&self.core, &self.log, &self.store, through))
     }
 
     /// Returns the address at which other members reach this node.
@@ -345,7 +331,7 @@ impl Node {
 
     /// Resolves with the reason when consensus or the disk has failed permanently. The process must
     /// then exit. Never resolves after [`Node::shutdown`].
-    pub fn stopped(&self) -> impl Future<Output = String> + Send + use<> {
+    pub fn wait_for_failure(&self) -> impl Future<Output = String> + Send + use<> {
         let health = self.core.health.clone();
         let mut metrics = self.core.raft.metrics();
         let core = Arc::downgrade(&self.core);
@@ -369,7 +355,7 @@ impl Node {
             };
             tokio::select! {
                 biased;
-                reason = health.failed() => reason.to_string(),
+                reason = health.wait_for_failure() => reason.to_string(),
                 reason = consensus => reason,
             }
         }
@@ -377,12 +363,12 @@ impl Node {
 
     /// Sends the next root key and its wrapped copies to every other member. Returns the key
     /// wrapped by the members' open seals, and the members that did not receive it.
-    pub fn send_next_root<'a>(
+    pub fn send_next_root_key<'a>(
         &'a self,
         root: &'a RootKey,
-        sealed: &'a [SealedRoot],
-    ) -> BoxFuture<'a, (Vec<SealedRoot>, Vec<NodeId>)> {
-        Box::pin(self.core.send_next_root(root, sealed))
+        sealed: &'a [WrappedRootKey],
+    ) -> BoxFuture<'a, (Vec<WrappedRootKey>, Vec<NodeId>)> {
+        Box::pin(self.core.send_next_root_key(root, sealed))
     }
 
     /// Whether the member with this id responds at the moment.
@@ -390,14 +376,14 @@ impl Node {
         Box::pin(async move {
             let membership = self.core.membership();
             let Some(member) = membership.membership().get_node(&id.0) else { return false };
-            let peer = self.core.peers.get(id, member, Traffic::Request);
+            let peer = self.core.peers.get(id, member, ConnectionPurpose::Forwarding);
             peer.member_info(REACHABILITY_TIMEOUT).await.is_ok()
         })
     }
 
     /// Transfers the leadership, if this node leads and another voter can take over.
     pub fn transfer_leadership(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.core.transfer_leadership())
+        Box::pin(self.core.try_transfer_leadership())
     }
 
     /// Stops consensus, writes everything to disk and closes the store.
@@ -422,7 +408,7 @@ impl Node {
             let health = self.core.health.clone();
             run_blocking(store.is_blocking(), move || {
                 log.stop();
-                health.run("closing the store", || store.close())
+                health.run_or_fail("closing the store", || store.close())
             })
             .await
         })
@@ -446,12 +432,12 @@ impl Node {
         Box::pin(async move {
             let others = seeds.iter().filter(|seed| **seed != self.core.member.address);
             let asked = others.map(|seed| {
-                let peer = self.transport.peer(None, seed, Traffic::Request);
+                let peer = self.transport.peer(None, seed, ConnectionPurpose::Forwarding);
                 async move { peer.ack_report(SEED_TIMEOUT).await.ok() }
             });
             let reports = future::join_all(asked).await.into_iter().flatten();
             self.core
-                .check_rollback(reports.map(|known| known.acknowledged).max().unwrap_or_default())
+                .check_rollback(reports.map(|known| known.acked_index).max().unwrap_or_default())
         })
     }
 }
@@ -473,9 +459,11 @@ async fn open_log(
     run_blocking(blocks, move || LogStore::open(store, health, clock)).await
 }
 
-fn check_cluster(view: &View, expected: ClusterId) -> Result<(), StartError> {
+fn check_cluster_id(view: &View, expected: ClusterId) -> Result<(), StartError> {
     match view.cluster_id() {
-        Some(found) if found != expected => Err(StartError::ForeignState { found, expected }),
+        Some(found) if found != expected => {
+            Err(StartError::StateOfOtherCluster { found, expected })
+        }
         _ => Ok(()),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use keystead_crypto::region::Receiver;
+use keystead_crypto::region::ReceiverKeys;
 use keystead_state::View;
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
@@ -38,15 +38,15 @@ pub(crate) struct Core {
     /// The highest cluster version that this node supports.
     pub(crate) max_cluster_version: u32,
     /// The step of a CA rotation that this node's connections use.
-    pub(crate) authority_step: AtomicU64,
+    pub(crate) ca_rotation_step: AtomicU64,
     pub(crate) raft: Raft<TypeConfig, Machine>,
     pub(crate) server_metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     pub(crate) codec: Codec,
     pub(crate) snapshots: Arc<SnapshotStore>,
-    pub(crate) publisher: Arc<ViewPublisher>,
+    pub(crate) view_publisher: Arc<ViewPublisher>,
     pub(crate) removed_members: Arc<RemovedMembers>,
     pub(crate) divergence: Arc<Divergence>,
-    pub(crate) replacer: StateReplacer,
+    pub(crate) state_replacer: StateReplacer,
     pub(crate) archive: Option<Arc<dyn Archive>>,
     pub(crate) health: Health,
     pub(crate) clock: Arc<dyn Clock>,
@@ -61,11 +61,11 @@ pub(crate) struct Core {
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
     /// The log index that each member has acknowledged.
-    pub(crate) acknowledged: AckTable,
+    pub(crate) acked_indexes: AckTable,
     pub(crate) rollback_guard: RollbackGuard,
     pub(crate) log: LogStore,
     /// The one-time keys for decrypting the message that carries the next root key.
-    pub(crate) receiver: Mutex<Option<Receiver>>,
+    pub(crate) root_key_receiver: Mutex<Option<ReceiverKeys>>,
 }
 
 impl Core {
@@ -123,7 +123,7 @@ impl Core {
 
     /// On the leader, returns an index that includes everything acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Unavailable> {
-        match self.leads_as_sole_voter().then(|| self.publisher.applied()).flatten() {
+        match self.leads_as_sole_voter().then(|| self.view_publisher.applied_index()).flatten() {
             Some(applied) => Ok(applied),
             None => self.read_index_rounds.wait_for_round(deadline).await,
         }
@@ -133,7 +133,7 @@ impl Core {
     /// Returns by how many milliseconds the Region's time is ahead of all clocks.
     pub(crate) async fn compare_clocks(&self) -> u64 {
         let now = self.clock.boottime();
-        self.time.observe(self.publisher.view().clock(), self.clock.shift_ms(), now);
+        self.time.observe(self.view_publisher.view().clock(), self.clock.test_offset_ms(), now);
         let offset = metrics::gauge!("keystead_raft_clock_offset_seconds");
         if !self.is_leader() || self.is_stopping() {
             offset.set(0);
@@ -155,7 +155,7 @@ impl Core {
             }
         }
         offset.set(Duration::from_millis(greatest_ms));
-        let time = self.publisher.view().clock().0.saturating_sub(self.clock.shift_ms());
+        let time = self.view_publisher.view().clock().0.saturating_sub(self.clock.test_offset_ms());
         if greatest_ms == 0 { time.saturating_sub(self.clock.unix_millis().0) } else { 0 }
     }
 }

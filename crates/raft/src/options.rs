@@ -9,9 +9,9 @@ use keystead_types::ClusterId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
 use crate::disk::DiskGuard;
-use crate::format::Format;
 use crate::machine::SnapshotStore;
 use crate::member::Member;
+use crate::node_metadata::NodeMetadata;
 use crate::traits::{
     Archive, Clock, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport,
 };
@@ -20,7 +20,7 @@ use crate::traits::{
 #[derive(Debug)]
 pub struct NodeOptions {
     /// The identity of the node.
-    pub format: Format,
+    pub metadata: NodeMetadata,
     /// The store for the log and the state.
     pub store: Arc<dyn Store>,
     /// The store for snapshots.
@@ -40,11 +40,11 @@ pub struct NodeOptions {
     /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
     /// The monitor of free disk space.
-    pub disk: DiskGuard,
+    pub disk_guard: DiskGuard,
     /// Raft's timings and sizes.
     pub timings: Timings,
     /// The consistency of reads.
-    pub reads: Reads,
+    pub read_consistency: ReadConsistency,
     /// How long a proposal may take before it fails with an unknown outcome.
     pub propose_timeout: Duration,
 }
@@ -52,13 +52,13 @@ pub struct NodeOptions {
 impl NodeOptions {
     /// Options for a single node, with system time and randomness and no disk monitoring.
     pub fn single_node(
-        format: Format,
+        format: NodeMetadata,
         store: Arc<dyn Store>,
         snapshots: SnapshotStore,
         keyring: Arc<Keyring>,
     ) -> Self {
         Self {
-            format,
+            metadata: format,
             store,
             snapshots,
             archive: None,
@@ -68,9 +68,9 @@ impl NodeOptions {
             max_cluster_version: CLUSTER_VERSION,
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
-            disk: DiskGuard::disabled(),
+            disk_guard: DiskGuard::disabled(),
             timings: Timings::default(),
-            reads: Reads::Strict,
+            read_consistency: ReadConsistency::Strict,
             propose_timeout: Duration::from_secs(10),
         }
     }
@@ -78,7 +78,7 @@ impl NodeOptions {
 
 /// How fresh the View of a request must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Reads {
+pub enum ReadConsistency {
     /// The View includes everything acknowledged before the request arrived.
     #[default]
     Strict,
@@ -102,7 +102,7 @@ pub struct Timings {
     pub snapshot_every: u64,
     /// How many snapshot rows may be written per log entry. A larger state therefore gets fewer
     /// snapshots, and a longer log.
-    pub snapshot_rows_per_entry: u64,
+    pub snapshot_row_budget_per_log_entry: u64,
     /// How many entries are kept although a snapshot covers them, so that a briefly disconnected
     /// peer needs no snapshot.
     pub keep_entries: u64,
@@ -115,7 +115,7 @@ impl Default for Timings {
             election_min: Duration::from_millis(200),
             election_max: Duration::from_millis(400),
             snapshot_every: 50_000,
-            snapshot_rows_per_entry: 2,
+            snapshot_row_budget_per_log_entry: 2,
             keep_entries: 20_000,
         }
     }
@@ -127,7 +127,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 impl Timings {
     /// # Errors
     /// The timing settings are inconsistent.
-    pub(crate) fn config(&self, cluster_id: ClusterId) -> Result<Config, ConfigError> {
+    pub(crate) fn to_raft_config(&self, cluster_id: ClusterId) -> Result<Config, ConfigError> {
         Config {
             cluster_name: cluster_id.to_string(),
             heartbeat_interval: millis(self.heartbeat),

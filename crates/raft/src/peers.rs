@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use keystead_types::NodeId;
 
 use crate::member::Member;
-use crate::traits::{Peer, Traffic, Transport};
+use crate::traits::{ConnectionPurpose, Peer, Transport};
 
 /// One handle per member and kind of traffic.
 pub(crate) struct Peers {
     transport: Arc<dyn Transport>,
-    cache: Mutex<BTreeMap<(NodeId, Traffic), CachedPeer>>,
+    cache: Mutex<BTreeMap<(NodeId, ConnectionPurpose), CachedPeer>>,
 }
 
 struct CachedPeer {
@@ -24,7 +24,12 @@ impl Peers {
         Self { transport, cache: Mutex::new(BTreeMap::new()) }
     }
 
-    pub(crate) fn get(&self, id: NodeId, member: &Member, link: Traffic) -> Arc<dyn Peer> {
+    pub(crate) fn get(
+        &self,
+        id: NodeId,
+        member: &Member,
+        link: ConnectionPurpose,
+    ) -> Arc<dyn Peer> {
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = cache.get(&(id, link))
             && found.address == member.address

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
-use keystead_crypto::seal::{Seal, SealedRoot};
+use keystead_crypto::seal::{Seal, WrappedRootKey};
 use keystead_state::View;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{Command, CreateAccount, DomainKeyRecord, Initialise};
@@ -27,11 +27,11 @@ use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore};
 use crate::snapshot_data::SnapshotData;
 use crate::store::{MemStore, SimStore};
-use crate::traits::{Column, NoPeers, Order, Store, SystemClock, Traffic, Transport};
+use crate::traits::{Column, ConnectionPurpose, NoPeers, Order, Store, SystemClock, Transport};
 use crate::types::{
     AppendRequest, Entry, IoFlushed, LeaderId, LogId, Proposal, SnapshotMeta, Vote,
 };
-use crate::{Format, Node, NodeOptions};
+use crate::{Node, NodeMetadata, NodeOptions};
 
 fn log_id(index: u64) -> LogId {
     LogId::new(LeaderId::new(1, 1), index)
@@ -54,16 +54,16 @@ impl Fixture {
     async fn new(keyring: Arc<Keyring>, cluster: u8) -> Self {
         let codec = Codec::new(Arc::clone(&keyring), ClusterId::new([cluster; 16]));
         let store = Arc::new(SimStore::new());
-        let machine = open(&store, &codec).await.unwrap();
+        let machine = open_machine(&store, &codec).await.unwrap();
         Self { machine, codec, keyring, store }
     }
 
-    async fn with_root(root: &RootKey) -> Self {
+    async fn with_root_key(root: &RootKey) -> Self {
         Self::new(Arc::new(Keyring::new(root).unwrap()), 7).await
     }
 
     async fn with_accounts(count: u64) -> Self {
-        let mut fixture = Self::with_root(&RootKey::generate().unwrap()).await;
+        let mut fixture = Self::with_root_key(&RootKey::generate().unwrap()).await;
         fixture.initialise(&[]).await;
         for account in 1..=count {
             let access_key_id = format!("AK{account}");
@@ -75,7 +75,7 @@ impl Fixture {
         fixture
     }
 
-    async fn initialise(&mut self, sealed_roots: &[SealedRoot]) {
+    async fn initialise(&mut self, sealed_roots: &[WrappedRootKey]) {
         let wrapped = self.keyring.wrap_domain_key(&DomainKey::generate(1).unwrap()).unwrap();
         let initialise = Initialise {
             cluster_id: self.codec.cluster_id().bytes().to_vec(),
@@ -87,10 +87,11 @@ impl Fixture {
     }
 
     async fn apply(&mut self, index: u64, operation: Operation) {
-        self.send(index, Command { operation: Some(operation), ..Command::default() }).await;
+        self.apply_command(index, Command { operation: Some(operation), ..Command::default() })
+            .await;
     }
 
-    async fn send(&mut self, index: u64, command: Command) {
+    async fn apply_command(&mut self, index: u64, command: Command) {
         let command = Command { version: 1, time_ms: 1, ..command };
         let id = [index as u8; 16];
         let sealed = self.codec.encrypt_command(&id, &command.encode_to_vec()).unwrap();
@@ -111,11 +112,11 @@ impl Fixture {
     }
 }
 
-async fn open(store: &Arc<SimStore>, codec: &Codec) -> io::Result<Machine> {
-    open_with(store, codec, SnapshotStore::in_memory()).await
+async fn open_machine(store: &Arc<SimStore>, codec: &Codec) -> io::Result<Machine> {
+    open_machine_with_snapshots(store, codec, SnapshotStore::in_memory()).await
 }
 
-async fn open_with(
+async fn open_machine_with_snapshots(
     store: &Arc<SimStore>,
     codec: &Codec,
     snapshots: SnapshotStore,
@@ -147,8 +148,8 @@ async fn trap_12_snapshot_must_match_its_metadata_and_cluster() {
     target.machine.install_snapshot(&meta, data).await.unwrap();
     assert_eq!(rows(&target.view()), rows(&source.view()));
     // The state is durable without any further sync.
-    let crashed = Arc::new(target.store.crash(0));
-    let mut back = open(&crashed, &target.codec).await.unwrap();
+    let crashed = Arc::new(target.store.after_crash(0));
+    let mut back = open_machine(&crashed, &target.codec).await.unwrap();
     assert_eq!(rows(&back.publisher().view()), rows(&source.view()));
     assert_eq!(back.applied_state().await.unwrap().0, meta.last_log_id);
 }
@@ -167,18 +168,18 @@ async fn request_deduplication_survives_snapshot_installation() {
         ..Command::default()
     };
     let mut source = Fixture::with_accounts(5).await;
-    source.send(6, request.clone()).await;
+    source.apply_command(6, request.clone()).await;
     let (meta, bytes) = source.snapshot().await;
     let mut target = Fixture::new(Arc::clone(&source.keyring), 7).await;
     target.machine.install_snapshot(&meta, SnapshotData::from_bytes(bytes)).await.unwrap();
     let before = rows(&target.view());
-    target.machine = open(&target.store, &target.codec).await.unwrap();
+    target.machine = open_machine(&target.store, &target.codec).await.unwrap();
     for index in 7..9 {
         // A second execution would be rejected, and the stored rejection would change the rows.
-        target.send(index, request.clone()).await;
+        target.apply_command(index, request.clone()).await;
         assert_eq!(rows(&target.view()), before);
     }
-    target.send(9, Command { request_id: vec![2; 32], ..request }).await;
+    target.apply_command(9, Command { request_id: vec![2; 32], ..request }).await;
     assert_ne!(rows(&target.view()), before);
 }
 
@@ -208,14 +209,14 @@ async fn a_damaged_snapshot_changes_nothing() {
 
 /// A node that missed a root key rotation restarts with the seals from a snapshot.
 #[tokio::test]
-async fn damaged_snapshot_does_not_replace_the_sealed_roots() {
+async fn damaged_snapshot_does_not_replace_the_wrapped_root_keys() {
     let root = RootKey::generate().unwrap();
     let [mut source, mut target] =
-        [Fixture::with_root(&root).await, Fixture::with_root(&root).await];
-    let next = Arc::new(source.keyring.next_root().unwrap());
+        [Fixture::with_root_key(&root).await, Fixture::with_root_key(&root).await];
+    let next = Arc::new(source.keyring.generate_next_root_key().unwrap());
     let cluster = source.codec.cluster_id();
     let sealed = [Seal::in_memory().unwrap().wrap(&next, cluster).unwrap()];
-    source.keyring.add_pending_root(next, sealed.to_vec());
+    source.keyring.add_pending_root_key(next, sealed.to_vec());
     source.initialise(&sealed).await;
     let (meta, bytes) = source.snapshot().await;
     let seals = |fixture: &Fixture| {
@@ -237,13 +238,13 @@ async fn damaged_snapshot_does_not_replace_the_sealed_roots() {
 async fn snapshot_is_encrypted_with_the_root_key_in_its_header() {
     let root = RootKey::generate().unwrap();
     let [mut source, mut target] =
-        [Fixture::with_root(&root).await, Fixture::with_root(&root).await];
+        [Fixture::with_root_key(&root).await, Fixture::with_root_key(&root).await];
     let (cluster, seal) = (source.codec.cluster_id(), Seal::in_memory().unwrap());
     source.initialise(&[seal.wrap(&root, cluster).unwrap()]).await;
-    let next = Arc::new(source.keyring.next_root().unwrap());
+    let next = Arc::new(source.keyring.generate_next_root_key().unwrap());
     let sealed = [seal.wrap(&next, cluster).unwrap()];
-    source.keyring.add_pending_root(next, sealed.to_vec());
-    source.keyring.switch_root(&sealed, cluster).unwrap();
+    source.keyring.add_pending_root_key(next, sealed.to_vec());
+    source.keyring.switch_root_key(&sealed, cluster).unwrap();
     let (meta, bytes) = source.snapshot().await;
     target.machine.install_snapshot(&meta, SnapshotData::from_bytes(bytes)).await.unwrap();
     assert_eq!(rows(&target.view()), rows(&source.view()));
@@ -262,10 +263,11 @@ async fn interrupted_snapshot_installation_leaves_no_partial_state() {
             target.store.fail_sync(sync);
             let data = SnapshotData::from_bytes(bytes.clone());
             target.machine.install_snapshot(&meta, data.clone()).await.unwrap_err();
-            let crashed = Arc::new(target.store.crash(survivors));
+            let crashed = Arc::new(target.store.after_crash(survivors));
             let kept = SnapshotStore::in_memory();
             kept.store_received(meta.clone(), &data).unwrap();
-            let mut back = open_with(&crashed, &target.codec, kept).await.unwrap();
+            let mut back =
+                open_machine_with_snapshots(&crashed, &target.codec, kept).await.unwrap();
             let applied = back.applied_state().await.unwrap().0;
             let expected = if applied.is_some() { &mut source } else { &mut old };
             assert_eq!(rows(&back.publisher().view()), rows(&expected.view()));
@@ -277,7 +279,7 @@ async fn interrupted_snapshot_installation_leaves_no_partial_state() {
 
 #[tokio::test]
 async fn trap_17_unreachable_peer_grants_no_vote() {
-    let peer = NoPeers.peer(Some(NodeId(2)), "nowhere", Traffic::Replication);
+    let peer = NoPeers.peer(Some(NodeId(2)), "nowhere", ConnectionPurpose::Replication);
     let limit = Duration::from_secs(1);
     let request = || VoteRequest::new(Vote::new(2, 1), Some(log_id(1)));
     for pre in [true, false] {
@@ -289,17 +291,17 @@ async fn trap_17_unreachable_peer_grants_no_vote() {
 #[tokio::test]
 async fn commit_index_from_a_later_term_is_ignored() {
     let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());
-    let format = Format {
+    let format = NodeMetadata {
         cluster_id: ClusterId::new([7; 16]),
         node_id: NodeId(2),
         region: "eu-central-1".parse().unwrap(),
-        sealed_roots: Vec::new(),
+        wrapped_root_keys: Vec::new(),
         incarnation: Incarnation::FIRST,
     };
     let (store, snapshots) = (Arc::new(MemStore::new()), SnapshotStore::in_memory());
     let node =
         Node::start(NodeOptions::single_node(format, store, snapshots, keyring)).await.unwrap();
-    let inbox = node.inbox();
+    let inbox = node.peer_request_handler();
     inbox.record_acks(&BTreeMap::new(), 0).await.unwrap();
     let append = |indexes: Range<u64>, leader_commit| AppendRequest {
         vote: Vote::new_committed(1, 1),
@@ -311,7 +313,7 @@ async fn commit_index_from_a_later_term_is_ignored() {
     };
     let later = Some(LogId::new(LeaderId::new(3, 1), 9));
     assert!(inbox.append(append(0..3, later)).await.unwrap().is_success());
-    let answers = inbox.append_all(stream::iter([append(3..5, later)]).boxed());
+    let answers = inbox.append_stream(stream::iter([append(3..5, later)]).boxed());
     assert!(answers.all(|answer| async move { answer.unwrap().is_ok() }).await);
     let committed = || node.core.raft.with_raft_state(|state| state.local_committed().copied());
     assert_eq!(committed().await.unwrap(), None);
@@ -370,7 +372,7 @@ async fn a_gap_in_the_log_is_an_error() {
 /// If one batch changes a row several times, the last change is stored.
 #[tokio::test]
 async fn stored_rows_match_the_view_after_a_batch() {
-    let mut fixture = Fixture::with_root(&RootKey::generate().unwrap()).await;
+    let mut fixture = Fixture::with_root_key(&RootKey::generate().unwrap()).await;
     let wrapped = fixture.keyring.wrap_domain_key(&DomainKey::generate(1).unwrap()).unwrap();
     let initialise = Operation::Initialise(Initialise {
         cluster_id: vec![7; 16],
@@ -393,7 +395,7 @@ async fn stored_rows_match_the_view_after_a_batch() {
         })
         .collect();
     fixture.machine.apply(stream::iter(ticks)).await.unwrap();
-    let back = open(&fixture.store, &fixture.codec).await.unwrap();
+    let back = open_machine(&fixture.store, &fixture.codec).await.unwrap();
     assert_eq!(rows(&back.publisher().view()), rows(&fixture.view()));
     assert_eq!(back.publisher().view().clock().0, 490);
 }

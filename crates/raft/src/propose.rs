@@ -14,7 +14,7 @@ use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::ProposeError;
 use crate::time::ReplicatedTime;
-use crate::traits::Traffic;
+use crate::traits::ConnectionPurpose;
 use crate::types::{Proposal, TypeConfig};
 
 /// How long one attempt may take before the leader is looked up again.
@@ -53,9 +53,9 @@ impl Core {
             }
             let leader = self.leader();
             let here = leader.as_ref().is_some_and(|(id, _)| *id == self.node_id);
-            let error = match self.attempt(leader, &command, deadline).await {
+            let error = match self.propose_once(leader, &command, deadline).await {
                 Ok((outcome, index)) => {
-                    let applied = timeout_at(deadline, self.publisher.wait_for(index));
+                    let applied = timeout_at(deadline, self.view_publisher.wait_for(index));
                     applied.await.map_err(|_| ProposeError::Timeout)?;
                     return Ok((outcome, index));
                 }
@@ -79,7 +79,7 @@ impl Core {
         }
     }
 
-    async fn attempt(
+    async fn propose_once(
         &self,
         leader: Option<(NodeId, Member)>,
         command: &Command,
@@ -103,7 +103,7 @@ impl Core {
         limit: Duration,
     ) -> Result<(Outcome, u64), ProposeError> {
         metrics::counter!("keystead_raft_forwarded_total").increment(1);
-        let peer = self.peers.get(leader, member, Traffic::Request);
+        let peer = self.peers.get(leader, member, ConnectionPurpose::Forwarding);
         peer.propose(self.encrypt(command)?, limit).await.unwrap_or_else(|error| {
             tracing::debug!(%error, %leader, "the leader gave no answer to a command");
             Err(ProposeError::Timeout)
@@ -143,7 +143,7 @@ impl Core {
         command.time_ms = self.query_time(ReplicatedTime::next_time).0;
         let proposal = self.encrypt(&command)?;
         let written = timeout(limit, self.raft.client_write(proposal)).await;
-        let response = written.map_err(|_| ProposeError::Timeout)?.map_err(propose_error)?;
+        let response = written.map_err(|_| ProposeError::Timeout)?.map_err(to_propose_error)?;
         let index = response.log_id.index;
         // The reply to a command always has an outcome; only other entries have none.
         response.data.0.map(|outcome| (outcome, index)).ok_or(ProposeError::Stopped)
@@ -158,7 +158,7 @@ impl Core {
         let own = (self.node_id, self.clock.unix_millis());
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();
-        let (floor, shift) = (self.publisher.view().clock(), self.clock.shift_ms());
+        let (floor, shift) = (self.view_publisher.view().clock(), self.clock.test_offset_ms());
         ask(&self.time, own, voters, floor, shift, self.clock.boottime())
     }
 
@@ -172,7 +172,7 @@ impl Core {
     }
 }
 
-fn propose_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
+fn to_propose_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             ProposeError::NoLeader { leader: forward.leader_id.map(NodeId) }

@@ -19,7 +19,7 @@ const META_KEY: [u8; 1] = [0x08];
 pub(crate) struct RemovedMembers(Mutex<BTreeSet<u64>>);
 
 #[derive(Clone, PartialEq, Eq, Message)]
-struct Form {
+struct RemovedMembersProto {
     #[prost(fixed64, repeated, tag = "1")]
     ids: Vec<u64>,
 }
@@ -28,7 +28,7 @@ impl RemovedMembers {
     pub(crate) fn load(store: &dyn Store) -> io::Result<Self> {
         let found = store.get(Column::RaftMeta, &META_KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-        let ids = Form::decode(&found[..]).map_err(invalid)?.ids;
+        let ids = RemovedMembersProto::decode(&found[..]).map_err(invalid)?.ids;
         Ok(Self(Mutex::new(ids.into_iter().collect())))
     }
 
@@ -38,7 +38,12 @@ impl RemovedMembers {
 
     /// Records the members that are in `old` but not in `new`. This takes effect at once, and
     /// survives a restart once the batch is written.
-    pub(crate) fn record(&self, batch: &mut Batch, old: &StoredMembership, new: &StoredMembership) {
+    pub(crate) fn record_removals(
+        &self,
+        batch: &mut Batch,
+        old: &StoredMembership,
+        new: &StoredMembership,
+    ) {
         let left = |id: &u64| new.membership().get_node(id).is_none();
         let left: Vec<u64> = old.membership().nodes().map(|(id, _)| *id).filter(left).collect();
         if left.is_empty() {
@@ -47,7 +52,7 @@ impl RemovedMembers {
         let mut known = self.lock();
         known.extend(left);
         let ids = known.iter().copied().collect();
-        batch.put(Column::RaftMeta, META_KEY, Form { ids }.encode_to_vec());
+        batch.put(Column::RaftMeta, META_KEY, RemovedMembersProto { ids }.encode_to_vec());
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {

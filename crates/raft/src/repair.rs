@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::divergence::Verdict;
 use crate::node::Node;
 use crate::node_core::Core;
-use crate::traits::{NoAnswer, PeerSnapshot, Traffic};
+use crate::traits::{ConnectionPurpose, NoAnswer, PeerSnapshot};
 
 /// How long a member may take to write and send a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -70,7 +70,7 @@ pub struct RepairReport {
     /// The log index at which the state was replaced.
     pub index: u64,
     /// The file with the previous state, if the node has an archive.
-    pub kept: Option<PathBuf>,
+    pub archive_path: Option<PathBuf>,
 }
 
 impl Node {
@@ -100,7 +100,7 @@ impl Core {
             return Err(RepairError::NotDiverged);
         }
         let mut others = comparison.digests.iter().filter(|(id, _)| *id != self.node_id);
-        let source = others.find(|(_, digest)| Some(*digest) == comparison.majority);
+        let source = others.find(|(_, digest)| Some(*digest) == comparison.majority_digest);
         source.map(|(id, _)| *id).ok_or(RepairError::NoMajority)
     }
 
@@ -118,29 +118,33 @@ impl Core {
 
         let _turn = self.divergence.state_lock.lock().await;
         let kept = self.archive_state().await.map_err(RepairError::Archive)?;
-        let index = self.replacer.replace(snapshot).await?;
+        let index = self.state_replacer.replace(snapshot).await?;
         self.divergence.set_mark(None).await?;
         let source = self.member_names([source].into_iter());
         tracing::info!(index, source, "replaced the state by that of another member");
         // openraft purges the log only up to a snapshot that it requested itself.
         let _ = self.raft.trigger().snapshot().await;
         self.compare_states().await;
-        Ok(RepairReport { source, index, kept })
+        Ok(RepairReport { source, index, archive_path: kept })
     }
 
     /// Fetches a member's snapshot, and waits until this node has applied its last entry.
     async fn fetch_snapshot(&self, id: NodeId) -> Result<PeerSnapshot, RepairError> {
         let membership = self.membership();
         let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
-        let peer = self.peers.get(id, member.ok_or(RepairError::InvalidSource)?, Traffic::Snapshot);
-        let applied = self.publisher.applied().unwrap_or_default();
+        let peer = self.peers.get(
+            id,
+            member.ok_or(RepairError::InvalidSource)?,
+            ConnectionPurpose::Snapshot,
+        );
+        let applied = self.view_publisher.applied_index().unwrap_or_default();
         let fetched =
-            peer.fetch_snapshot(applied, self.snapshots.new_incoming()?, SNAPSHOT_TIMEOUT);
+            peer.fetch_snapshot(applied, self.snapshots.new_incoming_snapshot()?, SNAPSHOT_TIMEOUT);
         let failed =
             |cause| RepairError::NoSnapshot { member: self.member_names([id].into_iter()), cause };
         let snapshot = fetched.await.map_err(failed)?;
         let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
-        let reached = timeout(CATCH_UP_TIMEOUT, self.publisher.wait_for(covered)).await;
+        let reached = timeout(CATCH_UP_TIMEOUT, self.view_publisher.wait_for(covered)).await;
         reached.map(|_| snapshot).map_err(|_| RepairError::Lagging)
     }
 
@@ -149,7 +153,7 @@ impl Core {
         &self,
         at_least: u64,
     ) -> Result<PeerSnapshot, NoAnswer> {
-        let reached = timeout(CATCH_UP_TIMEOUT, self.publisher.wait_for(at_least)).await;
+        let reached = timeout(CATCH_UP_TIMEOUT, self.view_publisher.wait_for(at_least)).await;
         drop(reached.map_err(|_| NoAnswer("it lags behind".to_owned()))?);
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(NoAnswer("its disk is full".to_owned()));
@@ -157,6 +161,6 @@ impl Core {
         if self.divergence.has_diverged() {
             self.divergence.is_repair_source.store(true, Ordering::Relaxed);
         }
-        Ok(self.replacer.export().await?)
+        Ok(self.state_replacer.export().await?)
     }
 }

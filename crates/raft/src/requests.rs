@@ -1,6 +1,6 @@
 //! The requests between members, with their results and errors.
 
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
 use crate::member::Member;
@@ -33,7 +33,7 @@ pub struct NotLeader {
 
 /// A change of the membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum MembershipChange {
     /// Enrols a node. Each repeated request advances it one step: absent, learner, voter.
     Enrol {
         /// The id of the node.
@@ -43,7 +43,7 @@ pub enum Change {
         /// Whether the node stays a learner.
         learner: bool,
         /// Whether the node was a member before. A removed node is not readmitted.
-        returning: bool,
+        was_member: bool,
     },
     /// Checks that a node is still a member. Changes nothing, and fails if the node was removed.
     CheckMembership(NodeId),
@@ -68,7 +68,7 @@ pub enum MembershipStatus {
 
 /// A failed membership change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeError {
+pub enum MembershipChangeError {
     /// There is no leader with a quorum.
     #[error("the cluster has no leader with a quorum; try again")]
     NoLeader {
@@ -126,27 +126,27 @@ pub struct MemberInfo {
     /// Whether the member has found that its state differs from the majority's.
     pub has_diverged: bool,
     /// The step of a CA rotation that the member's connections use.
-    pub authority_step: u64,
+    pub ca_rotation_step: u64,
 }
 
 /// A member's report to a starting node, which uses it to detect a rolled-back disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AckReport {
     /// The log index that the starting node had acknowledged, or 0 if unknown.
-    pub acknowledged: u64,
+    pub acked_index: u64,
     /// The greatest term that the member has seen.
     pub term: u64,
     /// The member's last log entry.
-    pub last: Option<LogId>,
+    pub last_log_id: Option<LogId>,
     /// The member's effective membership.
     pub membership: StoredMembership,
 }
 
 /// The next root key, as sent to one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NextRoot {
+pub struct NextRootKey {
     /// The root key, encrypted for the member.
     pub encrypted_key: Vec<u8>,
     /// The root key, wrapped by the seals that the cluster will use.
-    pub sealed: Vec<SealedRoot>,
+    pub wrapped_root_keys: Vec<WrappedRootKey>,
 }

@@ -32,7 +32,7 @@ use tokio::time::sleep;
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::AckReport;
-use crate::traits::{NoAnswer, Traffic};
+use crate::traits::{ConnectionPurpose, NoAnswer};
 use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
 /// How often the leader broadcasts the acknowledged indexes.
@@ -41,16 +41,21 @@ const BROADCAST_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long a member with a longer log may take to be elected.
-const LONGER_LOG_PRIORITY: Duration = Duration::from_secs(3);
+const LONGER_LOG_HEAD_START: Duration = Duration::from_secs(3);
 
 impl Core {
     /// Reports up to which index another node has acknowledged the log, as far as this node knows.
     pub(crate) async fn ack_report(&self, of: NodeId) -> Result<AckReport, NoAnswer> {
         let term = self.term().await?;
         let live = if self.is_leader() { self.acked_index_of(of) } else { 0 };
-        let acknowledged = live.max(self.acknowledged.index_of(of));
+        let acknowledged = live.max(self.acked_indexes.index_of(of));
         let membership = self.effective_membership().await?;
-        Ok(AckReport { acknowledged, term, last: self.log.last_log_id(), membership })
+        Ok(AckReport {
+            acked_index: acknowledged,
+            term,
+            last_log_id: self.log.last_log_id(),
+            membership,
+        })
     }
 
     /// On the leader, returns the highest committed index that the member `id` has on its disk.
@@ -59,7 +64,7 @@ impl Core {
         let metrics = watch.borrow_watched();
         let progress = metrics.replication.as_ref().and_then(|all| all.get(&id.0)?.as_ref());
         let flushed = progress.map_or(0, |log_id| log_id.index);
-        flushed.min(self.publisher.applied().unwrap_or_default())
+        flushed.min(self.view_publisher.applied_index().unwrap_or_default())
     }
 
     /// Reads the membership from Raft's state, because the metrics may lag behind the disk.
@@ -83,10 +88,10 @@ impl Core {
         acknowledged: &BTreeMap<u64, u64>,
         term: u64,
     ) -> Result<(), NoAnswer> {
-        self.acknowledged.record(acknowledged).map_err(|error| NoAnswer(error.to_string()))?;
+        self.acked_indexes.record(acknowledged).map_err(|error| NoAnswer(error.to_string()))?;
         let own = acknowledged.get(&self.node_id.0).copied().unwrap_or_default();
         self.check_rollback(own)?;
-        if !self.rollback_guard.is_cleared() {
+        if !self.rollback_guard.is_verified() {
             self.start_participating(term, None).await?;
         }
         Ok(())
@@ -98,7 +103,7 @@ impl Core {
             .log
             .last_log_id()
             .map_or(0, |log_id| log_id.index)
-            .max(self.publisher.applied().unwrap_or_default());
+            .max(self.view_publisher.applied_index().unwrap_or_default());
         if acknowledged <= own {
             return Ok(());
         }
@@ -116,8 +121,8 @@ impl Core {
     async fn start_participating(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
         let seen = VoteRequest::new(Vote::new(term, 0), self.log.last_log_id());
         self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
-        let until = self.clock.monotonic() + LONGER_LOG_PRIORITY;
-        self.rollback_guard.clear(term, longest.map(|longest| (longest, until)));
+        let until = self.clock.monotonic() + LONGER_LOG_HEAD_START;
+        self.rollback_guard.mark_verified(term, longest.map(|longest| (longest, until)));
         while self.rollback_guard.awaits_longer_log(self.log.last_log_id(), self.clock.monotonic())
         {
             sleep(RETRY_DELAY).await;
@@ -142,14 +147,15 @@ impl Core {
                 || membership.membership().nodes().map(|(id, member)| (NodeId(*id), member));
             let table = members().map(|(id, _)| (id.0, self.acked_index_of(id)));
             let table: BTreeMap<u64, u64> = table.collect();
-            if let Err(error) = self.acknowledged.record(&table) {
+            if let Err(error) = self.acked_indexes.record(&table) {
                 tracing::warn!(%error, "cannot save the log positions acknowledged by the members");
             }
             // Include the indexes that earlier leaders recorded.
-            let known = self.acknowledged.indexes_of(table.into_keys());
+            let known = self.acked_indexes.indexes_of(table.into_keys());
             let Ok(term) = self.term().await else { continue };
             let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
-                let (peer, known) = (self.peers.get(id, member, Traffic::Request), known.clone());
+                let (peer, known) =
+                    (self.peers.get(id, member, ConnectionPurpose::Forwarding), known.clone());
                 async move { peer.record_acks(known, term, REQUEST_TIMEOUT).await }
             });
             // A member that misses this broadcast receives the next one.
@@ -158,9 +164,9 @@ impl Core {
     }
 
     /// Asks the other members until this node is known not to be rolled back.
-    pub(crate) async fn wait_until_cleared(&self) {
+    pub(crate) async fn wait_for_rollback_check(&self) {
         let mut membership = StoredMembership::default();
-        while !self.rollback_guard.is_cleared()
+        while !self.rollback_guard.is_verified()
             && !self.is_stopping()
             && self.health.failure().is_none()
         {
@@ -182,7 +188,7 @@ impl Core {
         let reports: BTreeMap<u64, AckReport> =
             future::join_all(asked).await.into_iter().flatten().collect();
         self.check_rollback(
-            reports.values().map(|known| known.acknowledged).max().unwrap_or_default(),
+            reports.values().map(|known| known.acked_index).max().unwrap_or_default(),
         )?;
         let newest =
             reports.values().map(|known| &known.membership).max_by_key(|known| *known.log_id());
@@ -195,13 +201,13 @@ impl Core {
         if !membership.get_joint_config().iter().all(is_majority) {
             return Err(NoAnswer("too few members have answered".to_owned()));
         }
-        let longest = reports.values().filter_map(|known| known.last).max();
+        let longest = reports.values().filter_map(|known| known.last_log_id).max();
         let term = reports.values().map(|known| known.term).max().unwrap_or_default();
         self.start_participating(term, longest).await
     }
 
     async fn request_ack_report(&self, id: NodeId, member: &Member) -> Option<(u64, AckReport)> {
-        let peer = self.peers.get(id, member, Traffic::Request);
+        let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
         Some((id.0, peer.ack_report(REQUEST_TIMEOUT).await.ok()?))
     }
 }

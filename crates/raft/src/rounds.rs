@@ -29,7 +29,7 @@ type ResultSender<P> = oneshot::Sender<Result<P, Unavailable>>;
 pub(crate) struct RoundQueue<P> {
     // `None` once the node is stopping.
     waiters: Mutex<Option<Vec<Waiter<P>>>>,
-    arrived: Notify,
+    waiter_arrived: Notify,
     confirmed_at: Mutex<Option<Instant>>,
 }
 
@@ -42,7 +42,7 @@ impl<P> RoundQueue<P> {
     pub(crate) fn new() -> Self {
         Self {
             waiters: Mutex::new(Some(Vec::new())),
-            arrived: Notify::new(),
+            waiter_arrived: Notify::new(),
             confirmed_at: Mutex::new(None),
         }
     }
@@ -57,7 +57,7 @@ impl<P> RoundQueue<P> {
             waiters.len() == 1
         };
         if first {
-            self.arrived.notify_one();
+            self.waiter_arrived.notify_one();
         }
         match timeout_at(deadline, answered).await {
             Ok(Ok(result)) => result,
@@ -78,7 +78,7 @@ impl<P> RoundQueue<P> {
         self.waiters.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 
-    fn take(&self) -> Vec<Waiter<P>> {
+    fn take_waiters(&self) -> Vec<Waiter<P>> {
         let mut waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
         waiters.as_mut().map(std::mem::take).unwrap_or_default()
     }
@@ -129,7 +129,7 @@ impl<C: Round> RoundRunner<C> {
         loop {
             tokio::select! {
                 biased;
-                () = self.queue.arrived.notified() => self.run_rounds().await,
+                () = self.queue.waiter_arrived.notified() => self.run_rounds().await,
                 leader = self.round.leader_changed() => match leader {
                     Some(known) => self.on_leader_change(known),
                     None => return self.queue.close(),
@@ -143,7 +143,7 @@ impl<C: Round> RoundRunner<C> {
         let mut joined: Vec<Waiter<C::Output>> = Vec::new();
         loop {
             // All these waiters arrived before the next round starts.
-            joined.extend(self.queue.take());
+            joined.extend(self.queue.take_waiters());
             let (now, began) = (self.clock.monotonic(), self.clock.boottime());
             joined.retain(|waiter| waiter.deadline > now && !waiter.answer.is_closed());
             let Some(latest) = joined.iter().map(|waiter| waiter.deadline).max() else { return };
@@ -213,7 +213,7 @@ mod tests {
     /// A `Round` whose results the test supplies one by one.
     struct ScriptedRound {
         started_tx: mpsc::UnboundedSender<oneshot::Sender<RoundResult>>,
-        leader: mpsc::UnboundedReceiver<bool>,
+        leader_changes: mpsc::UnboundedReceiver<bool>,
     }
 
     #[async_trait::async_trait]
@@ -227,7 +227,7 @@ mod tests {
         }
 
         async fn leader_changed(&mut self) -> Option<bool> {
-            match self.leader.recv().await {
+            match self.leader_changes.recv().await {
                 Some(known) => Some(known),
                 None => std::future::pending().await,
             }
@@ -237,15 +237,15 @@ mod tests {
     type Fixture = (Arc<RoundQueue<u64>>, mpsc::UnboundedReceiver<oneshot::Sender<RoundResult>>);
 
     fn start() -> Fixture {
-        start_with(mpsc::unbounded_channel().1)
+        start_with_leader_changes(mpsc::unbounded_channel().1)
     }
 
     /// Starts rounds that receive leader changes from `leader`.
-    fn start_with(leader: mpsc::UnboundedReceiver<bool>) -> Fixture {
+    fn start_with_leader_changes(leader: mpsc::UnboundedReceiver<bool>) -> Fixture {
         let barrier = Arc::new(RoundQueue::new());
         let (started_tx, rounds) = mpsc::unbounded_channel();
         let clock = Arc::new(SystemClock);
-        let script = ScriptedRound { started_tx, leader };
+        let script = ScriptedRound { started_tx, leader_changes: leader };
         tokio::spawn(RoundRunner::new(Arc::clone(&barrier), script, clock, LEADER_WAIT).run());
         (barrier, rounds)
     }
@@ -272,7 +272,7 @@ mod tests {
             SystemClock.unix_millis()
         }
 
-        fn suspended(&self) -> Duration {
+        fn time_suspended(&self) -> Duration {
             Duration::from_secs(self.0.load(Ordering::Relaxed))
         }
     }
@@ -338,7 +338,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_newly_known_leader_resets_the_leader_wait() {
         let (changes, leader) = mpsc::unbounded_channel();
-        let (barrier, mut rounds) = start_with(leader);
+        let (barrier, mut rounds) = start_with_leader_changes(leader);
         changes.send(false).unwrap();
         settle().await;
         tokio::time::sleep(LEADER_WAIT).await;

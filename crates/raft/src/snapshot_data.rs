@@ -12,7 +12,7 @@ pub struct SnapshotData(Source);
 
 #[derive(Clone)]
 enum Source {
-    File { file: Arc<File>, bytes: u64 },
+    File { file: Arc<File>, len: u64 },
     Memory(Arc<[u8]>),
 }
 
@@ -28,13 +28,13 @@ impl SnapshotData {
     /// The length of the file is not known.
     pub fn from_file(file: File) -> io::Result<Self> {
         let bytes = file.metadata()?.len();
-        Ok(Self(Source::File { file: Arc::new(file), bytes }))
+        Ok(Self(Source::File { file: Arc::new(file), len: bytes }))
     }
 
     /// Returns the size in bytes.
     pub fn len(&self) -> u64 {
         match &self.0 {
-            Source::File { bytes, .. } => *bytes,
+            Source::File { len: bytes, .. } => *bytes,
             Source::Memory(bytes) => bytes.len() as u64,
         }
     }

@@ -11,7 +11,7 @@
 use crate::types::AppendRequest;
 
 /// Removes the request's commit index if it belongs to a later leader than the request's vote.
-pub(crate) fn remove(mut request: AppendRequest) -> AppendRequest {
+pub(crate) fn strip_later_leader_commit(mut request: AppendRequest) -> AppendRequest {
     request.leader_commit.take_if(|committed| committed.leader_id > request.vote.leader_id);
     request
 }

@@ -45,7 +45,7 @@ pub struct Status {
     /// digest is the same on every replica.
     pub snapshot: Option<(u64, [u8; 32])>,
     /// Index up to which the log is purged.
-    pub purged: Option<u64>,
+    pub purged_index: Option<u64>,
     /// Why the node failed, if it has.
     pub failure: Option<String>,
     /// Whether mutations are rejected because the disk is full.
@@ -53,7 +53,7 @@ pub struct Status {
     /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,
     /// The last comparison of the members' states.
-    pub comparison: Option<Comparison>,
+    pub last_state_comparison: Option<Comparison>,
     /// All members, this node among them.
     pub members: Vec<MemberStatus>,
 }
@@ -68,7 +68,7 @@ pub struct MemberStatus {
     /// Whether the member is a voter.
     pub voter: bool,
     /// The index up to which the member has the log. Known only on the leader.
-    pub matched: Option<u64>,
+    pub matched_index: Option<u64>,
     /// Whether the member responded in the last seconds. Known only on the leader.
     pub is_reachable: Option<bool>,
 }
@@ -93,13 +93,13 @@ impl Node {
             term: metrics.current_term,
             leader: metrics.current_leader.map(NodeId),
             last_log_index: metrics.last_log_index,
-            applied: core.publisher.applied(),
+            applied: core.view_publisher.applied_index(),
             snapshot: core.snapshots.current_digest(),
-            purged: metrics.purged.map(|log_id| log_id.index),
+            purged_index: metrics.purged.map(|log_id| log_id.index),
             failure: core.health.failure().map(|reason| reason.to_string()),
             disk_full: core.disk.is_full(core.clock.monotonic()),
             diverged_at: core.divergence.mark().map(|mark| mark.index),
-            comparison: core.divergence.last.load().as_deref().cloned(),
+            last_state_comparison: core.divergence.last_comparison.load().as_deref().cloned(),
             members,
         }
     }
@@ -111,7 +111,7 @@ impl Node {
             id: NodeId(*id),
             member: member.clone(),
             voter: membership.voter_ids().any(|voter| voter == *id),
-            matched: leads.then(|| self.core.matched_index(NodeId(*id))).flatten(),
+            matched_index: leads.then(|| self.core.matched_index(NodeId(*id))).flatten(),
             is_reachable: leads.then(|| self.core.is_alive(*id)),
         };
         membership.membership().nodes().map(status).collect()

@@ -17,7 +17,7 @@ use crate::store::{MemStore, RocksStore, SimStore};
 use crate::traits::{Store, SystemClock};
 use crate::types::TypeConfig;
 
-enum Kind {
+enum StoreKind {
     Rocks,
     Memory,
     Simulated,
@@ -28,13 +28,13 @@ enum Kind {
 type OpenedStores = Arc<Mutex<Vec<Weak<dyn Store>>>>;
 
 struct Builder {
-    kind: Kind,
+    kind: StoreKind,
     codec: Codec,
     opened: OpenedStores,
 }
 
 impl Builder {
-    fn new(kind: Kind) -> Self {
+    fn new(kind: StoreKind) -> Self {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
         let codec = Codec::new(Arc::new(keyring), ClusterId::new([7; 16]));
         Self { kind, codec, opened: OpenedStores::default() }
@@ -45,14 +45,14 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<TypeConfig>> {
         let folder = TempDir::new().unwrap();
         let store: Arc<dyn Store> = match self.kind {
-            Kind::Rocks => Arc::new(RocksStore::open(&folder.path().join("db")).unwrap()),
-            Kind::Memory => Arc::new(MemStore::new()),
-            Kind::Simulated => Arc::new(SimStore::new()),
-            Kind::SimulatedBlocking => Arc::new(SimStore::blocking()),
+            StoreKind::Rocks => Arc::new(RocksStore::open(&folder.path().join("db")).unwrap()),
+            StoreKind::Memory => Arc::new(MemStore::new()),
+            StoreKind::Simulated => Arc::new(SimStore::new()),
+            StoreKind::SimulatedBlocking => Arc::new(SimStore::blocking()),
         };
         self.opened.lock().unwrap().push(Arc::downgrade(&store));
         let snapshots = match self.kind {
-            Kind::Rocks => SnapshotStore::in_folder(&folder.path().join("snapshots")).unwrap(),
+            StoreKind::Rocks => SnapshotStore::in_dir(&folder.path().join("snapshots")).unwrap(),
             _ => SnapshotStore::in_memory(),
         };
         let health = Health::new();
@@ -65,7 +65,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
 
 #[tokio::test]
 async fn suite_passes_on_rocksdb() {
-    let builder = Builder::new(Kind::Rocks);
+    let builder = Builder::new(StoreKind::Rocks);
     let opened = Arc::clone(&builder.opened);
     Suite::test_all(builder).await.unwrap();
     // The flusher threads release the stores shortly after their logs do. A database that is still
@@ -84,15 +84,15 @@ async fn suite_passes_on_rocksdb() {
 
 #[tokio::test]
 async fn suite_passes_in_memory() {
-    Suite::test_all(Builder::new(Kind::Memory)).await.unwrap();
+    Suite::test_all(Builder::new(StoreKind::Memory)).await.unwrap();
 }
 
 #[tokio::test]
 async fn suite_passes_on_the_simulated_disk() {
-    Suite::test_all(Builder::new(Kind::Simulated)).await.unwrap();
+    Suite::test_all(Builder::new(StoreKind::Simulated)).await.unwrap();
 }
 
 #[tokio::test]
 async fn suite_passes_on_the_simulated_disk_with_a_flusher_thread() {
-    Suite::test_all(Builder::new(Kind::SimulatedBlocking)).await.unwrap();
+    Suite::test_all(Builder::new(StoreKind::SimulatedBlocking)).await.unwrap();
 }

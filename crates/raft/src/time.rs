@@ -30,12 +30,12 @@ pub(crate) struct ReplicatedTime {
 #[derive(Debug, Default)]
 struct State {
     /// The last observed value of the replicated clock, to detect that another node advanced it.
-    last_seen: Option<UnixMillis>,
+    last_seen_time: Option<UnixMillis>,
     /// A replicated time, and the instant at which it was current. After a restart this is `None`
     /// until a new time is proposed or observed, because the elapsed time is unknown.
     anchor: Option<(UnixMillis, Instant)>,
     /// Whether the clocks of a majority have agreed since the process started.
-    has_agreed: bool,
+    majority_has_agreed: bool,
     reports: BTreeMap<NodeId, (UnixMillis, Instant)>,
 }
 
@@ -66,23 +66,26 @@ impl ReplicatedTime {
         let mut state = self.lock();
         state.reports.insert(own.0, (own.1, now));
         state.observe(floor, shift, now);
-        let reached = state.reached_by_majorities(voters, now);
+        let reached = state.time_reached_by_majorities(voters, now);
         let time = match (state.anchor, reached) {
             (None, None) => return floor,
             (None, Some(reached)) => reached,
             (Some((time, since)), reached) => {
                 let passed = time.plus(millis(now.saturating_duration_since(since)));
-                let limit =
-                    if state.has_agreed { passed.plus(MAX_JUMP_MS) } else { UnixMillis(u64::MAX) };
+                let limit = if state.majority_has_agreed {
+                    passed.plus(MAX_JUMP_MS)
+                } else {
+                    UnixMillis(u64::MAX)
+                };
                 reached.map_or(passed, |reached| reached.min(limit)).max(time)
             }
         };
         // The Region has already reached `floor`.
         let time = time.max(UnixMillis(floor.0.saturating_sub(shift)));
         state.anchor = Some((time, now));
-        state.has_agreed |= voters.iter().all(|set| state.majority_agrees(set, now));
+        state.majority_has_agreed |= voters.iter().all(|set| state.majority_agrees(set, now));
         let proposed = time.plus(shift).max(floor);
-        state.last_seen = Some(proposed);
+        state.last_seen_time = Some(proposed);
         proposed
     }
 
@@ -98,14 +101,14 @@ impl ReplicatedTime {
     ) -> UnixMillis {
         let mut state = self.lock();
         state.reports.insert(own.0, (own.1, now));
-        let reached = state.reached_by_majorities(voters, now);
+        let reached = state.time_reached_by_majorities(voters, now);
         reached.map_or(floor, |time| time.plus(shift).max(floor))
     }
 
     /// The voters whose clocks are off by more than two seconds, and by how many milliseconds.
     pub(crate) fn skewed_clocks(&self, voters: &BTreeSet<u64>, now: Instant) -> Vec<(NodeId, u64)> {
         let state = self.lock();
-        let Some(reached) = state.reached_by_majority(voters, now) else { return Vec::new() };
+        let Some(reached) = state.time_reached_by_majority(voters, now) else { return Vec::new() };
         let off = |id: &u64| Some((NodeId(*id), state.clock_of(*id, now)?.0.abs_diff(reached.0)));
         voters.iter().filter_map(off).filter(|(_, off)| *off > MAX_SKEW_MS).collect()
     }
@@ -118,10 +121,10 @@ impl ReplicatedTime {
 
 impl State {
     fn observe(&mut self, clock: UnixMillis, shift: u64, now: Instant) {
-        if self.last_seen.is_some_and(|last_seen| clock > last_seen) {
+        if self.last_seen_time.is_some_and(|last_seen| clock > last_seen) {
             self.anchor = Some((UnixMillis(clock.0.saturating_sub(shift)), now));
         }
-        self.last_seen = self.last_seen.max(Some(clock));
+        self.last_seen_time = self.last_seen_time.max(Some(clock));
     }
 
     /// Estimates the current time on a voter's clock.
@@ -132,12 +135,16 @@ impl State {
     }
 
     /// The greatest time that a majority of each set has reached.
-    fn reached_by_majorities(&self, voters: &[BTreeSet<u64>], now: Instant) -> Option<UnixMillis> {
-        voters.iter().map(|set| self.reached_by_majority(set, now)).min().flatten()
+    fn time_reached_by_majorities(
+        &self,
+        voters: &[BTreeSet<u64>],
+        now: Instant,
+    ) -> Option<UnixMillis> {
+        voters.iter().map(|set| self.time_reached_by_majority(set, now)).min().flatten()
     }
 
     /// Returns the greatest time that a majority has reached, if a majority has reported.
-    fn reached_by_majority(&self, voters: &BTreeSet<u64>, now: Instant) -> Option<UnixMillis> {
+    fn time_reached_by_majority(&self, voters: &BTreeSet<u64>, now: Instant) -> Option<UnixMillis> {
         self.clocks(voters, now).get(voters.len() / 2).copied()
     }
 
@@ -171,19 +178,19 @@ mod tests {
     /// A simulated Region with three voters. Voter 1 is the local node.
     struct Region {
         time: ReplicatedTime,
-        began: Instant,
+        started_at: Instant,
         clock: UnixMillis,
     }
 
     impl Region {
         fn new() -> Self {
             let (time, clock) = (ReplicatedTime::default(), UnixMillis(START.0 - HOUR_MS));
-            Self { time, began: Instant::now(), clock }
+            Self { time, started_at: Instant::now(), clock }
         }
 
         /// Returns the time proposed after `after` milliseconds, with the clock offsets `off`.
         fn propose(&mut self, after: u64, off: [i64; 3]) -> UnixMillis {
-            let now = self.began + Duration::from_millis(after);
+            let now = self.started_at + Duration::from_millis(after);
             let clock = |off: i64| START.plus(after).0.saturating_add_signed(off);
             for (id, off) in [(2, off[1]), (3, off[2])] {
                 self.time.record_clock(NodeId(id), UnixMillis(clock(off)), now, now);
@@ -224,9 +231,9 @@ mod tests {
     fn slow_clock_that_reports_first_does_not_delay_the_time() {
         let mut region = Region::new();
         let (own, voters) = ((NodeId(1), START), [BTreeSet::from([1, 2, 3])]);
-        let (day, now) = (24 * HOUR_MS, region.began);
+        let (day, now) = (24 * HOUR_MS, region.started_at);
         region.time.record_clock(NodeId(2), UnixMillis(START.0 - day), now, now);
-        let time = region.time.next_time(own, &voters, region.clock, NO_SHIFT, region.began);
+        let time = region.time.next_time(own, &voters, region.clock, NO_SHIFT, region.started_at);
         assert_eq!(time, region.clock, "the region is not younger than it was");
         let day = i64::try_from(24 * HOUR_MS).unwrap();
         assert_eq!(region.propose(1000, [0, -day, 0]), START.plus(1000));
@@ -237,7 +244,7 @@ mod tests {
     fn without_a_majority_time_follows_the_monotonic_clock() {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
-        let now = region.began + Duration::from_secs(60);
+        let now = region.started_at + Duration::from_secs(60);
         let own = (NodeId(1), UnixMillis(START.0 + 5 * HOUR_MS));
         let voters = [BTreeSet::from([1, 2, 3])];
         let time = region.time.next_time(own, &voters, region.clock, NO_SHIFT, now);
@@ -245,14 +252,15 @@ mod tests {
     }
 
     #[test]
-    fn reached_returns_the_majority_time_despite_local_skew() {
+    fn majority_time_ignores_local_skew() {
         let hour = i64::try_from(HOUR_MS).unwrap();
         for wrong in [hour, -hour] {
             let mut region = Region::new();
             region.propose(0, [wrong, 0, 0]);
             let own = (NodeId(1), UnixMillis(START.0.saturating_add_signed(wrong)));
             let voters = [BTreeSet::from([1, 2, 3])];
-            let time = region.time.majority_time(own, &voters, region.clock, 500, region.began);
+            let time =
+                region.time.majority_time(own, &voters, region.clock, 500, region.started_at);
             assert_eq!(time, START.plus(500));
         }
     }
@@ -261,11 +269,11 @@ mod tests {
     fn local_pause_is_not_reported_as_clock_skew() {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
-        let woken = region.began + Duration::from_secs(60);
+        let woken = region.started_at + Duration::from_secs(60);
         let voters = BTreeSet::from([1, 2, 3]);
         region.time.record_clock(NodeId(1), START.plus(60_000), woken, woken);
         for other in [2, 3] {
-            region.time.record_clock(NodeId(other), START, region.began, woken);
+            region.time.record_clock(NodeId(other), START, region.started_at, woken);
         }
         assert_eq!(region.time.skewed_clocks(&voters, woken), []);
         region.time.record_clock(NodeId(2), START.plus(60_000), woken, woken);
@@ -277,6 +285,6 @@ mod tests {
         let mut region = Region::new();
         region.propose(0, [0, 0, 2500]);
         let voters = BTreeSet::from([1, 2, 3]);
-        assert_eq!(region.time.skewed_clocks(&voters, region.began), [(NodeId(3), 2500)]);
+        assert_eq!(region.time.skewed_clocks(&voters, region.started_at), [(NodeId(3), 2500)]);
     }
 }

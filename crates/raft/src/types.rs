@@ -73,10 +73,10 @@ pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
 
 /// A request to take over the leadership.
-pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
+pub type LeaderTransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 
 /// The response to a leadership transfer request.
-pub type TransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
+pub type LeaderTransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
 
 pub(crate) type LeaderId = alias::LeaderIdOf<TypeConfig>;
 

@@ -17,16 +17,16 @@ use crate::types::{Entry, LeaderId, LogId, Membership, Proposal, StoredMembershi
 const VERSION: u8 = 1;
 
 /// A value with its own encoding.
-pub(crate) trait Wire: Sized {
+pub(crate) trait ProtoCodec: Sized {
     /// The protobuf message that represents the value.
-    type Form: Message + Default;
+    type Proto: Message + Default;
 
-    fn to_form(&self) -> Self::Form;
-    fn from_form(form: Self::Form) -> Option<Self>;
+    fn to_proto(&self) -> Self::Proto;
+    fn from_proto(form: Self::Proto) -> Option<Self>;
 
     /// Encodes the value as the bytes of a row.
     fn encode(&self) -> Vec<u8> {
-        let form = self.to_form();
+        let form = self.to_proto();
         let mut bytes = Vec::with_capacity(1 + form.encoded_len());
         bytes.push(VERSION);
         // A Vec grows as needed, so encoding into it cannot fail.
@@ -49,13 +49,13 @@ pub(crate) trait Wire: Sized {
         if version != VERSION {
             return Err(invalid(&format!("unknown encoding version {version}")));
         }
-        let form = Self::Form::decode(bytes).map_err(|error| invalid(&error.to_string()))?;
-        Self::from_form(form).ok_or_else(|| invalid("a field is missing or out of range"))
+        let form = Self::Proto::decode(bytes).map_err(|error| invalid(&error.to_string()))?;
+        Self::from_proto(form).ok_or_else(|| invalid("a field is missing or out of range"))
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct LogIdForm {
+pub(crate) struct LogIdProto {
     #[prost(uint64, tag = "1")]
     term: u64,
     #[prost(fixed64, tag = "2")]
@@ -65,7 +65,7 @@ pub(crate) struct LogIdForm {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct VoteForm {
+pub(crate) struct VoteProto {
     #[prost(uint64, tag = "1")]
     term: u64,
     #[prost(fixed64, tag = "2")]
@@ -75,7 +75,7 @@ pub(crate) struct VoteForm {
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct NodeForm {
+pub(crate) struct NodeProto {
     #[prost(fixed64, tag = "1")]
     id: u64,
     #[prost(string, tag = "2")]
@@ -85,81 +85,81 @@ pub(crate) struct NodeForm {
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct VotersForm {
+pub(crate) struct VotersProto {
     #[prost(fixed64, repeated, tag = "1")]
     ids: Vec<u64>,
 }
 
 /// A membership: one set of voters, or two while it changes, and every node's address.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct MembershipForm {
+pub(crate) struct MembershipProto {
     #[prost(message, repeated, tag = "1")]
-    voters: Vec<VotersForm>,
+    voters: Vec<VotersProto>,
     #[prost(message, repeated, tag = "2")]
-    nodes: Vec<NodeForm>,
+    nodes: Vec<NodeProto>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct StoredMembershipForm {
+pub(crate) struct StoredMembershipProto {
     #[prost(message, optional, tag = "1")]
-    log_id: Option<LogIdForm>,
+    log_id: Option<LogIdProto>,
     #[prost(message, optional, tag = "2")]
-    membership: Option<MembershipForm>,
+    membership: Option<MembershipProto>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct BlankForm {}
+pub(crate) struct BlankProto {}
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct CommandForm {
+pub(crate) struct CommandProto {
     #[prost(bytes = "vec", tag = "1")]
     id: Vec<u8>,
     #[prost(bytes = "bytes", tag = "2")]
-    sealed: Bytes,
+    ciphertext: Bytes,
 }
 
 #[derive(Clone, PartialEq, Eq, Oneof)]
-pub(crate) enum PayloadForm {
+pub(crate) enum PayloadProto {
     #[prost(message, tag = "2")]
-    Blank(BlankForm),
+    Blank(BlankProto),
     #[prost(message, tag = "3")]
-    Command(CommandForm),
+    Command(CommandProto),
     #[prost(message, tag = "4")]
-    Membership(MembershipForm),
+    Membership(MembershipProto),
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct EntryForm {
+pub(crate) struct EntryProto {
     #[prost(message, optional, tag = "1")]
-    log_id: Option<LogIdForm>,
-    #[prost(oneof = "PayloadForm", tags = "2, 3, 4")]
-    payload: Option<PayloadForm>,
+    log_id: Option<LogIdProto>,
+    #[prost(oneof = "PayloadProto", tags = "2, 3, 4")]
+    payload: Option<PayloadProto>,
 }
 
-impl Wire for LogId {
-    type Form = LogIdForm;
+impl ProtoCodec for LogId {
+    type Proto = LogIdProto;
 
-    fn to_form(&self) -> LogIdForm {
-        LogIdForm { term: self.leader_id.term, node_id: self.leader_id.node_id, index: self.index }
+    fn to_proto(&self) -> LogIdProto {
+        LogIdProto { term: self.leader_id.term, node_id: self.leader_id.node_id, index: self.index }
     }
 
-    fn from_form(form: LogIdForm) -> Option<Self> {
+    fn from_proto(form: LogIdProto) -> Option<Self> {
         Some(Self::new(LeaderId::new(form.term, form.node_id), form.index))
     }
 }
 
-impl Wire for Vote {
-    type Form = VoteForm;
+impl ProtoCodec for Vote {
+    type Proto = VoteProto;
 
-    fn to_form(&self) -> VoteForm {
-        VoteForm {
+    fn to_proto(&self) -> VoteProto {
+        VoteProto {
             term: self.leader_id.term,
             node_id: self.leader_id.node_id,
             committed: self.committed,
         }
     }
 
-    fn from_form(form: VoteForm) -> Option<Self> {
+    fn from_proto(form: VoteProto) -> Option<Self> {
         Some(if form.committed {
             Self::new_committed(form.term, form.node_id)
         } else {
@@ -168,27 +168,27 @@ impl Wire for Vote {
     }
 }
 
-impl Wire for Membership {
-    type Form = MembershipForm;
+impl ProtoCodec for Membership {
+    type Proto = MembershipProto;
 
-    fn to_form(&self) -> MembershipForm {
+    fn to_proto(&self) -> MembershipProto {
         let voters = self.get_joint_config().iter();
-        MembershipForm {
-            voters: voters.map(|set| VotersForm { ids: set.iter().copied().collect() }).collect(),
+        MembershipProto {
+            voters: voters.map(|set| VotersProto { ids: set.iter().copied().collect() }).collect(),
             nodes: self
                 .nodes()
                 .map(|(id, member)| {
                     let Member { name, address } = member.clone();
-                    NodeForm { id: *id, address, name }
+                    NodeProto { id: *id, address, name }
                 })
                 .collect(),
         }
     }
 
-    fn from_form(form: MembershipForm) -> Option<Self> {
+    fn from_proto(form: MembershipProto) -> Option<Self> {
         let voters: Vec<BTreeSet<u64>> =
             form.voters.into_iter().map(|set| set.ids.into_iter().collect()).collect();
-        let member = |NodeForm { id, address, name }| (id, Member { name, address });
+        let member = |NodeProto { id, address, name }| (id, Member { name, address });
         let nodes: BTreeMap<u64, Member> = form.nodes.into_iter().map(member).collect();
         if voters.is_empty() && nodes.is_empty() {
             return Some(Self::default());
@@ -197,46 +197,48 @@ impl Wire for Membership {
     }
 }
 
-impl Wire for StoredMembership {
-    type Form = StoredMembershipForm;
+impl ProtoCodec for StoredMembership {
+    type Proto = StoredMembershipProto;
 
-    fn to_form(&self) -> StoredMembershipForm {
-        StoredMembershipForm {
-            log_id: self.log_id().as_ref().map(Wire::to_form),
-            membership: Some(self.membership().to_form()),
+    fn to_proto(&self) -> StoredMembershipProto {
+        StoredMembershipProto {
+            log_id: self.log_id().as_ref().map(ProtoCodec::to_proto),
+            membership: Some(self.membership().to_proto()),
         }
     }
 
-    fn from_form(form: StoredMembershipForm) -> Option<Self> {
-        let membership = Membership::from_form(form.membership?)?;
-        Some(Self::new(form.log_id.and_then(LogId::from_form), membership))
+    fn from_proto(form: StoredMembershipProto) -> Option<Self> {
+        let membership = Membership::from_proto(form.membership?)?;
+        Some(Self::new(form.log_id.and_then(LogId::from_proto), membership))
     }
 }
 
-impl Wire for Entry {
-    type Form = EntryForm;
+impl ProtoCodec for Entry {
+    type Proto = EntryProto;
 
-    fn to_form(&self) -> EntryForm {
+    fn to_proto(&self) -> EntryProto {
         let payload = match &self.payload {
-            EntryPayload::Blank => PayloadForm::Blank(BlankForm {}),
-            EntryPayload::Normal(proposal) => PayloadForm::Command(CommandForm {
+            EntryPayload::Blank => PayloadProto::Blank(BlankProto {}),
+            EntryPayload::Normal(proposal) => PayloadProto::Command(CommandProto {
                 id: proposal.id.to_vec(),
-                sealed: proposal.sealed.clone(),
+                ciphertext: proposal.sealed.clone(),
             }),
-            EntryPayload::Membership(membership) => PayloadForm::Membership(membership.to_form()),
+            EntryPayload::Membership(membership) => PayloadProto::Membership(membership.to_proto()),
         };
-        EntryForm { log_id: Some(self.log_id.to_form()), payload: Some(payload) }
+        EntryProto { log_id: Some(self.log_id.to_proto()), payload: Some(payload) }
     }
 
-    fn from_form(form: EntryForm) -> Option<Self> {
+    fn from_proto(form: EntryProto) -> Option<Self> {
         let payload = match form.payload? {
-            PayloadForm::Blank(BlankForm {}) => EntryPayload::Blank,
-            PayloadForm::Command(CommandForm { id, sealed }) => {
+            PayloadProto::Blank(BlankProto {}) => EntryPayload::Blank,
+            PayloadProto::Command(CommandProto { id, ciphertext: sealed }) => {
                 EntryPayload::Normal(Proposal { id: id.try_into().ok()?, sealed })
             }
-            PayloadForm::Membership(form) => EntryPayload::Membership(Membership::from_form(form)?),
+            PayloadProto::Membership(form) => {
+                EntryPayload::Membership(Membership::from_proto(form)?)
+            }
         };
-        Some(Self { log_id: LogId::from_form(form.log_id?)?, payload })
+        Some(Self { log_id: LogId::from_proto(form.log_id?)?, payload })
     }
 }
 
@@ -252,7 +254,7 @@ mod tests {
         Member { name: name.into(), address: address.into() }
     }
 
-    fn round_trip(entry: &Entry) {
+    fn assert_round_trip(entry: &Entry) {
         let decoded = Entry::decode(entry.encode(), "entry").unwrap();
         assert_eq!(&decoded, entry);
     }
@@ -268,7 +270,7 @@ mod tests {
             EntryPayload::Normal(proposal),
             EntryPayload::Membership(membership),
         ] {
-            round_trip(&Entry { log_id: log_id(), payload });
+            assert_round_trip(&Entry { log_id: log_id(), payload });
         }
     }
 

@@ -54,13 +54,13 @@ pub fn ensure_account<'a>(
         let view = server.view();
         if view.account(new.account).is_some() {
             let known = view.credential(&new.access_key_id).is_some_and(|credential| {
-                let secret = server.secret(credential);
+                let secret = server.decrypt_secret(credential);
                 credential.account == new.account
                     && secret.is_ok_and(|s| constant_time_eq(&s, new.secret.as_bytes()))
             });
             return if known { Ok(()) } else { Err(RegionError::AccountExists(new.account)) };
         }
-        let sealed_secret = server.seal_secret(new.access_key_id.as_str(), &new.secret)?;
+        let sealed_secret = server.encrypt_secret(new.access_key_id.as_str(), &new.secret)?;
         server
             .apply_system(command::Operation::CreateAccount(proto::CreateAccount {
                 account: new.account.number(),

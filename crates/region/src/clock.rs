@@ -21,12 +21,12 @@ impl Clock for ServerClock {
         test_clock::skew(millis)
     }
 
-    fn shift_ms(&self) -> u64 {
+    fn test_offset_ms(&self) -> u64 {
         test_clock::shift(UnixMillis(0)).0
     }
 
-    fn suspended(&self) -> Duration {
-        SystemClock.suspended()
+    fn time_suspended(&self) -> Duration {
+        SystemClock.time_suspended()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use keystead_crypto::CryptoError;
 use keystead_crypto::seal::SealError;
-use keystead_raft::{FormatError, InitialiseError, OpenError, StartError};
+use keystead_raft::{InitialiseError, NodeMetadataError, OpenError, StartError};
 use keystead_state::proto::Reason;
 use keystead_types::{AccountId, Region};
 
@@ -14,7 +14,7 @@ pub enum RegionError {
     Open(#[from] OpenError),
     /// The format file of the data directory cannot be used.
     #[error(transparent)]
-    Format(#[from] FormatError),
+    Metadata(#[from] NodeMetadataError),
     /// The root key cannot be unwrapped.
     #[error(transparent)]
     Seal(#[from] SealError),

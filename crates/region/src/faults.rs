@@ -14,7 +14,7 @@ pub struct Fault {
     pub delay: Duration,
     pub error: Option<ErrorCode>,
     /// The number of requests still to be affected; `None` for no limit.
-    pub times: Option<NonZeroU32>,
+    pub remaining_requests: Option<NonZeroU32>,
 }
 
 /// The active faults, oldest first.
@@ -22,7 +22,7 @@ pub struct Fault {
 pub struct Faults(Mutex<Vec<Fault>>);
 
 impl Faults {
-    pub fn list(&self) -> MutexGuard<'_, Vec<Fault>> {
+    pub fn lock(&self) -> MutexGuard<'_, Vec<Fault>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -38,11 +38,11 @@ impl Faults {
     }
 
     fn take(&self, operation: &str) -> Option<Fault> {
-        let mut list = self.list();
+        let mut list = self.lock();
         let at = list.iter().position(|one| one.operation.is_none_or(|name| name == operation))?;
-        match list[at].times.map(|times| NonZeroU32::new(times.get() - 1)) {
+        match list[at].remaining_requests.map(|times| NonZeroU32::new(times.get() - 1)) {
             Some(None) => return Some(list.remove(at)),
-            left => list[at].times = left.flatten(),
+            left => list[at].remaining_requests = left.flatten(),
         }
         Some(list[at])
     }

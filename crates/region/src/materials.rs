@@ -22,7 +22,7 @@ pub struct KeyAttributes {
 impl RegionServer {
     /// Returns the unwrapped material of a key, from the cache or by unwrapping it. The View, not
     /// the cache, decides whether the material may be used.
-    pub fn material(
+    pub fn unwrapped_material(
         &self,
         view: &View,
         key: &Key,
@@ -30,17 +30,17 @@ impl RegionServer {
     ) -> Result<Arc<KeyMaterial>, Error> {
         if !material.is_present() {
             // The deleted material may still be cached.
-            self.materials.remove(key.id, material.id);
+            self.material_cache.remove(key.id, material.id);
             return Err(messages::pending_import(self.key_arn(key)));
         }
-        let binding = binding(key.account, key.id, material, key.spec, key.usage);
+        let binding = material_binding(key.account, key.id, material, key.spec, key.usage);
         let unwrap = || {
             self.load_domain_keys(view)?;
             self.keyring()
                 .unwrap_material(&binding, &material.wrapped)
                 .map_err(|_| decryption_error("key material"))
         };
-        self.materials.get_or_insert_with(key.id, material.id, unwrap)
+        self.material_cache.get_or_insert_with(key.id, material.id, unwrap)
     }
 
     /// Generates material for a key, and wraps it with the current domain key.
@@ -95,12 +95,12 @@ impl RegionServer {
 
     /// Removes deleted key material from the cache.
     pub fn evict_material(&self, key: KeyId, material: MaterialId) {
-        self.materials.remove(key, material);
+        self.material_cache.remove(key, material);
     }
 
     /// Removes all key material from the cache that is no longer present in `view`.
     pub fn evict_deleted_material(&self, view: &View) {
-        self.materials.retain(|key, material| {
+        self.material_cache.retain(|key, material| {
             let key = view.key(key);
             key.is_some_and(|key| {
                 key.materials.iter().any(|one| one.id == *material && one.is_present())
@@ -123,7 +123,7 @@ impl RegionServer {
     }
 
     /// Generates and wraps new material for an existing key.
-    pub async fn next_material(
+    pub async fn new_material_for_key(
         &self,
         view: &View,
         key: &Key,
@@ -132,7 +132,7 @@ impl RegionServer {
     }
 }
 
-pub fn binding(
+pub fn material_binding(
     account: AccountId,
     key_id: KeyId,
     material: &Material,

@@ -13,7 +13,7 @@ use metrics::{
 use crate::security::UnsafeUse;
 
 /// Registers the descriptions of all metrics with the recorder.
-pub fn describe() {
+pub fn describe_all() {
     describe_node();
     describe_activity();
     describe_unsafe_uses();

@@ -16,16 +16,16 @@ pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
 
 /// The size of the items of a page so far.
 #[derive(Default)]
-pub struct PageSize(usize);
+pub struct PageByteCounter(usize);
 
-impl PageSize {
+impl PageByteCounter {
     /// Adds the size of an item, and returns whether the page is full.
-    pub fn add(&mut self, item: &impl Serialize) -> bool {
+    pub fn add_and_check_full(&mut self, item: &impl Serialize) -> bool {
         serde_json::to_writer(&mut *self, item).is_err() || self.0 >= MAX_PAGE_BYTES
     }
 }
 
-impl io::Write for PageSize {
+impl io::Write for PageByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0 += bytes.len();
         Ok(bytes.len())
@@ -43,17 +43,17 @@ pub struct Page<T> {
 }
 
 /// Returns the page size: the caller's limit or `default`, capped at `maximum`.
-pub fn limit(wanted: Option<i32>, default: usize, maximum: usize) -> usize {
+pub fn page_limit(wanted: Option<i32>, default: usize, maximum: usize) -> usize {
     wanted.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(default).min(maximum)
 }
 
 /// Identifies a list, so that its markers are valid for no other list.
-pub struct List<'a> {
+pub struct Paginator<'a> {
     keyring: &'a Keyring,
     aad: Vec<u8>,
 }
 
-impl<'a> List<'a> {
+impl<'a> Paginator<'a> {
     /// Identifies the list that `operation` returns for `account`. `arguments` are the parameters
     /// that select items. They exclude the limit, which may differ from page to page.
     pub fn new(
@@ -91,17 +91,17 @@ impl<'a> List<'a> {
     ///
     /// # Errors
     /// The random generator or the cryptographic library failed.
-    pub fn sized_page<S, T: Serialize>(
+    pub fn size_limited_page<S, T: Serialize>(
         &self,
         limit: usize,
         items: impl Iterator<Item = S>,
         id: impl Fn(&S) -> String,
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Error> {
-        let mut size = PageSize::default();
+        let mut size = PageByteCounter::default();
         self.page_until(limit, items, id, |item| {
             let shown = show(item);
-            let is_full = size.add(&shown);
+            let is_full = size.add_and_check_full(&shown);
             Ok((shown, is_full))
         })
     }
@@ -137,18 +137,21 @@ impl<'a> List<'a> {
     ///
     /// # Errors
     /// `InvalidMarkerException` if the marker was not issued for this list.
-    pub fn after<T: std::str::FromStr>(&self, marker: Option<&str>) -> Result<Option<T>, Error> {
+    pub fn decode_marker<T: std::str::FromStr>(
+        &self,
+        marker: Option<&str>,
+    ) -> Result<Option<T>, Error> {
         let Some(marker) = marker else { return Ok(None) };
         let id = || {
             let sealed = URL_SAFE_NO_PAD.decode(marker).ok()?;
-            let id = self.keyring.open_value(Purpose::Token, &self.aad, &sealed).ok()?;
+            let id = self.keyring.decrypt_value(Purpose::Token, &self.aad, &sealed).ok()?;
             std::str::from_utf8(&id).ok()?.parse().ok()
         };
         id().map(Some).ok_or_else(messages::invalid_marker)
     }
 
     fn encode_marker(&self, id: &str) -> Result<String, Error> {
-        let sealed = self.keyring.seal_value(Purpose::Token, &self.aad, id.as_bytes());
+        let sealed = self.keyring.encrypt_value(Purpose::Token, &self.aad, id.as_bytes());
         Ok(URL_SAFE_NO_PAD.encode(sealed.map_err(|_| messages::internal())?))
     }
 }
@@ -167,19 +170,20 @@ mod tests {
         AccountId::from_number(number).unwrap()
     }
 
-    fn numbers(list: &List<'_>, limit: usize, from: u32) -> Page<u32> {
+    fn page_of_numbers(list: &Paginator<'_>, limit: usize, from: u32) -> Page<u32> {
         list.page(limit, from..10, |n| n.to_string(), |n| n).unwrap()
     }
 
     #[test]
     fn pagination_returns_each_item_exactly_once() {
         let keyring = keyring();
-        let list = List::new(&keyring, "List", account(1), &[]);
+        let list = Paginator::new(&keyring, "List", account(1), &[]);
         for limit in 1..12 {
             let (mut seen, mut marker) = (Vec::new(), None::<String>);
             loop {
-                let start = list.after::<u32>(marker.as_deref()).unwrap().map_or(0, |n| n + 1);
-                let page = numbers(&list, limit, start);
+                let start =
+                    list.decode_marker::<u32>(marker.as_deref()).unwrap().map_or(0, |n| n + 1);
+                let page = page_of_numbers(&list, limit, start);
                 seen.extend(page.items);
                 marker = page.next_marker;
                 if marker.is_none() {
@@ -194,11 +198,11 @@ mod tests {
     fn forged_markers_and_markers_of_other_lists_are_rejected() {
         let keyring = keyring();
         let of = |operation, number, arguments: &[Option<&str>]| {
-            List::new(&keyring, operation, account(number), arguments)
+            Paginator::new(&keyring, operation, account(number), arguments)
         };
         let own = [Some("a"), None];
-        let marker = numbers(&of("A", 1, &own), 1, 0).next_marker.unwrap();
-        assert_eq!(of("A", 1, &own).after::<u32>(Some(&marker)).unwrap(), Some(0));
+        let marker = page_of_numbers(&of("A", 1, &own), 1, 0).next_marker.unwrap();
+        assert_eq!(of("A", 1, &own).decode_marker::<u32>(Some(&marker)).unwrap(), Some(0));
         let others = [
             of("B", 1, &own),
             of("A", 2, &own),
@@ -208,13 +212,13 @@ mod tests {
             of("A", 1, &[]),
         ];
         for other in others {
-            assert!(other.after::<u32>(Some(&marker)).is_err());
+            assert!(other.decode_marker::<u32>(Some(&marker)).is_err());
         }
         let forged = URL_SAFE_NO_PAD.encode("A:3");
         for text in ["nonsense", "", &forged, &marker[1..]] {
-            assert!(of("A", 1, &own).after::<u32>(Some(text)).is_err(), "{text}");
+            assert!(of("A", 1, &own).decode_marker::<u32>(Some(text)).is_err(), "{text}");
         }
-        let elsewhere = List { keyring: &self::keyring(), aad: of("A", 1, &own).aad };
-        assert!(elsewhere.after::<u32>(Some(&marker)).is_err(), "of another region");
+        let elsewhere = Paginator { keyring: &self::keyring(), aad: of("A", 1, &own).aad };
+        assert!(elsewhere.decode_marker::<u32>(Some(&marker)).is_err(), "of another region");
     }
 }

@@ -13,7 +13,7 @@ pub struct PeerStatus {
     /// The time of the last valid response.
     pub last_response: Option<UnixMillis>,
     /// The error of the last exchange, if that exchange failed.
-    pub failure: Option<String>,
+    pub last_error: Option<String>,
     /// The time since which the peer has been unreachable.
     pub unreachable_since: Option<UnixMillis>,
     /// The applied log index at the first valid response. Older Views lack that response's effects.
@@ -55,8 +55,8 @@ impl PeerTracker {
         let mut status = self.lock();
         let status = status.entry(region.clone()).or_default();
         status.last_response = Some(clock::now());
-        status.failure = None;
-        status.first_response_index.get_or_insert(view.applied());
+        status.last_error = None;
+        status.first_response_index.get_or_insert(view.applied_index());
         status.unreachable_since.take()
     }
 
@@ -65,7 +65,7 @@ impl PeerTracker {
     pub fn record_failure(&self, region: &Region, failure: &str) -> bool {
         let mut status = self.lock();
         let status = status.entry(region.clone()).or_default();
-        status.failure = Some(failure.to_owned());
+        status.last_error = Some(failure.to_owned());
         let is_new = status.unreachable_since.is_none();
         status.unreachable_since.get_or_insert_with(clock::now);
         is_new
@@ -93,14 +93,17 @@ impl PeerTracker {
             tokio::time::sleep(POLL_INTERVAL).await;
             waited = true;
         }
-        waited || self.first_response_index(view, key).is_some_and(|index| view.applied() < index)
+        waited
+            || self
+                .first_response_index(view, key)
+                .is_some_and(|index| view.applied_index() < index)
     }
 
     /// Returns whether each peer with a related key has responded since startup, as of `view`.
     /// Until then, this Region may have been rolled back, and another Region may have the primary
     /// key. Lost Regions, and peers that never exchanged messages with this Region, are ignored.
     pub fn peers_have_responded(&self, view: &View, key: &Key) -> bool {
-        self.first_response_index(view, key).is_some_and(|index| view.applied() >= index)
+        self.first_response_index(view, key).is_some_and(|index| view.applied_index() >= index)
     }
 
     /// Returns the log index by which all awaited peers of `key` had responded, if they all have.
@@ -119,7 +122,7 @@ impl PeerTracker {
     /// Returns whether a key of a rolled-back Region still waits for its related keys. The wait
     /// lasts at most 30 seconds, because their Regions may be unreachable.
     pub fn is_catching_up(&self, view: &View, key: &Key) -> bool {
-        view.is_behind(key)
+        view.key_awaits_full_sync(key)
             && self.rollback_seen_at.get_or_init(Instant::now).elapsed() < CATCH_UP_TIMEOUT
     }
 

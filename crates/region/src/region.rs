@@ -8,7 +8,7 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::cache::MaterialCache;
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::random;
-use keystead_net::workloads::Workload;
+use keystead_net::workloads::WorkloadMapping;
 use keystead_oidc::Issuers;
 use keystead_raft::{Node, ProposeError, Unavailable};
 use keystead_state::proto::{command, outcome};
@@ -22,7 +22,7 @@ use crate::error::RegionError;
 use crate::faults::Faults;
 use crate::peer_status::PeerTracker;
 use crate::quotas::Quotas;
-use crate::security::Security;
+use crate::security::SecuritySettings;
 use crate::signing_keys::SigningKeys;
 use crate::slow_work::SlowWorkPool;
 use crate::throttle::{RequestQuotas, Throttle};
@@ -36,12 +36,12 @@ pub struct RegionServer {
     name: Region,
     node: Node,
     keyring: Arc<Keyring>,
-    pub(crate) materials: MaterialCache,
+    pub(crate) material_cache: MaterialCache,
     pub signing_keys: SigningKeys,
     /// Threads for slow key generation, such as RSA.
     pub key_generation_pool: SlowWorkPool,
     /// Key usage that has not been reported to the replicated state yet.
-    pub uses: KeyUses,
+    pub key_uses: KeyUses,
     pub identity_uses: IdentityUses,
     pub throttle: Throttle,
     pub peer_tracker: PeerTracker,
@@ -52,17 +52,17 @@ pub struct RegionServer {
 #[derive(Default)]
 pub struct RequestSettings {
     pub quotas: Quotas,
-    pub security: Security,
+    pub security: SecuritySettings,
     /// The keys of token issuers.
     pub issuers: Issuers,
     /// The mapping from SPIFFE workloads to roles.
-    pub workloads: Vec<Workload>,
+    pub workloads: Vec<WorkloadMapping>,
     /// Set only on development nodes, where test suites inject faults and choose ids and material.
     pub dev_faults: Option<Arc<Faults>>,
 }
 
 /// The outcome and log index of an applied command.
-pub struct Applied {
+pub struct AppliedCommand {
     pub outcome: Outcome,
     pub index: u64,
 }
@@ -74,10 +74,10 @@ impl RegionServer {
             name,
             node,
             keyring,
-            materials: MaterialCache::new(MATERIAL_CACHE_CAPACITY),
+            material_cache: MaterialCache::new(MATERIAL_CACHE_CAPACITY),
             signing_keys: SigningKeys::new(),
             key_generation_pool: SlowWorkPool::in_background(),
-            uses: KeyUses::new(),
+            key_uses: KeyUses::new(),
             identity_uses: IdentityUses::new(),
             throttle: Throttle::new(RequestQuotas::default()),
             peer_tracker: PeerTracker::new(),
@@ -114,21 +114,21 @@ impl RegionServer {
 
     /// Read barrier: waits for a View that includes all writes acknowledged before this call.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Error> {
-        self.node.barrier(deadline.into()).await.map_err(|error| unavailable(&error))
+        self.node.barrier(deadline.into()).await.map_err(|error| unavailable_error(&error))
     }
 
     /// Proposes a command through the leader, and waits until it is applied.
     ///
     /// # Errors
     /// The cluster version is too old for the command, or the command was not acknowledged.
-    pub async fn propose(&self, command: Command) -> Result<Applied, Error> {
+    pub async fn propose(&self, command: Command) -> Result<AppliedCommand, Error> {
         let view = self.view();
         if view.is_initialised() && !is_supported(&command, view.cluster_version()) {
             return Err(messages::members_too_old());
         }
         match self.node.propose(command).await {
-            Ok((outcome, index)) => Ok(Applied { outcome, index }),
-            Err(ProposeError::Diverged) => Err(unavailable(&Unavailable::Diverged)),
+            Ok((outcome, index)) => Ok(AppliedCommand { outcome, index }),
+            Err(ProposeError::Diverged) => Err(unavailable_error(&Unavailable::Diverged)),
             Err(ProposeError::DiskFull) => {
                 let text = "This node is short of disk space and takes no changes.";
                 Err(Error::new(ErrorCode::KMSInternalException, text))
@@ -148,7 +148,10 @@ impl RegionServer {
     }
 
     /// Proposes a command on behalf of the system, not of a client.
-    pub async fn propose_system(&self, operation: command::Operation) -> Result<Applied, Error> {
+    pub async fn propose_system(
+        &self,
+        operation: command::Operation,
+    ) -> Result<AppliedCommand, Error> {
         self.propose(Command {
             // The id makes retries safe during a leader election.
             request_id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
@@ -177,9 +180,9 @@ impl RegionServer {
     }
 
     /// Decrypts the secret of an access key.
-    pub fn secret(&self, credential: &Credential) -> Result<Zeroizing<Vec<u8>>, Error> {
+    pub fn decrypt_secret(&self, credential: &Credential) -> Result<Zeroizing<Vec<u8>>, Error> {
         self.keyring
-            .open_value(
+            .decrypt_value(
                 Purpose::Credential,
                 credential.id.as_str().as_bytes(),
                 &credential.sealed_secret,
@@ -188,9 +191,9 @@ impl RegionServer {
     }
 
     /// Seals the secret of an access key.
-    pub fn seal_secret(&self, access_key_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
+    pub fn encrypt_secret(&self, access_key_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
         self.keyring
-            .seal_value(Purpose::Credential, access_key_id.as_bytes(), secret.as_bytes())
+            .encrypt_value(Purpose::Credential, access_key_id.as_bytes(), secret.as_bytes())
             .map_err(|_| messages::internal())
     }
 
@@ -201,19 +204,19 @@ impl RegionServer {
 
     /// Returns the last known use of a key. Other nodes report their uses once per interval.
     pub fn last_use(&self, view: &View, key: &KeyId) -> Option<KeyUse> {
-        let (reported, noted) = (view.last_use(key).copied(), self.uses.of(key));
+        let (reported, noted) = (view.last_use(key).copied(), self.key_uses.latest_use(key));
         reported.into_iter().chain(noted).max_by_key(|known| known.at)
     }
 
     /// Returns the last known use of the access key or role with this id.
     pub fn last_identity_use(&self, view: &View, id: &str) -> Option<IdentityUse> {
         let (reported, noted) =
-            (view.last_identity_use(id).cloned(), self.identity_uses.of(&id.into()));
+            (view.last_identity_use(id).cloned(), self.identity_uses.latest_use(&id.into()));
         reported.into_iter().chain(noted).max_by_key(|known| known.at)
     }
 }
 
-fn unavailable(error: &Unavailable) -> Error {
+fn unavailable_error(error: &Unavailable) -> Error {
     let text = format!("The request was not carried out: {error}.");
     match error {
         Unavailable::Diverged => Error::new(ErrorCode::ServiceUnavailableException, text),

@@ -3,7 +3,7 @@
 
 /// The security checks that are enabled on this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Security {
+pub struct SecuritySettings {
     /// Whether a gRPC call with a session token must prove possession of the secret access key.
     pub require_token_proof: bool,
     /// Whether an alias that publishes a key requires the permission `kms:PublishKey`.
@@ -19,7 +19,7 @@ pub struct UnsafeSetting {
     pub risk: &'static str,
 }
 
-impl Security {
+impl SecuritySettings {
     /// Returns the checks that are disabled.
     pub fn unsafe_settings(self) -> impl Iterator<Item = UnsafeSetting> {
         let tokens = UnsafeSetting {

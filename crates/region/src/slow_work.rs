@@ -20,7 +20,7 @@ const NICENESS: i32 = 19;
 /// served in round-robin order.
 #[derive(Debug)]
 pub struct SlowWorkPool {
-    threads: Arc<FairSemaphore<AccountId>>,
+    thread_permits: Arc<FairSemaphore<AccountId>>,
     in_background: bool,
 }
 
@@ -36,7 +36,7 @@ impl SlowWorkPool {
     }
 
     fn with_threads(running: usize) -> Self {
-        Self { threads: FairSemaphore::new(running, MAX_WAITING), in_background: false }
+        Self { thread_permits: FairSemaphore::new(running, MAX_WAITING), in_background: false }
     }
 
     /// Runs `work` for an account. Work that has started runs to completion and keeps its permit,
@@ -49,7 +49,7 @@ impl SlowWorkPool {
         account: AccountId,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let thread = self.threads.take(account).await.ok_or_else(|| {
+        let thread = self.thread_permits.acquire(account).await.ok_or_else(|| {
             crate::metrics::count_throttled("slow_work", "none");
             messages::throttled()
         })?;

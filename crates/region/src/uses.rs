@@ -15,7 +15,7 @@ use keystead_types::{KeyId, UnixMillis};
 const SHARDS: usize = 64;
 
 /// One use of a key, access key or role, which may have been deleted since.
-pub trait Use: Clone + PartialEq {
+pub trait ResourceUse: Clone + PartialEq {
     /// The identifier of the resource.
     type Id: Clone + Eq + Hash;
 
@@ -23,21 +23,21 @@ pub trait Use: Clone + PartialEq {
     fn id(&self) -> &Self::Id;
 
     /// Returns the time of the use.
-    fn at(&self) -> UnixMillis;
+    fn used_at(&self) -> UnixMillis;
 
     /// Returns the time of the last use that `view` records: zero if the resource was never used,
     /// `None` if it was deleted.
     fn last_use_in(&self, view: &View) -> Option<UnixMillis>;
 }
 
-impl Use for KeyUse {
+impl ResourceUse for KeyUse {
     type Id = KeyId;
 
     fn id(&self) -> &KeyId {
         &self.key
     }
 
-    fn at(&self) -> UnixMillis {
+    fn used_at(&self) -> UnixMillis {
         self.at
     }
 
@@ -47,25 +47,25 @@ impl Use for KeyUse {
     }
 }
 
-impl Use for IdentityUse {
+impl ResourceUse for IdentityUse {
     type Id = Arc<str>;
 
     fn id(&self) -> &Arc<str> {
         &self.id
     }
 
-    fn at(&self) -> UnixMillis {
+    fn used_at(&self) -> UnixMillis {
         self.at
     }
 
     fn last_use_in(&self, view: &View) -> Option<UnixMillis> {
         let last = view.last_identity_use(&self.id);
-        view.has_identity(&self.id).then(|| last.map_or(UnixMillis(0), |known| known.at))
+        view.has_access_key_or_role(&self.id).then(|| last.map_or(UnixMillis(0), |known| known.at))
     }
 }
 
 /// The latest use of each resource on this node, kept until the replicated state has caught up.
-pub struct UsageTracker<U: Use> {
+pub struct UsageTracker<U: ResourceUse> {
     shards: [Mutex<HashMap<U::Id, U>>; SHARDS],
     hasher: RandomState,
 }
@@ -76,13 +76,13 @@ pub type KeyUses = UsageTracker<KeyUse>;
 /// The latest uses of access keys and roles.
 pub type IdentityUses = UsageTracker<IdentityUse>;
 
-impl<U: Use> Default for UsageTracker<U> {
+impl<U: ResourceUse> Default for UsageTracker<U> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<U: Use> UsageTracker<U> {
+impl<U: ResourceUse> UsageTracker<U> {
     pub fn new() -> Self {
         let shards = std::array::from_fn(|_| Mutex::default());
         Self { shards, hasher: RandomState::new() }
@@ -94,7 +94,7 @@ impl<U: Use> UsageTracker<U> {
             Entry::Vacant(first) => {
                 first.insert(noted);
             }
-            Entry::Occupied(mut last) if last.get().at() <= noted.at() => {
+            Entry::Occupied(mut last) if last.get().used_at() <= noted.used_at() => {
                 last.insert(noted);
             }
             Entry::Occupied(_) => {}
@@ -102,7 +102,7 @@ impl<U: Use> UsageTracker<U> {
     }
 
     /// Returns the latest use of a resource that is held in memory.
-    pub fn of(&self, id: &U::Id) -> Option<U> {
+    pub fn latest_use(&self, id: &U::Id) -> Option<U> {
         self.shard(id).get(id).cloned()
     }
 
@@ -114,7 +114,7 @@ impl<U: Use> UsageTracker<U> {
         for shard in &self.shards {
             lock(shard).retain(|_, noted| {
                 let known = noted.last_use_in(view);
-                let change = known.map_or(0, |known| noted.at().0.saturating_sub(known.0));
+                let change = known.map_or(0, |known| noted.used_at().0.saturating_sub(known.0));
                 if change > 0 && change >= min_lag_ms {
                     uses.push((change, noted.clone()));
                 }
@@ -162,7 +162,7 @@ mod tests {
     const ACCOUNT: u64 = 111_122_223_333;
     const MINUTE_MS: u64 = 60_000;
 
-    fn id(number: u16) -> KeyId {
+    fn key_id(number: u16) -> KeyId {
         let mut bytes = [0; 16];
         bytes[..2].copy_from_slice(&number.to_be_bytes());
         KeyId::new(bytes, false)
@@ -170,7 +170,8 @@ mod tests {
 
     fn key_use(number: u16, at: u64) -> KeyUse {
         let request_id = RequestId::new([7; 16]);
-        let (key, at, operation) = (id(number), UnixMillis(at), CryptographicOperation::Encrypt);
+        let (key, at, operation) =
+            (key_id(number), UnixMillis(at), CryptographicOperation::Encrypt);
         KeyUse { key, at, operation, request_id, event_id: request_id }
     }
 
@@ -178,7 +179,7 @@ mod tests {
         let time_ms = 1000 * MINUTE_MS;
         let command =
             Command { time_ms, version: 1, operation: Some(operation), ..Command::default() };
-        let index = view.applied() + 1;
+        let index = view.applied_index() + 1;
         let outcome = keystead_state::apply(view, index, &command).unwrap().outcome;
         assert!(!matches!(outcome.result, Some(proto::outcome::Result::Rejected(_))));
     }
@@ -204,7 +205,7 @@ mod tests {
             apply_operation(
                 &mut view,
                 Operation::CreateKey(proto::CreateKey {
-                    key: Some(id(number).into()),
+                    key: Some(key_id(number).into()),
                     account: ACCOUNT,
                     spec: KeySpec::SymmetricDefault.code().into(),
                     usage: KeyUsage::EncryptDecrypt.code().into(),
@@ -217,7 +218,7 @@ mod tests {
     }
 
     fn report_uses(view: &mut View, uses: &[KeyUse]) {
-        let uses = uses.iter().map(KeyUse::record).collect();
+        let uses = uses.iter().map(KeyUse::to_record).collect();
         apply_operation(
             view,
             Operation::RecordKeyUses(proto::RecordKeyUses { uses, ..Default::default() }),
@@ -230,16 +231,20 @@ mod tests {
         for at in [2 * MINUTE_MS, 3 * MINUTE_MS, MINUTE_MS] {
             uses.record(key_use(0, at));
         }
-        assert_eq!(uses.of(&id(0)), Some(key_use(0, 3 * MINUTE_MS)));
+        assert_eq!(uses.latest_use(&key_id(0)), Some(key_use(0, 3 * MINUTE_MS)));
         let reported = uses.unreported(&view, MINUTE_MS);
         assert_eq!(reported, [key_use(0, 3 * MINUTE_MS)]);
         report_uses(&mut view, &reported);
         uses.record(key_use(0, 5 * MINUTE_MS));
         uses.remove_reported(&reported);
-        assert_eq!(uses.of(&id(0)), Some(key_use(0, 5 * MINUTE_MS)), "a later one was not told");
+        assert_eq!(
+            uses.latest_use(&key_id(0)),
+            Some(key_use(0, 5 * MINUTE_MS)),
+            "a later one was not told"
+        );
         let reported = uses.unreported(&view, MINUTE_MS);
         uses.remove_reported(&reported);
-        assert_eq!(uses.of(&id(0)), None);
+        assert_eq!(uses.latest_use(&key_id(0)), None);
     }
 
     #[test]
@@ -260,7 +265,7 @@ mod tests {
         uses.record(key_use(0, 10 * MINUTE_MS));
         uses.record(key_use(1, 10 * MINUTE_MS));
         assert_eq!(uses.unreported(&view, 0), []);
-        assert_eq!((uses.of(&id(0)), uses.of(&id(1))), (None, None));
+        assert_eq!((uses.latest_use(&key_id(0)), uses.latest_use(&key_id(1))), (None, None));
     }
 
     #[test]
@@ -273,7 +278,8 @@ mod tests {
         let reported = uses.unreported(&view, MINUTE_MS);
         assert_eq!(reported.len(), KEY_USES_PER_COMMAND);
         assert!(
-            (0..10).all(|late| !reported.iter().any(|key_use| key_use.key == id(all - 1 - late)))
+            (0..10)
+                .all(|late| !reported.iter().any(|key_use| key_use.key == key_id(all - 1 - late)))
         );
         uses.remove_reported(&reported);
         assert_eq!(uses.unreported(&view, MINUTE_MS).len(), 10);

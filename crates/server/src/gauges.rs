@@ -15,10 +15,10 @@ pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
     let is_sealed = matches!(readiness.startup_state(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
-    gauge!("keystead_request_memory_bytes").set(budget::CLIENTS.used_bytes() as f64);
-    gauge!("keystead_request_memory_limit_bytes").set(budget::CLIENTS.limit() as f64);
+    gauge!("keystead_request_memory_bytes").set(budget::CLIENT_BUDGET.used_bytes() as f64);
+    gauge!("keystead_request_memory_limit_bytes").set(budget::CLIENT_BUDGET.limit() as f64);
     counter!("keystead_connections_evicted_total").increment(0);
-    if let Some(folder) = readiness.audit().and_then(|audit| audit.folder()) {
+    if let Some(folder) = readiness.audit().and_then(|audit| audit.dir()) {
         set_disk_gauges("audit", folder);
     }
     match readiness.regions() {
@@ -32,8 +32,8 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     let (status, view) = (server.node().status(), server.view());
     let voters = status.members.iter().filter(|member| member.voter);
     let unreachable = status.members.iter().filter(|member| member.is_reachable == Some(false));
-    let comparison = status.comparison.as_ref();
-    let differing = comparison.map_or(0, |last| last.differing().count() as u64);
+    let comparison = status.last_state_comparison.as_ref();
+    let differing = comparison.map_or(0, |last| last.differing_members().count() as u64);
     let no_majority = comparison.is_some_and(|last| last.verdict() == Verdict::NoMajority);
     for (name, value) in [
         ("keystead_raft_has_leader", u64::from(status.leader.is_some())),
@@ -55,7 +55,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
         set_disk_gauges("data", folder);
     }
     if let Some(schedule) = &maintenance.backups {
-        gauge!("keystead_backup_interval_seconds").set(schedule.every);
+        gauge!("keystead_backup_interval_seconds").set(schedule.interval);
         // Start at 0: Prometheus sees no increase in a counter that first appears as 1.
         counter!("keystead_backup_failures_total").increment(0);
     }

@@ -1,6 +1,6 @@
 //! The listeners of clients and operators, and readiness.
 //!
-//! A [`Front`] accepts requests in all protocols and passes each to the services of one
+//! A [`Frontend`] accepts requests in all protocols and passes each to the services of one
 //! [`ServedRegion`]. Only [`build_info`] is process-wide: Regions use no global state.
 #![forbid(unsafe_code)]
 
@@ -9,12 +9,12 @@ pub mod build_info;
 mod explain;
 mod front;
 mod gauges;
-mod operations_port;
+mod monitoring_port;
 mod readiness;
 mod served_region;
 
-pub use explain::{CorrectedStatement, corrected_statements};
-pub use front::{Front, FrontOptions, is_from_page, serve_sealed_until};
-pub use operations_port::OperationsPort;
+pub use explain::{ReinterpretedStatement, reinterpreted_statements};
+pub use front::{Frontend, FrontendOptions, is_from_web_page, serve_sealed_until};
+pub use monitoring_port::MonitoringPort;
 pub use readiness::Readiness;
 pub use served_region::{RegionOptions, ServedRegion};

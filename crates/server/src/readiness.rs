@@ -27,7 +27,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Readiness {
     /// Unset while the process is starting.
     regions: OnceLock<Vec<Arc<ServedRegion>>>,
-    unsealer: Option<Arc<UnsealGate>>,
+    unseal_gate: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     draining: watch::Sender<bool>,
 }
@@ -66,7 +66,7 @@ impl Readiness {
     pub fn starting() -> Self {
         Self {
             regions: OnceLock::new(),
-            unsealer: None,
+            unseal_gate: None,
             audit: None,
             draining: watch::Sender::new(false),
         }
@@ -79,8 +79,8 @@ impl Readiness {
 
     /// Sets the unseal handle, so that readiness can report "sealed".
     #[must_use]
-    pub fn with_unsealer(self, unsealer: Arc<UnsealGate>) -> Self {
-        Self { unsealer: Some(unsealer), ..self }
+    pub fn with_unseal_gate(self, unsealer: Arc<UnsealGate>) -> Self {
+        Self { unseal_gate: Some(unsealer), ..self }
     }
 
     /// Sets the audit trail, whose disk must have free space.
@@ -99,14 +99,14 @@ impl Readiness {
     }
 
     /// Returns the handle that seals and unseals the node.
-    pub(crate) fn unsealer(&self) -> Option<&Arc<UnsealGate>> {
-        self.unsealer.as_ref()
+    pub(crate) fn unseal_gate(&self) -> Option<&Arc<UnsealGate>> {
+        self.unseal_gate.as_ref()
     }
 
     /// Returns why the process serves no Regions yet: it is sealed or starting.
     pub(crate) fn startup_state(&self) -> NotReady {
-        match &self.unsealer {
-            Some(unsealer) if unsealer.is_waiting() => NotReady::Sealed,
+        match &self.unseal_gate {
+            Some(unsealer) if unsealer.is_awaiting_unseal() => NotReady::Sealed,
             _ => NotReady::Starting,
         }
     }
@@ -144,7 +144,7 @@ impl Readiness {
             if region.node().has_diverged() {
                 return Err(NotReady::Diverged(region.name().clone()));
             }
-            if !enrolment.is_full_member(region) {
+            if !enrolment.has_intended_role(region) {
                 return Err(NotReady::Joining(region.name().clone()));
             }
             let view = region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await?;
@@ -209,12 +209,13 @@ mod tests {
     use keystead_crypto::seal::Seal;
 
     use super::*;
-    use keystead_lifecycle::boot::{DataLocation, Setup};
+    use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 
     async fn region() -> Arc<ServedRegion> {
         let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-        let opened = Setup::alone(&name, &DataLocation::Memory, &seals).open_or_initialise();
-        let audit = Arc::new(AuditTrail::standard_error());
+        let opened =
+            NodeSetup::single_node(&name, &DataLocation::Memory, &seals).open_or_initialise();
+        let audit = Arc::new(AuditTrail::to_stderr());
         ServedRegion::new(opened.await.unwrap(), audit, Default::default())
     }
 

@@ -6,10 +6,10 @@ use keystead_audit::AuditTrail;
 use keystead_kms::{Kms, KmsOptions};
 use keystead_lifecycle::cluster::Enrolment;
 use keystead_lifecycle::issuer_keys::IssuerKeys;
-use keystead_lifecycle::maintenance::Maintenance;
+use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_lifecycle::seals::PreparedChanges;
 use keystead_lifecycle::{backup_copies, erasure, key_stores, scheduled_backups, scheduler};
-use keystead_peers::Exchange;
+use keystead_peers::PeerExchange;
 use keystead_region::region::RegionServer;
 
 /// The settings of a Region's parts. The default suits a node without a configuration.
@@ -17,7 +17,7 @@ use keystead_region::region::RegionServer;
 #[allow(missing_docs, reason = "the types of the fields are documented")]
 pub struct RegionOptions {
     pub kms: KmsOptions,
-    pub maintenance: Maintenance,
+    pub maintenance: MaintenanceSettings,
     pub enrolment: Enrolment,
 }
 
@@ -27,10 +27,10 @@ pub struct ServedRegion {
     pub server: Arc<RegionServer>,
     pub audit: Arc<AuditTrail>,
     pub kms: Kms,
-    pub exchange: Arc<Exchange>,
+    pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
-    pub(crate) maintenance: Maintenance,
-    pub(crate) prepared: PreparedChanges,
+    pub(crate) maintenance: MaintenanceSettings,
+    pub(crate) prepared_changes: PreparedChanges,
 }
 
 impl ServedRegion {
@@ -38,9 +38,17 @@ impl ServedRegion {
     pub fn new(server: RegionServer, audit: Arc<AuditTrail>, options: RegionOptions) -> Arc<Self> {
         let RegionOptions { kms, maintenance, enrolment } = options;
         let (server, prepared) = (Arc::new(server), PreparedChanges::default());
-        let exchange = Exchange::new(server.clone(), audit.clone());
+        let exchange = PeerExchange::new(server.clone(), audit.clone());
         let kms = Kms::new(server.clone(), audit.clone(), exchange.clone(), kms);
-        Arc::new(Self { server, audit, kms, exchange, enrolment, maintenance, prepared })
+        Arc::new(Self {
+            server,
+            audit,
+            kms,
+            peer_exchange: exchange,
+            enrolment,
+            maintenance,
+            prepared_changes: prepared,
+        })
     }
 
     /// Runs all background tasks of the Region, for ever.
@@ -55,12 +63,12 @@ impl ServedRegion {
         };
         tokio::join!(
             scheduler::run_due_work(server, &self.audit),
-            scheduler::run_use_reports(server, maintenance.use_interval),
+            scheduler::run_use_reports(server, maintenance.usage_report_interval),
             erasure::run_erasures(server, maintenance.erase_within),
             server.settings.issuers.run(server.name(), || server.view(), &issuer_keys),
             backups,
             key_stores::run(server, &self.kms.key_stores),
-            self.exchange.clone().run()
+            self.peer_exchange.clone().run()
         );
     }
 }

@@ -1,9 +1,10 @@
 //! Parses and checks the `Authorization` header and the related date and session token headers.
 
-use crate::date::{AmzDate, format_basic};
+use crate::date::{AmzDate, format_iso_basic};
 use crate::rejection::{MAX_SIGNED_HEADERS, truncate_for_error};
 use crate::{
-    ALGORITHM, ExpectedScope, MAX_SKEW_SECONDS, Presigned, Rejection, Request, TERMINATOR,
+    ALGORITHM, ExpectedScope, MAX_SKEW_SECONDS, QuerySignature, Rejection, Request,
+    SCOPE_TERMINATOR,
 };
 use http::HeaderMap;
 use keystead_types::UnixMillis;
@@ -17,7 +18,6 @@ const MAX_TOKEN_BYTES: usize = 16 * 1024;
 /// trusted until the signature is verified.
 #[derive(Clone)]
 pub struct Authorization<'a> {
-    /// Access key id.
     pub access_key_id: &'a str,
     /// Day of the credential scope, `yyyymmdd`.
     pub scope_date: &'a str,
@@ -73,15 +73,15 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
         ttl_seconds: MAX_SKEW_SECONDS,
     };
     match terminator {
-        TERMINATOR => Ok(authorization),
+        SCOPE_TERMINATOR => Ok(authorization),
         _ => Err(Rejection::WrongTerminator),
     }
 }
 
-fn parse_presigned(presigned: &Presigned) -> Result<Authorization<'_>, Rejection> {
+fn parse_presigned(presigned: &QuerySignature) -> Result<Authorization<'_>, Rejection> {
     let [access_key_id, scope_date, region, service, terminator] =
         split_credential(&presigned.credential)?;
-    if terminator != TERMINATOR {
+    if terminator != SCOPE_TERMINATOR {
         return Err(Rejection::WrongTerminator);
     }
     Ok(Authorization {
@@ -117,11 +117,11 @@ fn scope_part(headers: &HeaderMap, index: usize) -> Option<&str> {
 impl Authorization<'_> {
     /// The credential scope without the access key.
     pub fn scope(&self) -> String {
-        format!("{}/{}/{}/{TERMINATOR}", self.scope_date, self.region, self.service)
+        format!("{}/{}/{}/{SCOPE_TERMINATOR}", self.scope_date, self.region, self.service)
     }
 
     /// Whether the header (lower case) is among the signed ones.
-    pub fn signs(&self, header: &str) -> bool {
+    pub fn is_header_signed(&self, header: &str) -> bool {
         self.signed_headers.binary_search(&header).is_ok()
     }
 
@@ -161,7 +161,7 @@ impl Authorization<'_> {
         let signed = || self.date.text.clone();
         if self.date.seconds < earliest {
             let signed_at = signed();
-            let (limit, now) = (format_basic(earliest), format_basic(now));
+            let (limit, now) = (format_iso_basic(earliest), format_iso_basic(now));
             return Err(Rejection::Expired {
                 signed_at,
                 limit,
@@ -173,8 +173,8 @@ impl Authorization<'_> {
             let signed_at = signed();
             return Err(Rejection::NotYetCurrent {
                 signed_at,
-                limit: format_basic(latest),
-                now: format_basic(now),
+                limit: format_iso_basic(latest),
+                now: format_iso_basic(now),
             });
         }
         Ok(())
@@ -215,10 +215,10 @@ impl<'a> Parameters<'a> {
             // An empty value counts as missing, but the parameter still must not be repeated.
             *slot = Some(value);
         }
-        Ok(parameters.without_empty())
+        Ok(parameters.without_empty_values())
     }
 
-    fn without_empty(self) -> Self {
+    fn without_empty_values(self) -> Self {
         let full = |value: Option<&'a str>| value.filter(|text| !text.is_empty());
         Self {
             credential: full(self.credential),

@@ -15,9 +15,9 @@ pub enum PathRule {
     /// then percent-encoded a second time.
     Normalized,
     /// The path as sent, percent-encoded a second time.
-    AsSent,
+    DoubleEncoded,
     /// The path exactly as sent, as in S3.
-    Encoded,
+    Verbatim,
 }
 
 /// Builds the canonical request from the signed headers (lower case, sorted) and the body's
@@ -72,8 +72,8 @@ fn push_path(out: &mut Vec<u8>, path: &str, rule: PathRule) {
         }
     };
     match rule {
-        PathRule::AsSent if !path.is_empty() => return encoded(path, out),
-        PathRule::Encoded if !path.is_empty() => return out.extend_from_slice(path.as_bytes()),
+        PathRule::DoubleEncoded if !path.is_empty() => return encoded(path, out),
+        PathRule::Verbatim if !path.is_empty() => return out.extend_from_slice(path.as_bytes()),
         _ => {}
     }
     let mut kept = Vec::new();
@@ -146,13 +146,13 @@ fn push_value(out: &mut Vec<u8>, value: &[u8]) {
 mod tests {
     use super::*;
 
-    fn path(path: &str) -> String {
+    fn canonical_path(path: &str) -> String {
         let mut out = Vec::new();
         push_path(&mut out, path, PathRule::Normalized);
         String::from_utf8(out).unwrap()
     }
 
-    fn query(query: &str) -> String {
+    fn canonical_query(query: &str) -> String {
         let mut out = Vec::new();
         push_query(&mut out, query);
         String::from_utf8(out).unwrap()
@@ -160,19 +160,19 @@ mod tests {
 
     #[test]
     fn paths_never_climb_above_the_root() {
-        assert_eq!(path(""), "/");
-        assert_eq!(path("/../../a"), "/a");
-        assert_eq!(path("/a/b/.."), "/a/");
-        assert_eq!(path("/a/."), "/a/");
-        assert_eq!(path("/a/%2e%2e/b"), "/a/%252e%252e/b");
-        assert_eq!(path("a"), "/a");
+        assert_eq!(canonical_path(""), "/");
+        assert_eq!(canonical_path("/../../a"), "/a");
+        assert_eq!(canonical_path("/a/b/.."), "/a/");
+        assert_eq!(canonical_path("/a/."), "/a/");
+        assert_eq!(canonical_path("/a/%2e%2e/b"), "/a/%252e%252e/b");
+        assert_eq!(canonical_path("a"), "/a");
     }
 
     #[test]
     fn queries_are_decoded_encoded_and_sorted() {
-        assert_eq!(query("b=2&a=2&a=1&&c"), "a=1&a=2&b=2&c=");
-        assert_eq!(query("a=%2f+%zz="), "a=%2F%2B%25zz%3D");
-        assert_eq!(query("a=%ff"), "a=%FF");
-        assert_eq!(query(""), "");
+        assert_eq!(canonical_query("b=2&a=2&a=1&&c"), "a=1&a=2&b=2&c=");
+        assert_eq!(canonical_query("a=%2f+%zz="), "a=%2F%2B%25zz%3D");
+        assert_eq!(canonical_query("a=%ff"), "a=%FF");
+        assert_eq!(canonical_query(""), "");
     }
 }

@@ -23,20 +23,20 @@ impl AmzDate {
     /// The date to put on a request that is signed now.
     pub fn at(now: UnixMillis) -> Self {
         let seconds = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
-        Self { seconds, text: format_basic(seconds), header: Self::HEADER }
+        Self { seconds, text: format_iso_basic(seconds), header: Self::HEADER }
     }
 
     /// Reads `X-Amz-Date`, in ISO 8601 basic form only.
     pub(crate) fn from_amz_date(text: &str) -> Option<Self> {
-        let seconds = parse_basic(text)?.unix_timestamp();
+        let seconds = parse_iso_basic(text)?.unix_timestamp();
         Some(Self { seconds, text: text.to_owned(), header: Self::HEADER })
     }
 
     /// Parses `Date`, in ISO 8601 basic form or HTTP's form (`Sun, 30 Aug 2015 12:36:00 GMT`).
     pub(crate) fn from_http_date(text: &str) -> Option<Self> {
-        let date = parse_basic(text).or_else(|| OffsetDateTime::parse(text, &Rfc2822).ok())?;
+        let date = parse_iso_basic(text).or_else(|| OffsetDateTime::parse(text, &Rfc2822).ok())?;
         let seconds = date.unix_timestamp();
-        Some(Self { seconds, text: format_basic(seconds), header: "date" })
+        Some(Self { seconds, text: format_iso_basic(seconds), header: "date" })
     }
 
     /// The day, `yyyymmdd`.
@@ -46,7 +46,7 @@ impl AmzDate {
 }
 
 /// Formats seconds since the epoch as `yyyymmddThhmmssZ`, clamping years that are out of range.
-pub(crate) fn format_basic(seconds: i64) -> String {
+pub(crate) fn format_iso_basic(seconds: i64) -> String {
     let utc = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(if seconds < 0 {
         time::macros::datetime!(0000-01-01 00:00:00 UTC)
     } else {
@@ -57,7 +57,7 @@ pub(crate) fn format_basic(seconds: i64) -> String {
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
 }
 
-fn parse_basic(text: &str) -> Option<OffsetDateTime> {
+fn parse_iso_basic(text: &str) -> Option<OffsetDateTime> {
     let format = format_description!("[year][month][day]T[hour][minute][second]Z");
     // The length excludes a sign before the year, which the format would accept.
     Some(PrimitiveDateTime::parse(text, format).ok().filter(|_| text.len() == 16)?.assume_utc())
@@ -97,8 +97,8 @@ mod tests {
 
     #[test]
     fn formatting_clamps_out_of_range_timestamps() {
-        assert_eq!(format_basic(i64::MAX), "99991231T235959Z");
-        assert_eq!(format_basic(-1), "19691231T235959Z");
-        assert_eq!(format_basic(i64::MIN), "00000101T000000Z");
+        assert_eq!(format_iso_basic(i64::MAX), "99991231T235959Z");
+        assert_eq!(format_iso_basic(-1), "19691231T235959Z");
+        assert_eq!(format_iso_basic(i64::MIN), "00000101T000000Z");
     }
 }

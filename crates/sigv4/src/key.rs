@@ -6,7 +6,7 @@ use keystead_crypto::digest::hmac_sha256;
 use keystead_types::lower_hex;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-use crate::TERMINATOR;
+use crate::SCOPE_TERMINATOR;
 
 /// A signing key; 32 bytes that are erased when dropped.
 #[derive(Clone, Zeroize, ZeroizeOnDrop)]
@@ -19,7 +19,7 @@ impl SigningKey {
         seed.extend_from_slice(b"AWS4");
         seed.extend_from_slice(secret.as_bytes());
         let mut key = Zeroizing::new(hmac_sha256(&seed, date.as_bytes()));
-        for part in [region, service, TERMINATOR] {
+        for part in [region, service, SCOPE_TERMINATOR] {
             *key = hmac_sha256(&*key, part.as_bytes());
         }
         Self(*key)

@@ -25,7 +25,7 @@ pub use authorization::{Authorization, parse, scoped_region, scoped_service};
 pub use canonical::{PathRule, canonical_request, string_to_sign};
 pub use date::AmzDate;
 pub use key::SigningKey;
-pub use presigned::Presigned;
+pub use presigned::QuerySignature;
 pub use rejection::{AbsentHeader, ErrorCodes, Rejection};
 pub use request::{ReceivedRequest, Request};
 pub use sign::{Credentials, SignError, sign};
@@ -34,7 +34,7 @@ pub use verify::{CONTENT_HASH_HEADER, verify, verify_forwarded};
 /// The algorithm's name, first word of the `Authorization` header and of the string to sign.
 pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// Last part of every credential scope.
-pub const TERMINATOR: &str = "aws4_request";
+pub const SCOPE_TERMINATOR: &str = "aws4_request";
 /// The maximum difference between a request's date and the verifier's clock, in seconds.
 pub const MAX_SKEW_SECONDS: i64 = 5 * 60;
 
@@ -46,12 +46,12 @@ pub struct ExpectedScope<'a> {
     /// The signing names of the accepted services, such as `kms`.
     pub services: &'a [&'a str],
     /// How the signer treated the path.
-    pub path: PathRule,
+    pub path_rule: PathRule,
 }
 
 impl<'a> ExpectedScope<'a> {
     /// Accepts these Regions and services, with the normalised path that all services but S3 use.
     pub fn new(regions: &'a [&'a str], services: &'a [&'a str]) -> Self {
-        Self { regions, services, path: PathRule::Normalized }
+        Self { regions, services, path_rule: PathRule::Normalized }
     }
 }

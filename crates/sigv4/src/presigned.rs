@@ -14,7 +14,7 @@ const GET_CALLER_IDENTITY: &str = "GetCallerIdentity";
 
 /// The signature parameters of a query string.
 #[derive(Clone)]
-pub struct Presigned {
+pub struct QuerySignature {
     pub(crate) credential: String,
     pub(crate) signed_headers: String,
     pub(crate) signature: String,
@@ -24,12 +24,12 @@ pub struct Presigned {
     pub(crate) ttl_seconds: i64,
 }
 
-impl Presigned {
+impl QuerySignature {
     /// Parses the signature parameters. Returns `None` if there is no signature.
     ///
     /// # Errors
     /// A signature parameter is missing or malformed.
-    pub fn read(params: &Params) -> Result<Option<Self>, Rejection> {
+    pub fn parse(params: &Params) -> Result<Option<Self>, Rejection> {
         let Some(signature) = params.get("X-Amz-Signature") else { return Ok(None) };
         let needed = |name: &'static str| params.get(name).ok_or(Rejection::MissingInQuery(name));
         let algorithm = needed("X-Amz-Algorithm")?;
@@ -53,13 +53,13 @@ impl Presigned {
     }
 
     /// Returns the part of the credential at `index`. The access key id is at index 0.
-    pub fn scope_part(&self, index: usize) -> Option<&str> {
+    pub fn credential_part(&self, index: usize) -> Option<&str> {
         self.credential.split('/').nth(index)
     }
 }
 
 /// Shows no fields, because a presigned request works like a password until it expires.
-impl std::fmt::Debug for Presigned {
+impl std::fmt::Debug for QuerySignature {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Presigned").finish_non_exhaustive()
     }

@@ -1,6 +1,6 @@
 //! The reasons why authentication fails, with AWS's messages.
 
-use crate::TERMINATOR;
+use crate::SCOPE_TERMINATOR;
 use keystead_api::query::FaultCode;
 use keystead_api::{Error, ErrorCode};
 use thiserror::Error;
@@ -68,7 +68,7 @@ pub enum Rejection {
     )]
     MalformedDate(String),
     /// The last part of the scope is not `aws4_request`.
-    #[error("Credential should be scoped with a valid terminator: '{TERMINATOR}'.")]
+    #[error("Credential should be scoped with a valid terminator: '{SCOPE_TERMINATOR}'.")]
     WrongTerminator,
     /// A Region that is not served here.
     #[error("Credential should be scoped to a valid region.")]

@@ -5,7 +5,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderMap, Version};
 
-use crate::Presigned;
+use crate::QuerySignature;
 
 /// A request as it came from the wire.
 #[derive(Clone, Copy)]
@@ -21,7 +21,7 @@ pub struct Request<'a> {
     /// The `:authority` of an HTTP/2 request, which replaces `host`.
     pub authority: Option<&'a str>,
     /// The signature in the query string, if the endpoint accepts presigned requests.
-    pub presigned: Option<&'a Presigned>,
+    pub presigned: Option<&'a QuerySignature>,
     /// The whole body.
     pub body: &'a [u8],
 }
@@ -29,7 +29,7 @@ pub struct Request<'a> {
 /// A received request that owns its parts, so that it can be verified later.
 pub struct ReceivedRequest {
     pub head: Parts,
-    pub presigned: Option<Presigned>,
+    pub presigned: Option<QuerySignature>,
     pub body: Bytes,
 }
 

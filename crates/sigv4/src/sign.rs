@@ -7,8 +7,8 @@ use keystead_types::{UnixMillis, lower_hex};
 use thiserror::Error;
 
 use crate::{
-    ALGORITHM, AbsentHeader, AmzDate, PathRule, Request, SigningKey, TERMINATOR, canonical_request,
-    string_to_sign,
+    ALGORITHM, AbsentHeader, AmzDate, PathRule, Request, SCOPE_TERMINATOR, SigningKey,
+    canonical_request, string_to_sign,
 };
 
 /// The credentials that sign a request.
@@ -78,7 +78,7 @@ pub fn sign(
     let body_hash = lower_hex(&sha256(request.body));
     let signed = Request { headers: &headers, ..*request };
     let canonical = canonical_request(&signed, &names, &body_hash, PathRule::Normalized)?;
-    let scope = format!("{}/{region}/{service}/{TERMINATOR}", date.day());
+    let scope = format!("{}/{region}/{service}/{SCOPE_TERMINATOR}", date.day());
     let key = SigningKey::derive(credentials.secret_access_key, date.day(), region, service);
     let signature = key.sign(string_to_sign(&date, &scope, &canonical).as_bytes());
     let authorization = format!(

@@ -25,10 +25,10 @@ pub fn verify(
     expect: &ExpectedScope<'_>,
 ) -> Result<(), Rejection> {
     authorization.check(now, expect)?;
-    require_signed(request, authorization)?;
+    require_signed_headers(request, authorization)?;
     let body_hash = lower_hex(&digest::sha256(request.body));
     check_declared_hash(request.headers, &body_hash)?;
-    check_signature(request, authorization, key, &body_hash, expect.path)
+    check_signature(request, authorization, key, &body_hash, expect.path_rule)
 }
 
 /// Verifies the signature of a forwarded request whose body is not available. `payload` is the
@@ -43,7 +43,7 @@ pub fn verify_forwarded(
     payload: Option<&str>,
     expect: &ExpectedScope<'_>,
 ) -> Result<(), Rejection> {
-    require_signed(request, authorization)?;
+    require_signed_headers(request, authorization)?;
     let declared = request.headers.get(CONTENT_HASH_HEADER).and_then(|value| value.to_str().ok());
     let payload = match (declared, payload) {
         (Some(declared), Some(payload)) if declared != payload => {
@@ -51,7 +51,7 @@ pub fn verify_forwarded(
         }
         (declared, payload) => declared.or(payload).ok_or(Rejection::ContentHashMismatch)?,
     };
-    check_signature(request, authorization, key, payload, expect.path)
+    check_signature(request, authorization, key, payload, expect.path_rule)
 }
 
 fn check_signature(
@@ -75,11 +75,11 @@ pub const CONTENT_HASH_HEADER: &str = "x-amz-content-sha256";
 
 /// Checks that the host, the date and every `x-amz-*` header are signed: `x-amz-target` selects the
 /// operation, and `x-amz-security-token` selects the session.
-fn require_signed(
+fn require_signed_headers(
     request: &Request<'_>,
     authorization: &Authorization<'_>,
 ) -> Result<(), Rejection> {
-    if !authorization.signs("host") {
+    if !authorization.is_header_signed("host") {
         return Err(Rejection::HostNotSigned);
     }
     let unsigned = request
@@ -87,7 +87,7 @@ fn require_signed(
         .keys()
         .map(|name| name.as_str())
         .filter(|name| name.starts_with("x-amz-") || *name == authorization.date.header)
-        .find(|name| !authorization.signs(name));
+        .find(|name| !authorization.is_header_signed(name));
     match unsigned {
         Some(name) => Err(Rejection::HeaderNotSigned(name.to_owned())),
         None => Ok(()),

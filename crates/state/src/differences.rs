@@ -25,7 +25,7 @@ pub struct Difference {
 impl View {
     /// Returns the records in which this state differs from `second`.
     pub fn differences(&self, second: &Self) -> Vec<Difference> {
-        let is_record = |(row, _): &(Vec<u8>, Vec<u8>)| rows::chunk_of(row).is_none();
+        let is_record = |(row, _): &(Vec<u8>, Vec<u8>)| rows::chunk_number(row).is_none();
         let mut firsts = self.rows().filter(is_record).peekable();
         let mut seconds = second.rows().filter(is_record).peekable();
         let mut found = Vec::new();
@@ -86,7 +86,7 @@ fn describe_outcome(outcome: &[u8]) -> String {
 fn display_name(row: &[u8], record: &[u8]) -> Option<String> {
     let within = |account: u64, name: &str| format!("{name} of account {account:012}");
     Some(match *row.first()? {
-        rows::KEY | rows::KEY_USE | rows::LOST_MATERIAL => key_id(row)?.to_string(),
+        rows::KEY | rows::KEY_USE | rows::DELETED_MATERIAL => key_id(row)?.to_string(),
         rows::GRANT => format!("{} on key {}", lower_hex(row.get(18..)?), key_id(row)?),
         rows::ACCOUNT => format!("{:012}", decode::<proto::AccountRecord>(record)?.account),
         rows::CREDENTIAL => decode::<proto::CredentialRecord>(record)?.access_key_id,

@@ -14,7 +14,7 @@ use crate::proto;
 
 /// Records that a key was deleted, or that its imported key material was deleted or expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LostMaterial {
+pub struct DeletedMaterial {
     /// The key that lost key material.
     pub key: KeyId,
     /// The account that owned the key.
@@ -29,102 +29,102 @@ pub struct LostMaterial {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ErasureReport {
     pub(crate) node: NodeId,
-    pub(crate) through: u64,
+    pub(crate) through_index: u64,
     pub(crate) at: UnixMillis,
 }
 
 /// The keys that lost key material within the last year, and the nodes' erasure reports.
 #[derive(Debug, Clone, Default)]
 pub struct Erasures {
-    lost: HashTrieMapSync<KeyId, LostMaterial>,
+    deletions: HashTrieMapSync<KeyId, DeletedMaterial>,
     by_index: RedBlackTreeSetSync<(u64, KeyId)>,
-    erased: RedBlackTreeMapSync<(NodeId, u64), UnixMillis>,
+    reports: RedBlackTreeMapSync<(NodeId, u64), UnixMillis>,
 }
 
 impl Erasures {
     /// Returns the key's most recent loss of key material.
-    pub fn last_loss(&self, key: &KeyId) -> Option<&LostMaterial> {
-        self.lost.get(key)
+    pub fn last_deletion(&self, key: &KeyId) -> Option<&DeletedMaterial> {
+        self.deletions.get(key)
     }
 
     /// Returns the records of key material lost after a log index, earliest first.
-    pub fn lost_after(&self, index: u64) -> impl Iterator<Item = &LostMaterial> {
+    pub fn deletions_after(&self, index: u64) -> impl Iterator<Item = &DeletedMaterial> {
         let start = index.saturating_add(1);
         let range = (Bound::Included((start, KeyId::new([0; 16], false))), Bound::Unbounded);
-        self.by_index.range(range).filter_map(|(_, key)| self.lost.get(key))
+        self.by_index.range(range).filter_map(|(_, key)| self.deletions.get(key))
     }
 
     /// Returns the log index at which any key last lost key material, or 0 if none has.
-    pub fn last_loss_index(&self) -> u64 {
+    pub fn last_deletion_index(&self) -> u64 {
         self.by_index.last().map_or(0, |(index, _)| *index)
     }
 
     /// Returns the log index up to which a node has reported erasure, or 0 if it has no report.
     pub fn erased_through(&self, node: NodeId) -> u64 {
         let all = (node, 0)..=(node, u64::MAX);
-        self.erased.range(all).next_back().map_or(0, |((_, through), _)| *through)
+        self.reports.range(all).next_back().map_or(0, |((_, through), _)| *through)
     }
 
     /// Returns when a node first reported erasing the key material that was lost at `index`.
     pub fn erased_at(&self, node: NodeId, index: u64) -> Option<UnixMillis> {
         let since = (node, index)..=(node, u64::MAX);
-        self.erased.range(since).next().map(|(_, at)| *at)
+        self.reports.range(since).next().map(|(_, at)| *at)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &LostMaterial> {
-        self.lost.values()
+    pub(crate) fn deletions(&self) -> impl Iterator<Item = &DeletedMaterial> {
+        self.deletions.values()
     }
 
     pub(crate) fn reports(&self) -> impl Iterator<Item = ErasureReport> {
-        self.erased.iter().map(|((node, through), at)| ErasureReport {
+        self.reports.iter().map(|((node, through), at)| ErasureReport {
             node: *node,
-            through: *through,
+            through_index: *through,
             at: *at,
         })
     }
 
     /// Returns the stored report with the same node and log index as `erased`.
     pub(crate) fn stored_report(&self, erased: ErasureReport) -> Option<ErasureReport> {
-        self.erased
-            .get(&(erased.node, erased.through))
+        self.reports
+            .get(&(erased.node, erased.through_index))
             .map(|at| ErasureReport { at: *at, ..erased })
     }
 
     pub(crate) fn row_count(&self) -> usize {
-        self.lost.size() + self.erased.size()
+        self.deletions.size() + self.reports.size()
     }
 
-    pub(crate) fn put(&mut self, lost: LostMaterial) {
-        self.remove(&lost.key);
+    pub(crate) fn put_deletion(&mut self, lost: DeletedMaterial) {
+        self.remove_deletion(&lost.key);
         self.by_index.insert_mut((lost.index, lost.key));
-        self.lost.insert_mut(lost.key, lost);
+        self.deletions.insert_mut(lost.key, lost);
     }
 
-    pub(crate) fn remove(&mut self, key: &KeyId) {
-        if let Some(lost) = self.lost.get(key).copied() {
+    pub(crate) fn remove_deletion(&mut self, key: &KeyId) {
+        if let Some(lost) = self.deletions.get(key).copied() {
             self.by_index.remove_mut(&(lost.index, lost.key));
-            self.lost.remove_mut(key);
+            self.deletions.remove_mut(key);
         }
     }
 
     pub(crate) fn put_erasure_report(&mut self, erased: ErasureReport) {
-        self.erased.insert_mut((erased.node, erased.through), erased.at);
+        self.reports.insert_mut((erased.node, erased.through_index), erased.at);
     }
 
     pub(crate) fn remove_erasure_report(&mut self, erased: ErasureReport) {
-        self.erased.remove_mut(&(erased.node, erased.through));
+        self.reports.remove_mut(&(erased.node, erased.through_index));
     }
 }
 
 /// Returns whether changing `old` to `new`, or deleting it (`None`), removes any key material.
-pub(crate) fn loses_material(old: &Key, new: Option<&Key>) -> bool {
+pub(crate) fn removes_material(old: &Key, new: Option<&Key>) -> bool {
     let new = new.map_or(&[][..], |key| &key.materials);
     let stays = |gone: &Material| new.iter().any(|one| one.id == gone.id && one.is_present());
     old.materials.iter().any(|material| material.is_present() && !stays(material))
 }
 
-impl LostMaterial {
-    pub(crate) fn record(&self) -> proto::LostMaterialRecord {
+impl DeletedMaterial {
+    pub(crate) fn to_record(self) -> proto::LostMaterialRecord {
         proto::LostMaterialRecord {
             key_id: self.key.bytes().to_vec(),
             key_multi_region: self.key.multi_region(),
@@ -146,12 +146,12 @@ impl LostMaterial {
 }
 
 impl ErasureReport {
-    pub(crate) fn record(self) -> proto::ErasedRecord {
-        proto::ErasedRecord { node_id: self.node.0, through: self.through, at_ms: self.at.0 }
+    pub(crate) fn to_record(self) -> proto::ErasedRecord {
+        proto::ErasedRecord { node_id: self.node.0, through: self.through_index, at_ms: self.at.0 }
     }
 
     pub(crate) fn from_record(record: &proto::ErasedRecord) -> Self {
         let (node, at) = (NodeId(record.node_id), UnixMillis(record.at_ms));
-        Self { node, through: record.through, at }
+        Self { node, through_index: record.through, at }
     }
 }

@@ -46,7 +46,7 @@ impl ForwardedCalls {
 }
 
 impl ForwardedCall {
-    pub(crate) fn record(self) -> proto::ForwardedRecord {
+    pub(crate) fn to_record(self) -> proto::ForwardedRecord {
         proto::ForwardedRecord { digest: self.digest.to_vec(), signed_ms: self.signed_at.0 }
     }
 

@@ -38,7 +38,7 @@ impl KeyStore {
         KeyStoreSettings { name, sealed_secret, backend: Some(backend) }
     }
 
-    pub(crate) fn record(&self) -> KeyStoreRecord {
+    pub(crate) fn to_record(&self) -> KeyStoreRecord {
         KeyStoreRecord {
             id: self.id.clone(),
             account: self.account.number(),

@@ -39,14 +39,14 @@ pub use apply::{
 };
 pub use differences::Difference;
 pub use digest::StateDigest;
-pub use erasures::{Erasures, LostMaterial};
+pub use erasures::{DeletedMaterial, Erasures};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
     Account, Alias, Credential, DiscardedChanges, DomainKey, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
     MaterialState, MultiRegion, OidcProvider, Permissions, Policy, PolicyVersion, RefusedOffer,
-    RegionIdentity, RegionPeer, RegionStream, RelatedSecret, Replica, Revision, Role, Rotation,
-    SealedRoot, User, policy_size,
+    RegionIdentity, RegionPeer, RegionStream, RelatedKeysSecret, Replica, Revision, Role, Rotation,
+    User, WrappedRootKey, policy_size,
 };
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
@@ -80,7 +80,7 @@ pub mod limits {
     pub const MAX_REQUEST_RESULTS: usize = 200_000;
     /// How long after signing a service's call can be exchanged for credentials, in milliseconds.
     /// Nodes allow only half of this time, because their clocks may be wrong.
-    pub const FORWARDED_RETENTION_MS: u64 = 10 * 60 * 1000;
+    pub const FORWARDED_CALL_RETENTION_MS: u64 = 10 * 60 * 1000;
     /// The maximum number of forwarded calls that are stored for replay protection.
     pub const MAX_FORWARDED_CALLS: usize = 1_000_000;
     /// The maximum number of users per account.

@@ -19,7 +19,7 @@ pub(crate) fn chunk_number(index: u64) -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RequestResult {
     pub(crate) id: [u8; 32],
-    pub(crate) at: UnixMillis,
+    pub(crate) executed_at: UnixMillis,
     pub(crate) index: u64,
     pub(crate) outcome: Vec<u8>,
 }
@@ -41,7 +41,7 @@ impl RequestChunk {
             if chunk_number(request.index) != number {
                 return None;
             }
-            newest_time = newest_time.max(request.at);
+            newest_time = newest_time.max(request.executed_at);
         }
         Some(Self { newest_time, record: record.to_vec() })
     }
@@ -57,9 +57,9 @@ impl RequestChunk {
 
     /// Appends a request, which must be later than all others in the chunk.
     pub(crate) fn push(&mut self, request: &RequestResult) {
-        self.newest_time = self.newest_time.max(request.at);
+        self.newest_time = self.newest_time.max(request.executed_at);
         // Concatenating protobuf messages concatenates their repeated fields.
-        let more = RequestChunkRecord { requests: vec![request.record()] };
+        let more = RequestChunkRecord { requests: vec![request.to_record()] };
         self.record.extend_from_slice(&more.encode_to_vec());
     }
 
@@ -75,16 +75,16 @@ impl RequestResult {
     pub(crate) fn read(record: RequestRecord) -> Option<Self> {
         Some(Self {
             id: record.request_id.try_into().ok()?,
-            at: UnixMillis(record.at_ms),
+            executed_at: UnixMillis(record.at_ms),
             index: record.index,
             outcome: record.outcome,
         })
     }
 
-    pub(crate) fn record(&self) -> RequestRecord {
+    pub(crate) fn to_record(&self) -> RequestRecord {
         RequestRecord {
             request_id: self.id.to_vec(),
-            at_ms: self.at.0,
+            at_ms: self.executed_at.0,
             index: self.index,
             outcome: self.outcome.clone(),
         }

@@ -29,22 +29,22 @@ pub(crate) const KEY: u8 = 0x15;
 pub(crate) const ALIAS: u8 = 0x16;
 
 // 0x17 is reserved: the first release reads it as another kind of row.
-pub(crate) const AUTHORITY: u8 = 0x18;
+pub(crate) const CA: u8 = 0x18;
 pub(crate) const REQUEST_CHUNK: u8 = 0x19;
 pub(crate) const GROUP: u8 = 0x20;
 pub(crate) const MANAGED_POLICY: u8 = 0x21;
 pub(crate) const USER: u8 = 0x22;
 pub(crate) const GRANT: u8 = 0x23;
 pub(crate) const KEY_USE: u8 = 0x24;
-pub(crate) const LOST_MATERIAL: u8 = 0x25;
+pub(crate) const DELETED_MATERIAL: u8 = 0x25;
 pub(crate) const ERASURE_REPORT: u8 = 0x26;
 pub(crate) const ROLE: u8 = 0x27;
 pub(crate) const OIDC_PROVIDER: u8 = 0x28;
 pub(crate) const REGION_IDENTITY: u8 = 0x29;
 pub(crate) const REGION_PEER: u8 = 0x2A;
 pub(crate) const REGION_STREAM: u8 = 0x2B;
-pub(crate) const OUTGOING: u8 = 0x2C;
-pub(crate) const FORWARDED: u8 = 0x2D;
+pub(crate) const OUTGOING_MESSAGE: u8 = 0x2C;
+pub(crate) const FORWARDED_CALL: u8 = 0x2D;
 pub(crate) const IDENTITY_USE: u8 = 0x2E;
 pub(crate) const KEY_STORE: u8 = 0x2F;
 
@@ -53,89 +53,89 @@ pub(crate) fn cluster() -> Vec<u8> {
 }
 
 pub(crate) fn domain_key(epoch: u32) -> Vec<u8> {
-    row(DOMAIN_KEY, &[&epoch.to_be_bytes()])
+    row_key(DOMAIN_KEY, &[&epoch.to_be_bytes()])
 }
 
-pub(crate) fn authority() -> Vec<u8> {
-    vec![AUTHORITY]
+pub(crate) fn ca() -> Vec<u8> {
+    vec![CA]
 }
 
 pub(crate) fn account(id: AccountId) -> Vec<u8> {
-    row(ACCOUNT, &[&id.number().to_be_bytes()])
+    row_key(ACCOUNT, &[&id.number().to_be_bytes()])
 }
 
 pub(crate) fn credential(id: &AccessKeyId) -> Vec<u8> {
-    row(CREDENTIAL, &[&name_hash(id.as_str())])
+    row_key(CREDENTIAL, &[&name_hash(id.as_str())])
 }
 
 pub(crate) fn policy(id: &[u8; 32]) -> Vec<u8> {
-    row(POLICY, &[id])
+    row_key(POLICY, &[id])
 }
 
 pub(crate) fn key(id: &KeyId) -> Vec<u8> {
-    row(KEY, &[&[u8::from(id.multi_region())], id.bytes()])
+    row_key(KEY, &[&[u8::from(id.multi_region())], id.bytes()])
 }
 
 pub(crate) fn alias(account: AccountId, name: &AliasName) -> Vec<u8> {
-    row(ALIAS, &[&account.number().to_be_bytes(), &name_hash(name.as_str())])
+    row_key(ALIAS, &[&account.number().to_be_bytes(), &name_hash(name.as_str())])
 }
 
 pub(crate) fn grant(key: &KeyId, id: &GrantId) -> Vec<u8> {
-    row(GRANT, &[&[u8::from(key.multi_region())], key.bytes(), id.bytes()])
+    row_key(GRANT, &[&[u8::from(key.multi_region())], key.bytes(), id.bytes()])
 }
 
 pub(crate) fn key_use(key: &KeyId) -> Vec<u8> {
-    row(KEY_USE, &[&[u8::from(key.multi_region())], key.bytes()])
+    row_key(KEY_USE, &[&[u8::from(key.multi_region())], key.bytes()])
 }
 
 pub(crate) fn identity_use(id: &str) -> Vec<u8> {
-    row(IDENTITY_USE, &[&name_hash(id)])
+    row_key(IDENTITY_USE, &[&name_hash(id)])
 }
 
 pub(crate) fn key_store(id: &str) -> Vec<u8> {
-    row(KEY_STORE, &[&name_hash(id)])
+    row_key(KEY_STORE, &[&name_hash(id)])
 }
 
-pub(crate) fn lost_material(key: &KeyId) -> Vec<u8> {
-    row(LOST_MATERIAL, &[&[u8::from(key.multi_region())], key.bytes()])
+pub(crate) fn deleted_material(key: &KeyId) -> Vec<u8> {
+    row_key(DELETED_MATERIAL, &[&[u8::from(key.multi_region())], key.bytes()])
 }
 
-pub(crate) fn erased(node: NodeId, through: u64) -> Vec<u8> {
-    row(ERASURE_REPORT, &[&node.0.to_be_bytes(), &through.to_be_bytes()])
+pub(crate) fn erasure_report(node: NodeId, through: u64) -> Vec<u8> {
+    row_key(ERASURE_REPORT, &[&node.0.to_be_bytes(), &through.to_be_bytes()])
 }
 
 pub(crate) fn request_chunk(number: u64) -> Vec<u8> {
-    row(REQUEST_CHUNK, &[&number.to_be_bytes()])
+    row_key(REQUEST_CHUNK, &[&number.to_be_bytes()])
 }
 
 /// Returns the chunk number, if `row` is the row key of a request chunk.
-pub(crate) fn chunk_of(row: &[u8]) -> Option<u64> {
+pub(crate) fn chunk_number(row: &[u8]) -> Option<u64> {
     let number = row.strip_prefix(&[REQUEST_CHUNK])?;
     Some(u64::from_be_bytes(number.try_into().ok()?))
 }
 
 pub(crate) fn group(id: GroupId) -> Vec<u8> {
-    row(GROUP, &[&name_hash(&id.to_string())])
+    row_key(GROUP, &[&name_hash(&id.to_string())])
 }
 
 pub(crate) fn managed_policy(id: PolicyId) -> Vec<u8> {
-    row(MANAGED_POLICY, &[&name_hash(&id.to_string())])
+    row_key(MANAGED_POLICY, &[&name_hash(&id.to_string())])
 }
 
 pub(crate) fn user(id: UserId) -> Vec<u8> {
-    row(USER, &[&name_hash(&id.to_string())])
+    row_key(USER, &[&name_hash(&id.to_string())])
 }
 
 pub(crate) fn role(id: RoleId) -> Vec<u8> {
-    row(ROLE, &[&name_hash(&id.to_string())])
+    row_key(ROLE, &[&name_hash(&id.to_string())])
 }
 
 pub(crate) fn oidc_provider(id: OidcProviderId) -> Vec<u8> {
-    row(OIDC_PROVIDER, &[&name_hash(&id.to_string())])
+    row_key(OIDC_PROVIDER, &[&name_hash(&id.to_string())])
 }
 
-pub(crate) fn forwarded(signed_at: UnixMillis, digest: &[u8; 32]) -> Vec<u8> {
-    row(FORWARDED, &[&signed_at.0.to_be_bytes(), digest])
+pub(crate) fn forwarded_call(signed_at: UnixMillis, digest: &[u8; 32]) -> Vec<u8> {
+    row_key(FORWARDED_CALL, &[&signed_at.0.to_be_bytes(), digest])
 }
 
 pub(crate) fn region_identity() -> Vec<u8> {
@@ -143,15 +143,15 @@ pub(crate) fn region_identity() -> Vec<u8> {
 }
 
 pub(crate) fn region_peer(region: &Region) -> Vec<u8> {
-    row(REGION_PEER, &[&name_hash(region.as_str())])
+    row_key(REGION_PEER, &[&name_hash(region.as_str())])
 }
 
 pub(crate) fn region_stream(region: &Region) -> Vec<u8> {
-    row(REGION_STREAM, &[&name_hash(region.as_str())])
+    row_key(REGION_STREAM, &[&name_hash(region.as_str())])
 }
 
-pub(crate) fn outgoing(region: &Region, sequence: u64) -> Vec<u8> {
-    row(OUTGOING, &[&name_hash(region.as_str()), &sequence.to_be_bytes()])
+pub(crate) fn outgoing_message(region: &Region, sequence: u64) -> Vec<u8> {
+    row_key(OUTGOING_MESSAGE, &[&name_hash(region.as_str()), &sequence.to_be_bytes()])
 }
 
 /// Returns the first half of the SHA-256 of a name, which is short and reveals only equality.
@@ -162,7 +162,7 @@ fn name_hash(name: &str) -> [u8; 16] {
     half
 }
 
-fn row(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+fn row_key(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(tag);
     for part in parts {

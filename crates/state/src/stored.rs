@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_types::UnixMillis;
 use prost::Message;
 
-use crate::erasures::{ErasureReport, LostMaterial};
+use crate::erasures::{DeletedMaterial, ErasureReport};
 use crate::forwarded::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
@@ -40,7 +40,7 @@ const KINDS: [RecordKind; 25] = [
             to_rows(
                 view.cluster.as_deref(),
                 |_| rows::cluster(),
-                move |c| records::cluster(c, clock),
+                move |c| records::encode_cluster(c, clock),
             )
         },
         load: |into, _, value| {
@@ -54,7 +54,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::DOMAIN_KEY,
         name: "domain key",
         rows: |view| {
-            to_rows(view.domain_keys(), |d| rows::domain_key(d.epoch), records::domain_key)
+            to_rows(view.domain_keys(), |d| rows::domain_key(d.epoch), records::encode_domain_key)
         },
         load: |into, _, value| {
             into.put_domain_key(records::read_domain_key(decode(value)?));
@@ -64,7 +64,7 @@ const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::ACCOUNT,
         name: "account",
-        rows: |view| to_rows(view.accounts(), |a| rows::account(a.id), records::account),
+        rows: |view| to_rows(view.accounts(), |a| rows::account(a.id), records::encode_account),
         load: |into, _, value| {
             into.put_account(records::read_account(&decode(value)?)?);
             Some(())
@@ -75,7 +75,7 @@ const KINDS: [RecordKind; 25] = [
         name: "credential",
         rows: |view| {
             let all = view.credentials.values().map(Arc::as_ref);
-            to_rows(all, |c| rows::credential(&c.id), records::credential)
+            to_rows(all, |c| rows::credential(&c.id), records::encode_credential)
         },
         load: |into, _, value| {
             into.put_credential(records::read_credential(decode(value)?)?);
@@ -87,12 +87,12 @@ const KINDS: [RecordKind; 25] = [
         name: "policy",
         rows: |view| {
             let all = view.policies.values().map(|shared| shared.policy.as_ref());
-            to_rows(all, |p| rows::policy(&p.id), records::policy)
+            to_rows(all, |p| rows::policy(&p.id), records::encode_policy)
         },
         load: |into, _, value| {
             let record: proto::PolicyRecord = decode(value)?;
             let principals = record.principals.into_iter().collect();
-            let read = if record.trust { Policy::trust } else { Policy::new };
+            let read = if record.trust { Policy::new_trust_policy } else { Policy::new };
             into.put_policy(Arc::new(read(&record.text, principals)));
             Some(())
         },
@@ -101,7 +101,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::KEY,
         name: "key",
         rows: |view| {
-            to_rows(view.keys.values().map(Arc::as_ref), |k| rows::key(&k.id), records::key)
+            to_rows(view.keys.values().map(Arc::as_ref), |k| rows::key(&k.id), records::encode_key)
         },
         load: |into, _, value| {
             let record: proto::KeyRecord = decode(value)?;
@@ -115,7 +115,7 @@ const KINDS: [RecordKind; 25] = [
         name: "alias",
         rows: |view| {
             let all = view.aliases.values().map(Arc::as_ref);
-            to_rows(all, |a| rows::alias(a.account, &a.name), records::alias)
+            to_rows(all, |a| rows::alias(a.account, &a.name), records::encode_alias)
         },
         load: |into, _, value| {
             into.put_alias(records::read_alias(&decode(value)?)?);
@@ -123,11 +123,11 @@ const KINDS: [RecordKind; 25] = [
         },
     },
     RecordKind {
-        tag: rows::AUTHORITY,
+        tag: rows::CA,
         name: "authority",
-        rows: |view| to_rows(view.authority(), |_| rows::authority(), records::authority),
+        rows: |view| to_rows(view.ca(), |_| rows::ca(), records::encode_ca),
         load: |into, _, value| {
-            into.put_authority(records::read_authority(decode(value)?));
+            into.put_ca(records::read_ca(decode(value)?));
             Some(())
         },
     },
@@ -142,7 +142,7 @@ const KINDS: [RecordKind; 25] = [
             view.request_chunks.iter().map(row).collect()
         },
         load: |into, row, value| {
-            let number = rows::chunk_of(row)?;
+            let number = rows::chunk_number(row)?;
             into.load_request_chunk(number, RequestChunk::read(number, value)?);
             Some(())
         },
@@ -152,9 +152,9 @@ const KINDS: [RecordKind; 25] = [
         name: "group",
         rows: |view| {
             to_rows(
-                view.directory.groups.all().map(Arc::as_ref),
+                view.iam.groups.all().map(Arc::as_ref),
                 |g| rows::group(g.id),
-                records::group,
+                records::encode_group,
             )
         },
         load: |into, _, value| {
@@ -167,8 +167,8 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::MANAGED_POLICY,
         name: "managed policy",
         rows: |view| {
-            let all = view.directory.policies.all().map(Arc::as_ref);
-            to_rows(all, |p| rows::managed_policy(p.id), records::managed_policy)
+            let all = view.iam.policies.all().map(Arc::as_ref);
+            to_rows(all, |p| rows::managed_policy(p.id), records::encode_managed_policy)
         },
         load: |into, _, value| {
             let policy =
@@ -182,9 +182,9 @@ const KINDS: [RecordKind; 25] = [
         name: "user",
         rows: |view| {
             to_rows(
-                view.directory.users.all().map(Arc::as_ref),
+                view.iam.users.all().map(Arc::as_ref),
                 |u| rows::user(u.id),
-                records::user,
+                records::encode_user,
             )
         },
         load: |into, _, value| {
@@ -198,7 +198,7 @@ const KINDS: [RecordKind; 25] = [
         name: "grant",
         rows: |view| {
             let all = view.grants.values().map(Arc::as_ref);
-            to_rows(all, |g| rows::grant(&g.key, &g.id), records::grant)
+            to_rows(all, |g| rows::grant(&g.key, &g.id), records::encode_grant)
         },
         load: |into, _, value| {
             into.put_grant(records::read_grant(decode(value)?)?);
@@ -212,7 +212,7 @@ const KINDS: [RecordKind; 25] = [
             to_rows(
                 view.key_uses.values(),
                 |u| rows::key_use(&u.key),
-                |u| u.record().encode_to_vec(),
+                |u| u.to_record().encode_to_vec(),
             )
         },
         load: |into, _, value| {
@@ -223,14 +223,14 @@ const KINDS: [RecordKind; 25] = [
         },
     },
     RecordKind {
-        tag: rows::LOST_MATERIAL,
+        tag: rows::DELETED_MATERIAL,
         name: "lost material",
         rows: |view| {
-            let row = |lost: &LostMaterial| rows::lost_material(&lost.key);
-            to_rows(view.erasures.all(), row, |lost| lost.record().encode_to_vec())
+            let row = |lost: &DeletedMaterial| rows::deleted_material(&lost.key);
+            to_rows(view.erasures.deletions(), row, |lost| lost.to_record().encode_to_vec())
         },
         load: |into, _, value| {
-            into.put_lost_material(LostMaterial::from_record(&decode(value)?)?);
+            into.put_lost_material(DeletedMaterial::from_record(&decode(value)?)?);
             Some(())
         },
     },
@@ -239,8 +239,8 @@ const KINDS: [RecordKind; 25] = [
         name: "erased",
         rows: |view| {
             let row = |erased: ErasureReport| -> Row<'_> {
-                let encode = move || erased.record().encode_to_vec();
-                (rows::erased(erased.node, erased.through), Box::new(encode))
+                let encode = move || erased.to_record().encode_to_vec();
+                (rows::erasure_report(erased.node, erased.through_index), Box::new(encode))
             };
             view.erasures.reports().map(row).collect()
         },
@@ -254,9 +254,9 @@ const KINDS: [RecordKind; 25] = [
         name: "role",
         rows: |view| {
             to_rows(
-                view.directory.roles.all().map(Arc::as_ref),
+                view.iam.roles.all().map(Arc::as_ref),
                 |r| rows::role(r.id),
-                records::role,
+                records::encode_role,
             )
         },
         load: |into, _, value| {
@@ -269,8 +269,8 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::OIDC_PROVIDER,
         name: "OIDC provider",
         rows: |view| {
-            let all = view.directory.oidc_providers.all().map(Arc::as_ref);
-            to_rows(all, |p| rows::oidc_provider(p.id), records::oidc_provider)
+            let all = view.iam.oidc_providers.all().map(Arc::as_ref);
+            to_rows(all, |p| rows::oidc_provider(p.id), records::encode_oidc_provider)
         },
         load: |into, _, value| {
             into.put_oidc_provider(records::read_oidc_provider(decode(value)?)?);
@@ -281,7 +281,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::REGION_IDENTITY,
         name: "region identity",
         rows: |view| {
-            to_rows(view.region_identity(), |_| rows::region_identity(), records::identity)
+            to_rows(view.region_identity(), |_| rows::region_identity(), records::encode_identity)
         },
         load: |into, _, value| {
             into.put_region_identity(records::read_identity(decode(value)?));
@@ -293,7 +293,7 @@ const KINDS: [RecordKind; 25] = [
         name: "region peer",
         rows: |view| {
             let all = view.region_peers().map(Arc::as_ref);
-            to_rows(all, |p| rows::region_peer(&p.region), records::peer)
+            to_rows(all, |p| rows::region_peer(&p.region), records::encode_peer)
         },
         load: |into, _, value| {
             into.put_region_peer(records::read_peer(decode(value)?)?);
@@ -306,7 +306,7 @@ const KINDS: [RecordKind; 25] = [
         rows: |view| {
             let all = view.regions.streams.iter();
             all.map(|(region, stream)| -> Row<'_> {
-                (rows::region_stream(region), Box::new(|| records::stream(region, stream)))
+                (rows::region_stream(region), Box::new(|| records::encode_stream(region, stream)))
             })
             .collect()
         },
@@ -317,32 +317,32 @@ const KINDS: [RecordKind; 25] = [
         },
     },
     RecordKind {
-        tag: rows::OUTGOING,
+        tag: rows::OUTGOING_MESSAGE,
         name: "outgoing message",
         rows: |view| {
             let all = view.regions.outbox.iter();
             all.map(|((region, number), message)| -> Row<'_> {
-                let encode = || records::outgoing(region, *number, message);
-                (rows::outgoing(region, *number), Box::new(encode))
+                let encode = || records::encode_outgoing_message(region, *number, message);
+                (rows::outgoing_message(region, *number), Box::new(encode))
             })
             .collect()
         },
         load: |into, _, value| {
             let record: proto::OutgoingRecord = decode(value)?;
             let region = record.region.parse().ok()?;
-            into.put_outgoing(region, record.sequence, Arc::new(record.message?));
+            into.put_outbox_message(region, record.sequence, Arc::new(record.message?));
             Some(())
         },
     },
     RecordKind {
-        tag: rows::FORWARDED,
+        tag: rows::FORWARDED_CALL,
         name: "forwarding",
         rows: |view| {
             let row = |forwarding: ForwardedCall| -> Row<'_> {
-                let encode = move || forwarding.record().encode_to_vec();
-                (rows::forwarded(forwarding.signed_at, &forwarding.digest), Box::new(encode))
+                let encode = move || forwarding.to_record().encode_to_vec();
+                (rows::forwarded_call(forwarding.signed_at, &forwarding.digest), Box::new(encode))
             };
-            view.forwarded.all().map(row).collect()
+            view.forwarded_calls.all().map(row).collect()
         },
         load: |into, _, value| {
             into.put_forwarded_call(ForwardedCall::from_record(&decode(value)?)?);
@@ -354,11 +354,11 @@ const KINDS: [RecordKind; 25] = [
         name: "identity use",
         rows: |view| {
             let all = view.identity_uses.values();
-            to_rows(all, |u| rows::identity_use(&u.id), |u| u.record().encode_to_vec())
+            to_rows(all, |u| rows::identity_use(&u.id), |u| u.to_record().encode_to_vec())
         },
         load: |into, _, value| {
             let found = IdentityUse::from_record(&decode(value)?);
-            into.view.has_identity(&found.id).then(|| into.put_identity_use(found))
+            into.view.has_access_key_or_role(&found.id).then(|| into.put_identity_use(found))
         },
     },
     RecordKind {
@@ -368,7 +368,7 @@ const KINDS: [RecordKind; 25] = [
             to_rows(
                 view.key_stores.all(),
                 |s| rows::key_store(&s.id),
-                |s| s.record().encode_to_vec(),
+                |s| s.to_record().encode_to_vec(),
             )
         },
         load: |into, _, value| {
@@ -431,14 +431,14 @@ impl View {
     ) -> Result<Self, CorruptRecord> {
         let mut view = Self::default();
         for (key, value) in rows {
-            let kind = kind_of(&key).ok_or(CorruptRecord { what: "unknown" })?;
+            let kind = kind_of(&key).ok_or(CorruptRecord { record_kind: "unknown" })?;
             // The transition's row changes are dropped: they equal the row that is being loaded.
             (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)
-                .ok_or(CorruptRecord { what: kind.name })?;
+                .ok_or(CorruptRecord { record_kind: kind.name })?;
         }
-        view.applied = applied;
-        if !view.directory.is_consistent() {
-            return Err(CorruptRecord { what: "incomplete IAM" });
+        view.applied_index = applied;
+        if !view.iam.is_consistent() {
+            return Err(CorruptRecord { record_kind: "incomplete IAM" });
         }
         Ok(view)
     }

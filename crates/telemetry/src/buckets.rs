@@ -1,7 +1,7 @@
 //! The bucket bounds of duration histograms.
 
 /// Metrics with this suffix are Prometheus histograms. The others stay summaries, as released.
-pub(crate) const SUFFIX: &str = "_duration_seconds";
+pub(crate) const HISTOGRAM_SUFFIX: &str = "_duration_seconds";
 
 /// The bucket bounds range from an Encrypt call on an idle node to the deadline of a request.
 pub(crate) const BOUNDS: [f64; 15] =

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
-use keystead_net::cause::describe;
-use keystead_net::{client, roots};
+use keystead_net::cause::innermost_message;
+use keystead_net::{client, trusted_cas};
 use opentelemetry_http::hyper::HyperClient;
 use opentelemetry_http::{HttpClient, HttpError};
 use tokio::runtime::Handle;
@@ -21,13 +21,13 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub enum CollectorError {
     /// The CA file cannot be read.
     #[error("otlp.ca_file: cannot read PEM certificates from {}", .0.display())]
-    Authorities(PathBuf),
+    CaFile(PathBuf),
     /// The headers file cannot be read. Its name is hidden: the setting may be a header by mistake.
     #[error("cannot read the file that otlp.headers_file names")]
     HeadersFile(#[source] std::io::Error),
     /// A line of the headers file is malformed. The line is hidden, because it may be a secret.
     #[error("otlp.headers_file: line {1} of {path} is not `Name: value`", path = .0.display())]
-    Header(PathBuf, usize),
+    MalformedHeader(PathBuf, usize),
     /// TLS cannot be set up.
     #[error("cannot set up TLS for the OTLP collector")]
     Tls(#[from] rustls::Error),
@@ -38,7 +38,7 @@ pub enum CollectorError {
 
 /// The HTTP client of an exporter. It runs requests on `runtime`, as exporter threads have none.
 #[derive(Debug)]
-pub(crate) struct Collector {
+pub(crate) struct CollectorClient {
     client: Arc<dyn HttpClient>,
     /// The configured headers. All are marked as sensitive, so that `Debug` does not show them.
     headers: HeaderMap,
@@ -46,13 +46,13 @@ pub(crate) struct Collector {
     is_failing: AtomicBool,
 }
 
-impl Collector {
+impl CollectorClient {
     /// Reads the CA and headers files. The client connects when it has something to send.
     pub(crate) fn new(ca: Option<&Path>, headers: Option<&Path>) -> Result<Self, CollectorError> {
         let from_file =
-            |path| roots::from_file(path).ok_or(CollectorError::Authorities(path.into()));
-        let roots = ca.map(from_file).transpose()?.unwrap_or_else(roots::from_system);
-        let connector = client::connector(roots::client_config(roots)?);
+            |path| trusted_cas::from_file(path).ok_or(CollectorError::CaFile(path.into()));
+        let roots = ca.map(from_file).transpose()?.unwrap_or_else(trusted_cas::from_system);
+        let connector = client::connector(trusted_cas::client_config(roots)?);
         Ok(Self {
             client: Arc::new(HyperClient::new(connector, TIMEOUT, None)),
             headers: headers.map(read_headers).transpose()?.unwrap_or_default(),
@@ -63,7 +63,7 @@ impl Collector {
 }
 
 #[async_trait::async_trait]
-impl HttpClient for Collector {
+impl HttpClient for CollectorClient {
     async fn send_bytes(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         request.headers_mut().extend(self.headers.clone());
         let (client, url) = (self.client.clone(), request.uri().clone());
@@ -71,7 +71,7 @@ impl HttpClient for Collector {
         let failure = match &response {
             Ok(response) if response.status().is_success() => None,
             Ok(response) => Some(format!("status {}", response.status())),
-            Err(error) => Some(describe(&**error)),
+            Err(error) => Some(innermost_message(&**error)),
         };
         match (self.is_failing.swap(failure.is_some(), Ordering::Relaxed), failure) {
             (false, Some(error)) => tracing::warn!(
@@ -90,7 +90,9 @@ fn read_headers(path: &Path) -> Result<HeaderMap, CollectorError> {
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
     lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-        .map(|(number, line)| parse_header(line).ok_or(CollectorError::Header(path.into(), number)))
+        .map(|(number, line)| {
+            parse_header(line).ok_or(CollectorError::MalformedHeader(path.into(), number))
+        })
         .collect()
 }
 

@@ -11,7 +11,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use metrics_util::layers::FanoutBuilder;
 
 pub use collector::CollectorError;
-pub use otlp::{Exporters, Otlp};
+pub use otlp::{Exporters, OtlpSettings};
 pub use trace::{RequestTrace, TRACEPARENT_HEADER};
 
 /// The metrics of this process.
@@ -25,7 +25,10 @@ impl Metrics {
     /// if the process already has a recorder.
     pub fn install(exporters: Option<&Exporters>) -> Option<Self> {
         let recorder = PrometheusBuilder::new()
-            .set_buckets_for_metric(Matcher::Suffix(buckets::SUFFIX.into()), &buckets::BOUNDS)
+            .set_buckets_for_metric(
+                Matcher::Suffix(buckets::HISTOGRAM_SUFFIX.into()),
+                &buckets::BOUNDS,
+            )
             .expect("invariant: there are buckets")
             .build_recorder();
         let prometheus = recorder.handle();

@@ -15,18 +15,18 @@ use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use tokio::task::spawn_blocking;
 
-use crate::collector::{Collector, CollectorError};
+use crate::collector::{CollectorClient, CollectorError};
 use crate::recorder::OtelRecorder;
 use crate::trace;
 
-const SERVICE: &str = "keystead";
+const SERVICE_NAME: &str = "keystead";
 
 /// How long a node waits for the collector during shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of `[otlp]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Otlp {
+pub struct OtlpSettings {
     /// The collector's base URL, to which `/v1/traces` and `/v1/metrics` are appended.
     pub endpoint: String,
     /// The CA of the collector's certificate, if the system does not trust it.
@@ -39,7 +39,7 @@ pub struct Otlp {
     pub trace_one_in: usize,
 }
 
-impl Otlp {
+impl OtlpSettings {
     /// Checks that the CA file and the headers file are usable.
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl Otlp {
     /// A configured file or an `OTEL_` environment variable is invalid.
     pub fn start(&self, node: &str, region: &str) -> Result<Exporters, CollectorError> {
         let resource = Resource::builder()
-            .with_service_name(SERVICE)
+            .with_service_name(SERVICE_NAME)
             .with_attributes([
                 KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
                 KeyValue::new("service.instance.id", node.to_owned()),
@@ -74,7 +74,7 @@ impl Otlp {
             .with_sampler(Sampler::ParentBased(Box::new(sampler)))
             .with_batch_exporter(spans)
             .build();
-        trace::enable(traces.tracer(SERVICE));
+        trace::enable(traces.tracer(SERVICE_NAME));
         let metrics = SdkMeterProvider::builder()
             .with_resource(resource)
             .with_reader(PeriodicReader::builder(metrics).with_interval(self.interval).build())
@@ -82,8 +82,8 @@ impl Otlp {
         Ok(Exporters { traces, metrics })
     }
 
-    fn collector(&self) -> Result<Collector, CollectorError> {
-        Collector::new(self.ca_file.as_deref(), self.headers_file.as_deref())
+    fn collector(&self) -> Result<CollectorClient, CollectorError> {
+        CollectorClient::new(self.ca_file.as_deref(), self.headers_file.as_deref())
     }
 
     fn configure_exporter<B>(&self, builder: B, signal: &str) -> Result<B, CollectorError>
@@ -109,12 +109,12 @@ impl Exporters {
         let Self { traces, metrics } = self;
         let traces = spawn_blocking(move || traces.shutdown());
         let metrics = spawn_blocking(move || metrics.shutdown());
-        // Ignore the results, because `Collector` logs failures.
+        // Ignore the results, because `CollectorClient` logs failures.
         let _ =
             tokio::time::timeout(SHUTDOWN_TIMEOUT, async { tokio::join!(traces, metrics) }).await;
     }
 
     pub(crate) fn recorder(&self) -> OtelRecorder {
-        OtelRecorder::new(self.metrics.meter(SERVICE))
+        OtelRecorder::new(self.metrics.meter(SERVICE_NAME))
     }
 }

@@ -56,7 +56,11 @@ impl OtelRecorder {
     }
 
     /// Returns the value of a series. Calls `observe` if the series is new.
-    fn value(&self, key: &Key, observe: impl FnOnce(Series, Arc<AtomicU64>)) -> Arc<AtomicU64> {
+    fn get_or_register_value(
+        &self,
+        key: &Key,
+        observe: impl FnOnce(Series, Arc<AtomicU64>),
+    ) -> Arc<AtomicU64> {
         let new = || {
             let value = Arc::<AtomicU64>::default();
             observe(self.series(key), value.clone());
@@ -80,26 +84,32 @@ impl Recorder for OtelRecorder {
     }
 
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        Counter::from_arc(self.value(key, |Series { name, unit, description, labels }, count| {
-            self.meter
-                .u64_observable_counter(name)
-                .with_unit(unit)
-                .with_description(description)
-                .with_callback(move |to| to.observe(count.load(Ordering::Relaxed), &labels))
-                .build();
-        }))
+        Counter::from_arc(self.get_or_register_value(
+            key,
+            |Series { name, unit, description, labels }, count| {
+                self.meter
+                    .u64_observable_counter(name)
+                    .with_unit(unit)
+                    .with_description(description)
+                    .with_callback(move |to| to.observe(count.load(Ordering::Relaxed), &labels))
+                    .build();
+            },
+        ))
     }
 
     fn register_gauge(&self, key: &Key, _: &Metadata<'_>) -> Gauge {
-        Gauge::from_arc(self.value(key, |Series { name, unit, description, labels }, bits| {
-            let value = move || f64::from_bits(bits.load(Ordering::Relaxed));
-            self.meter
-                .f64_observable_gauge(name)
-                .with_unit(unit)
-                .with_description(description)
-                .with_callback(move |to| to.observe(value(), &labels))
-                .build();
-        }))
+        Gauge::from_arc(self.get_or_register_value(
+            key,
+            |Series { name, unit, description, labels }, bits| {
+                let value = move || f64::from_bits(bits.load(Ordering::Relaxed));
+                self.meter
+                    .f64_observable_gauge(name)
+                    .with_unit(unit)
+                    .with_description(description)
+                    .with_callback(move |to| to.observe(value(), &labels))
+                    .build();
+            },
+        ))
     }
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {

@@ -226,7 +226,7 @@ impl IamArn {
     }
 
     /// Returns the path and name without a leading slash, such as `team/alice`.
-    pub fn friendly_name(&self) -> String {
+    pub fn path_and_name(&self) -> String {
         let name = match &self.resource {
             IamResource::User(name) => name.as_str(),
             IamResource::Group(name) => name.as_str(),

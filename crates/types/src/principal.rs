@@ -130,7 +130,7 @@ impl Principal {
     }
 
     /// Returns the value of `userIdentity.type` in the audit trail.
-    pub fn kind(&self) -> &'static str {
+    pub fn audit_identity_type(&self) -> &'static str {
         match self {
             Self::Root(_) => "Root",
             Self::User { .. } => "IAMUser",

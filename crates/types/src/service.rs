@@ -22,7 +22,7 @@ impl ServiceName {
     }
 
     /// Returns the value of `kms:ViaService` in a Region, such as `s3.eu-central-1.amazonaws.com`.
-    pub fn via(&self, region: &Region) -> String {
+    pub fn via_service_value(&self, region: &Region) -> String {
         let (scope, domain) = self.split();
         format!("{scope}.{region}{domain}")
     }
@@ -71,7 +71,7 @@ mod tests {
         ] {
             let service: ServiceName = name.parse().unwrap();
             assert_eq!((service.as_str(), service.signing_name()), (name, scope));
-            assert_eq!(service.via(&region), via);
+            assert_eq!(service.via_service_value(&region), via);
         }
         let long = format!("{}.org", "a".repeat(64));
         for name in

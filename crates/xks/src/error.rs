@@ -35,7 +35,7 @@ impl ErrorName {
         }
     }
 
-    pub fn meaning(self) -> &'static str {
+    pub fn default_message(self) -> &'static str {
         match self {
             Self::ValidationException => "a parameter is not valid",
             Self::InvalidStateException => "the external key is disabled",
@@ -69,6 +69,6 @@ pub struct ErrorResponse {
 
 impl From<ErrorName> for ErrorResponse {
     fn from(name: ErrorName) -> Self {
-        name.with_message(name.meaning())
+        name.with_message(name.default_message())
     }
 }

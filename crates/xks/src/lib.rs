@@ -19,7 +19,7 @@ pub const AES_256: &str = "AES_256";
 pub const SHA_256: &str = "SHA_256";
 pub const ENABLED: &str = "ENABLED";
 /// The key usages that an external key must have.
-pub const USAGE: [&str; 2] = ["ENCRYPT", "DECRYPT"];
+pub const REQUIRED_KEY_USAGES: [&str; 2] = ["ENCRYPT", "DECRYPT"];
 
 // Limits, in bytes before base64.
 pub const MAX_TEXT_BYTES: usize = 4300;

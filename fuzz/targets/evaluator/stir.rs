@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::Bytes;
 use crate::support::Case;
-use crate::support::cases::Draw;
+use crate::support::cases::RandomSource;
 
 /// What texts are put together of.
 const PIECES: [&str; 20] = [
@@ -36,8 +36,8 @@ const TYPED: [&str; 4] =
 
 /// Replaces some texts of a case by others, which may leave policies that are none.
 pub fn texts(case: &mut Case, bytes: &mut Bytes<'_>) {
-    let all = case.key.iter_mut().chain(&mut case.identity);
-    for policy in all.chain(&mut case.boundary).chain(&mut case.session) {
+    let all = case.key_policy.iter_mut().chain(&mut case.identity_policies);
+    for policy in all.chain(&mut case.boundary).chain(&mut case.session_policies) {
         within(policy, false, bytes);
     }
     for (key, values, _) in &mut case.context {

@@ -76,8 +76,10 @@ impl operations::Visitor for Reply<'_> {
             return;
         }
         let reply = |text: &str| {
-            let json = operations::object(O::shape(), &mut |member| sample(&member.value, text));
-            query::encode(name, IAM_NAMESPACE, text, &operations::message::<O>(&json))
+            let json = operations::json_object_for_shape(O::shape(), &mut |member| {
+                sample(&member.value, text)
+            });
+            query::encode(name, IAM_NAMESPACE, text, &operations::message_from_json::<O>(&json))
         };
         xml::same_elements(reply, self.text);
     }
@@ -90,10 +92,10 @@ fn sample(shape: &'static ValueShape, text: &str) -> Value {
         Kind::Boolean => true.into(),
         Kind::Timestamp => (1_795_525_200 + text.len()).into(),
         Kind::Map => json!({}),
-        Kind::Enum(of) => of().texts.last().copied().into(),
+        Kind::Enum(of) => of().value_names.last().copied().into(),
         Kind::Structure(of) => {
             let mut member = |member: &'static MemberShape| sample(&member.value, text);
-            operations::object(of(), &mut member)
+            operations::json_object_for_shape(of(), &mut member)
         }
         Kind::List(item) => json!([sample(item, text), sample(item, text)]),
     }

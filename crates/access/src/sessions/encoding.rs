@@ -26,9 +26,9 @@ const FORWARDED_FLAG: u8 = 2;
 const TRANSITIVE_FLAG: u8 = 1;
 
 /// Encodes a session. Returns `None` if a field is too long for the format.
-pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
+pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
     let flags = if session.chained { CHAINED_FLAG } else { 0 }
-        | if session.via.is_some() { FORWARDED_FLAG } else { 0 };
+        | if session.via_service.is_some() { FORWARDED_FLAG } else { 0 };
     let mut content = vec![VERSION, flags];
     content.extend_from_slice(&session.id);
     content.extend_from_slice(&session.account.number().to_be_bytes());
@@ -52,8 +52,8 @@ pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
             write_string(&mut content, session.as_str())?;
         }
     }
-    match &session.issuer {
-        Some(known) => write_source_key(&mut content, known)?,
+    match &session.source_access_key {
+        Some(known) => write_source_access_key(&mut content, known)?,
         None => {
             write_string(&mut content, "")?;
             content.extend_from_slice(&[0; 8]);
@@ -64,15 +64,15 @@ pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
     for part in [&session.source_identity, &provider, &session.subject] {
         write_string(&mut content, part)?;
     }
-    if let Some(via) = &session.via {
+    if let Some(via) = &session.via_service {
         write_string(&mut content, via.service.as_str())?;
-        write_source_key(&mut content, &via.issuer)?;
+        write_source_access_key(&mut content, &via.access_key)?;
     }
     content.extend_from_slice(&encode_policies_and_tags(session)?);
     Some(content)
 }
 
-fn write_source_key(content: &mut Vec<u8>, issuer: &SourceAccessKey) -> Option<()> {
+fn write_source_access_key(content: &mut Vec<u8>, issuer: &SourceAccessKey) -> Option<()> {
     write_string(content, issuer.id.as_str())?;
     content.extend_from_slice(&issuer.version.to_be_bytes());
     Some(())
@@ -102,13 +102,14 @@ fn write_string(content: &mut Vec<u8>, text: &str) -> Option<()> {
 }
 
 /// Decodes a session. Returns `None` if the bytes are malformed.
-pub(super) fn read(content: &[u8]) -> Option<Session> {
+pub(super) fn decode(content: &[u8]) -> Option<Session> {
     let mut rest = Reader(content);
     let [VERSION, flags] = rest.array()? else { return None };
     let chained = parse_flag(flags & !FORWARDED_FLAG, CHAINED_FLAG)?;
     let id = rest.array()?;
-    let account = AccountId::from_number(rest.number()?)?;
-    let (issued, issued_by_replicated_clock, expires) = (rest.time()?, rest.time()?, rest.time()?);
+    let account = AccountId::from_number(rest.read_u64()?)?;
+    let (issued, issued_by_replicated_clock, expires) =
+        (rest.read_time()?, rest.read_time()?, rest.read_time()?);
     let holder = match rest.byte()? {
         HOLDER_ROOT => Holder::Root,
         HOLDER_USER => Holder::User(rest.read_string()?.parse().ok()?),
@@ -122,7 +123,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         }
         _ => return None,
     };
-    let (issuer, version) = (rest.read_string()?, rest.number()?);
+    let (issuer, version) = (rest.read_string()?, rest.read_u64()?);
     let issuer = match issuer {
         "" => None,
         id => Some(SourceAccessKey { id: id.parse().ok()?, version }),
@@ -140,9 +141,11 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         0 => None,
         _ => {
             let service = rest.read_string()?.parse().ok()?;
-            let issuer =
-                SourceAccessKey { id: rest.read_string()?.parse().ok()?, version: rest.number()? };
-            Some(ViaService { service, issuer })
+            let issuer = SourceAccessKey {
+                id: rest.read_string()?.parse().ok()?,
+                version: rest.read_u64()?,
+            };
+            Some(ViaService { service, access_key: issuer })
         }
     };
     let policy = rest.read_string()?.to_owned();
@@ -158,7 +161,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         id,
         account,
         holder,
-        issuer,
+        source_access_key: issuer,
         issued,
         issued_by_replicated_clock,
         expires,
@@ -169,7 +172,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         policy,
         managed_policies,
         tags,
-        via,
+        via_service: via,
     };
     rest.0.is_empty().then_some(session)
 }
@@ -192,12 +195,12 @@ impl<'a> Reader<'a> {
         self.array().map(|[byte]| byte)
     }
 
-    fn number(&mut self) -> Option<u64> {
+    fn read_u64(&mut self) -> Option<u64> {
         self.array().map(u64::from_be_bytes)
     }
 
-    fn time(&mut self) -> Option<UnixMillis> {
-        self.number().map(UnixMillis)
+    fn read_time(&mut self) -> Option<UnixMillis> {
+        self.read_u64().map(UnixMillis)
     }
 
     fn read_string(&mut self) -> Option<&'a str> {

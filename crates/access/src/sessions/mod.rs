@@ -10,7 +10,7 @@ mod token;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use keystead_policy::{Attached, Document, Kind};
+use keystead_policy::{Document, Kind, NamedDocument};
 use keystead_sigv4::Rejection;
 use keystead_state::{Policy, View};
 use keystead_types::{
@@ -18,7 +18,7 @@ use keystead_types::{
     ServiceName, SessionName, UnixMillis, UserId,
 };
 
-pub use token::{MAX_PACKED_BYTES, MAX_TOKEN_LEN, PADDING, decrypt, encrypt};
+pub use token::{MAX_PACKED_POLICY_BYTES, MAX_TOKEN_LEN, PADDING, decrypt, issue_credentials};
 
 /// The content of a session token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Session {
     pub holder: Holder,
     /// The access key that signed the original request, even through a chain of sessions. `None` if
     /// a certificate identified the caller.
-    pub issuer: Option<SourceAccessKey>,
+    pub source_access_key: Option<SourceAccessKey>,
     /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued: UnixMillis,
     /// The issue time by the replicated clock only, for comparison with revocation times.
@@ -48,7 +48,7 @@ pub struct Session {
     pub managed_policies: Vec<PolicyId>,
     pub tags: BTreeMap<String, SessionTag>,
     /// The service that uses this session on behalf of its holder.
-    pub via: Option<ViaService>,
+    pub via_service: Option<ViaService>,
 }
 
 /// A service that acts on behalf of a principal.
@@ -56,7 +56,7 @@ pub struct Session {
 pub struct ViaService {
     pub service: ServiceName,
     /// The access key with which the service authenticated.
-    pub issuer: SourceAccessKey,
+    pub access_key: SourceAccessKey,
 }
 
 /// The OIDC provider behind a session.
@@ -111,12 +111,12 @@ enum SessionDocument {
 
 impl SessionPolicy {
     /// Returns the policy in the form that the evaluator takes.
-    pub fn attached(&self) -> Attached<'_> {
+    pub fn as_attached_policy(&self) -> NamedDocument<'_> {
         let document = match &self.document {
             SessionDocument::Inline(document) => document,
             SessionDocument::Managed(policy) => &policy.document,
         };
-        Attached { name: &self.name, document }
+        NamedDocument { name: &self.name, document }
     }
 }
 
@@ -141,7 +141,7 @@ impl Session {
     }
 
     /// Returns the OIDC provider that authenticated this session directly, without role chaining.
-    pub fn federated_by(&self) -> Option<&OidcProviderArn> {
+    pub fn direct_oidc_provider(&self) -> Option<&OidcProviderArn> {
         let provider = self.provider.as_ref().filter(|_| !self.chained);
         provider.map(|provider| &provider.arn)
     }
@@ -174,18 +174,18 @@ impl Session {
             })
         };
         active(self.account)
-            && self.issuer.as_ref().is_none_or(issued_by)
+            && self.source_access_key.as_ref().is_none_or(issued_by)
             && self
-                .via
+                .via_service
                 .as_ref()
-                .is_none_or(|via| issued_by(&via.issuer) && self.service_is_valid(view, via))
+                .is_none_or(|via| issued_by(&via.access_key) && self.service_is_valid(view, via))
             && self.provider.as_ref().is_none_or(|one| view.oidc_provider(&one.id).is_some())
             && self.managed_policies.iter().all(|id| view.managed_policy(id).is_some())
     }
 
     /// Checks that the service has not revoked its forward access sessions since this one began.
     fn service_is_valid(&self, view: &View, via: &ViaService) -> bool {
-        let key = view.credential(&via.issuer.id);
+        let key = view.credential(&via.access_key.id);
         let account = key.and_then(|key| view.account(key.account));
         account.is_some_and(|account| {
             account.service.as_ref() == Some(&via.service)
@@ -203,7 +203,7 @@ impl Session {
             }
             Holder::User(id) => {
                 let user = view.user(id)?;
-                let (name, id) = (user.arn().friendly_name().into(), id.to_string().into());
+                let (name, id) = (user.arn().path_and_name().into(), id.to_string().into());
                 (Principal::User { account, name, id }, user.sessions_valid_after)
             }
             Holder::Federated { id, name } => {
@@ -212,14 +212,14 @@ impl Session {
                 let principal = Principal::Federated {
                     account,
                     name,
-                    user: user.arn().friendly_name().into(),
+                    user: user.arn().path_and_name().into(),
                     id,
                 };
                 (principal, user.sessions_valid_after)
             }
             Holder::Role { id, session } => {
                 let role = view.role(id)?;
-                let (name, id) = (role.arn().friendly_name().into(), id.to_string().into());
+                let (name, id) = (role.arn().path_and_name().into(), id.to_string().into());
                 let session = session.as_str().into();
                 let principal = Principal::Session { account, role: name, id, session };
                 (principal, role.sessions_valid_after)

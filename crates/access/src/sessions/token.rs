@@ -15,14 +15,14 @@ use zeroize::Zeroizing;
 use super::{Session, encoding};
 
 /// The maximum size of the session policies and tags in a token, in bytes.
-pub const MAX_PACKED_BYTES: usize = 4096;
+pub const MAX_PACKED_POLICY_BYTES: usize = 4096;
 
 /// The associated data that distinguishes session tokens from other tokens.
 const AAD: &[u8] = b"session token";
 
 /// The maximum length of a token in characters, without padding. A token holds the policies and
 /// tags, and less than 1,280 other bytes.
-pub const MAX_TOKEN_LEN: usize = (MAX_PACKED_BYTES + 1280) * 4 / 3;
+pub const MAX_TOKEN_LEN: usize = (MAX_PACKED_POLICY_BYTES + 1280) * 4 / 3;
 
 /// The temporary credentials of a session.
 pub struct Credentials {
@@ -36,15 +36,15 @@ pub struct Credentials {
 ///
 /// # Errors
 /// The session is too large for the format, or a cryptographic operation failed.
-pub fn encrypt(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> {
-    let content = encoding::write(session).ok_or_else(messages::internal)?;
-    let sealed = keyring.seal_value(Purpose::Token, AAD, &content);
+pub fn issue_credentials(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> {
+    let content = encoding::encode(session).ok_or_else(messages::internal)?;
+    let sealed = keyring.encrypt_value(Purpose::Token, AAD, &content);
     let sealed = sealed.map_err(|_| messages::internal())?;
     let token = URL_SAFE_NO_PAD.encode(&sealed);
     if token.len() > MAX_TOKEN_LEN {
         return Err(messages::internal());
     }
-    let secret = secret(keyring, &sealed)?;
+    let secret = derive_secret_access_key(keyring, &sealed)?;
     Ok(Credentials { access_key_id: session.access_key_id(), secret, token })
 }
 
@@ -63,14 +63,14 @@ pub fn decrypt(
     let opened = || {
         let sealed =
             (token.len() <= MAX_TOKEN_LEN).then(|| URL_SAFE_NO_PAD.decode(token).ok())??;
-        let content = keyring.open_value(Purpose::Token, AAD, &sealed).ok()?;
-        Some((encoding::read(&content)?, sealed))
+        let content = keyring.decrypt_value(Purpose::Token, AAD, &sealed).ok()?;
+        Some((encoding::decode(&content)?, sealed))
     };
     let Some((session, sealed)) = opened() else { return Ok(None) };
-    Ok(Some((session, secret(keyring, &sealed)?)))
+    Ok(Some((session, derive_secret_access_key(keyring, &sealed)?)))
 }
 
-fn secret(keyring: &Keyring, sealed: &[u8]) -> Result<Zeroizing<String>, Error> {
+fn derive_secret_access_key(keyring: &Keyring, sealed: &[u8]) -> Result<Zeroizing<String>, Error> {
     let secret =
         keyring.session_secret(sealed).map_err(|_| decryption_error("a session's secret"))?;
     Ok(STANDARD.encode(*secret).into())
@@ -85,9 +85,9 @@ impl Session {
         id.parse().expect("letters and digits are an access key id")
     }
 
-    /// Returns the size of the policies and tags, which [`MAX_PACKED_BYTES`] limits; `None` if they
+    /// Returns the size of the policies and tags, which [`MAX_PACKED_POLICY_BYTES`] limits; `None` if they
     /// do not fit the format.
-    pub fn packed_len(&self) -> Option<usize> {
+    pub fn packed_policy_len(&self) -> Option<usize> {
         encoding::encode_policies_and_tags(self).map(|packed| packed.len())
     }
 }
@@ -112,7 +112,7 @@ mod tests {
             id: [7; 16],
             account: AccountId::from_number(111_122_223_333).unwrap(),
             holder,
-            issuer: Some(SourceAccessKey {
+            source_access_key: Some(SourceAccessKey {
                 id: "AKIAIOSFODNN7EXAMPLE".parse().unwrap(),
                 version: 9,
             }),
@@ -129,7 +129,7 @@ mod tests {
                 ("team".to_owned(), tag("blue", true)),
                 ("é".to_owned(), tag("", false)),
             ]),
-            via: None,
+            via_service: None,
         }
     }
 
@@ -148,18 +148,18 @@ mod tests {
     fn forwarded_session() -> Session {
         let issuer = SourceAccessKey { id: "AKIAIOSFODNN7SERVICE".parse().unwrap(), version: 4 };
         let service = "s3.amazonaws.com".parse().unwrap();
-        Session { via: Some(ViaService { service, issuer }), ..role_session() }
+        Session { via_service: Some(ViaService { service, access_key: issuer }), ..role_session() }
     }
 
     #[test]
     fn sessions_round_trip_through_their_tokens() {
         let keyring = keyring();
         let user = Holder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
-        let plain = Session { issuer: None, chained: false, ..session(Holder::Root) };
+        let plain = Session { source_access_key: None, chained: false, ..session(Holder::Root) };
         let subject = "system:serviceaccount:a:b".to_owned();
         let federated = Session { provider: longest_provider(), subject, ..role_session() };
         for session in [role_session(), session(user), plain, federated, forwarded_session()] {
-            let made = encrypt(&keyring, &session).unwrap();
+            let made = issue_credentials(&keyring, &session).unwrap();
             let (opened, secret) = decrypt(&keyring, &made.token).unwrap().unwrap();
             assert_eq!(opened, session);
             assert_eq!(secret, made.secret);
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn each_token_has_its_own_secret_access_key() {
         let keyring = keyring();
-        let [one, two] = [(); 2].map(|()| encrypt(&keyring, &role_session()).unwrap());
+        let [one, two] = [(); 2].map(|()| issue_credentials(&keyring, &role_session()).unwrap());
         assert_ne!(one.token, two.token);
         assert_ne!(one.secret, two.secret);
     }
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn tampered_truncated_and_foreign_tokens_are_rejected() {
         let keyring = keyring();
-        let token = encrypt(&keyring, &role_session()).unwrap().token;
+        let token = issue_credentials(&keyring, &role_session()).unwrap().token;
         for at in 0..token.len() {
             let mut bytes = token.clone().into_bytes();
             bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
@@ -188,24 +188,24 @@ mod tests {
             assert!(decrypt(&keyring, &token[..at]).unwrap().is_none(), "{at}");
         }
         assert!(decrypt(&self::keyring(), &token).unwrap().is_none());
-        let other = keyring.seal_value(Purpose::Token, b"grant token", b"x").unwrap();
+        let other = keyring.encrypt_value(Purpose::Token, b"grant token", b"x").unwrap();
         assert!(decrypt(&keyring, &URL_SAFE_NO_PAD.encode(other)).unwrap().is_none());
         assert!(decrypt(&keyring, &"A".repeat(MAX_TOKEN_LEN + 1)).unwrap().is_none());
     }
 
     #[test]
     fn malformed_session_encodings_are_rejected() {
-        let content = encoding::write(&forwarded_session()).unwrap();
-        assert_eq!(encoding::read(&content), Some(forwarded_session()));
+        let content = encoding::encode(&forwarded_session()).unwrap();
+        assert_eq!(encoding::decode(&content), Some(forwarded_session()));
         for length in 0..content.len() {
-            assert_eq!(encoding::read(&content[..length]), None, "{length}");
+            assert_eq!(encoding::decode(&content[..length]), None, "{length}");
         }
-        assert_eq!(encoding::read(&[&content[..], b"\0"].concat()), None);
+        assert_eq!(encoding::decode(&[&content[..], b"\0"].concat()), None);
         // An unknown version and an unknown flag are both rejected.
         for at in [0, 1] {
             let mut changed = content.clone();
             changed[at] |= 0x80;
-            assert_eq!(encoding::read(&changed), None);
+            assert_eq!(encoding::decode(&changed), None);
         }
     }
 
@@ -218,10 +218,10 @@ mod tests {
         }
         session.source_identity = name;
         (session.provider, session.subject) = (longest_provider(), "s".repeat(255));
-        let rest = session.packed_len().unwrap() - session.policy.len();
-        session.policy = "x".repeat(MAX_PACKED_BYTES - rest);
-        assert_eq!(session.packed_len(), Some(MAX_PACKED_BYTES));
-        let made = encrypt(&keyring(), &session).unwrap();
+        let rest = session.packed_policy_len().unwrap() - session.policy.len();
+        session.policy = "x".repeat(MAX_PACKED_POLICY_BYTES - rest);
+        assert_eq!(session.packed_policy_len(), Some(MAX_PACKED_POLICY_BYTES));
+        let made = issue_credentials(&keyring(), &session).unwrap();
         assert!(made.token.len() <= MAX_TOKEN_LEN);
     }
 }

@@ -41,7 +41,7 @@ impl Fault {
     /// The body of a response: `<ErrorResponse>` in the namespace of the service.
     pub fn to_xml(&self, namespace: &str, request_id: &str) -> String {
         let sender = self.is_client_error();
-        crate::xml::error(namespace, self.code.as_str(), &self.message, request_id, sender)
+        crate::xml::error_response(namespace, self.code.as_str(), &self.message, request_id, sender)
     }
 }
 

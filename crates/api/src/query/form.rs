@@ -151,7 +151,7 @@ impl<'de> Deserializer<'de> for FormNode<'de> {
         if self.text.is_some() {
             return Err(Malformed(None));
         }
-        let members = self.children().into_iter().map(|(name, node)| (Name(name), node));
+        let members = self.children().into_iter().map(|(name, node)| (NameSegment(name), node));
         visitor.visit_map(MapDeserializer::new(members))
     }
 
@@ -166,9 +166,9 @@ impl<'de> Deserializer<'de> for FormNode<'de> {
 }
 
 /// One segment of a dotted name.
-struct Name<'a>(&'a str);
+struct NameSegment<'a>(&'a str);
 
-impl<'de> IntoDeserializer<'de, Malformed> for Name<'de> {
+impl<'de> IntoDeserializer<'de, Malformed> for NameSegment<'de> {
     type Deserializer = StrDeserializer<'de, Malformed>;
 
     fn into_deserializer(self) -> Self::Deserializer {

@@ -63,27 +63,29 @@ pub fn policy_version_not_found(arn: impl Display, version: impl Display) -> Fau
 
 /// A user whose name is taken.
 pub fn user_exists(name: impl Display) -> Fault {
-    exists(format!("User with name {name} already exists."))
+    already_exists(format!("User with name {name} already exists."))
 }
 
 /// A group whose name is taken.
 pub fn group_exists(name: impl Display) -> Fault {
-    exists(format!("Group with name {name} already exists."))
+    already_exists(format!("Group with name {name} already exists."))
 }
 
 /// A role whose name is taken.
 pub fn role_exists(name: impl Display) -> Fault {
-    exists(format!("Role with name {name} already exists."))
+    already_exists(format!("Role with name {name} already exists."))
 }
 
 /// The issuer already has an OIDC provider.
 pub fn oidc_provider_exists(url: impl Display) -> Fault {
-    exists(format!("Provider with url {url} already exists."))
+    already_exists(format!("Provider with url {url} already exists."))
 }
 
 /// A managed policy whose name is taken.
 pub fn policy_exists(name: impl Display) -> Fault {
-    exists(format!("A policy called {name} already exists. Duplicate names are not allowed."))
+    already_exists(format!(
+        "A policy called {name} already exists. Duplicate names are not allowed."
+    ))
 }
 
 /// The user cannot be deleted while it has access keys.
@@ -274,7 +276,7 @@ pub fn forward_requires_service(principal: impl Display) -> Fault {
 }
 
 /// `GetSessionToken` was called with temporary credentials.
-pub fn session_token_from_session() -> Fault {
+pub fn session_cannot_get_session_token() -> Fault {
     let text = "Cannot call GetSessionToken with session credentials";
     Fault::new(FaultCode::AccessDenied, text)
 }
@@ -379,7 +381,7 @@ fn not_found(text: String) -> Fault {
     Fault::new(FaultCode::NoSuchEntity, text)
 }
 
-fn exists(text: String) -> Fault {
+fn already_exists(text: String) -> Fault {
     Fault::new(FaultCode::EntityAlreadyExists, text)
 }
 

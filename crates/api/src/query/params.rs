@@ -80,14 +80,14 @@ pub fn parse(body: &[u8]) -> Result<Params, FormError> {
         }
         let equals = pair.iter().position(|byte| *byte == b'=').ok_or(FormError::NotAPair)?;
         let (name, value) = (&pair[..equals], &pair[equals + 1..]);
-        let name = decode(name)?;
+        let name = decode_component(name)?;
         match name.len() {
             0 => return Err(FormError::NotAPair),
             1..=MAX_NAME_BYTES => {}
             _ => return Err(FormError::TooLarge),
         }
         match params.entry(name) {
-            Entry::Vacant(slot) => slot.insert(decode(value)?),
+            Entry::Vacant(slot) => slot.insert(decode_component(value)?),
             Entry::Occupied(slot) => {
                 return Err(FormError::Repeated(
                     slot.key().chars().take(MAX_QUOTED_CHARS).collect(),
@@ -98,7 +98,7 @@ pub fn parse(body: &[u8]) -> Result<Params, FormError> {
     Ok(Params(params))
 }
 
-fn decode(part: &[u8]) -> Result<String, FormError> {
+fn decode_component(part: &[u8]) -> Result<String, FormError> {
     let mut rest = part.iter();
     while let Some(byte) = rest.next() {
         let well_formed = match byte {

@@ -8,7 +8,7 @@ use crate::Message;
 use crate::value::{read_object, validate, write_elements};
 use crate::violations::Violations;
 use crate::wire::Wire;
-use crate::xml::{Xml, reply};
+use crate::xml::{Xml, success_response};
 
 /// Decodes and validates a message. Ignores parameters that are not members of the message, such as
 /// `Action` and `Version`.
@@ -52,7 +52,7 @@ pub const EMPTY_RESULT_RESPONSES: [&str; 1] = ["UpdateRoleResponse"];
 /// members or is in [`EMPTY_RESULT_RESPONSES`]. Members that are not set are left out.
 pub fn encode<M: Message>(action: &str, namespace: &str, request_id: &str, message: &M) -> String {
     let write = |xml: &mut Xml| write_elements(message, xml);
-    reply(action, namespace, request_id, has_result_element::<M>().then_some(write))
+    success_response(action, namespace, request_id, has_result_element::<M>().then_some(write))
 }
 
 fn has_result_element<M: Message>() -> bool {
@@ -62,16 +62,16 @@ fn has_result_element<M: Message>() -> bool {
 
 /// The response format that the client asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
+pub enum ResponseFormat {
     /// XML, which AWS's SDKs read.
     Xml,
     /// JSON with the elements of the XML format, for `Accept: application/json`.
     Json,
 }
 
-impl Format {
+impl ResponseFormat {
     /// Encodes the response to `action`, with the structure that [`encode`] describes.
-    pub fn reply<M: Message>(
+    pub fn encode_reply<M: Message>(
         self,
         action: &str,
         namespace: &str,
@@ -91,7 +91,7 @@ impl Format {
     }
 
     /// Encodes the response of a list action whose list, named `member`, is empty.
-    pub fn empty_list(
+    pub fn encode_empty_list(
         self,
         action: &str,
         namespace: &str,
@@ -101,10 +101,10 @@ impl Format {
         match self {
             Self::Xml => {
                 let result = |xml: &mut Xml| {
-                    xml.text(member, "");
-                    xml.text("IsTruncated", "false");
+                    xml.text_element(member, "");
+                    xml.text_element("IsTruncated", "false");
                 };
-                reply(action, namespace, request_id, Some(result))
+                success_response(action, namespace, request_id, Some(result))
             }
             Self::Json => {
                 let result = json!({ member: [], "IsTruncated": false });
@@ -117,7 +117,7 @@ impl Format {
     }
 
     /// Encodes an error response.
-    pub fn fault(self, fault: &Fault, namespace: &str, request_id: &str) -> String {
+    pub fn encode_fault(self, fault: &Fault, namespace: &str, request_id: &str) -> String {
         match self {
             Self::Xml => fault.to_xml(namespace, request_id),
             Self::Json => {

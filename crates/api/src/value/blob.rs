@@ -53,7 +53,8 @@ impl Visitor<'_> for Base64Visitor<'_> {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Bytes, E> {
-        let bytes = STANDARD.decode(text).map_err(|_| self.violations.fail("Invalid base64"))?;
+        let bytes =
+            STANDARD.decode(text).map_err(|_| self.violations.fail_decoding("Invalid base64"))?;
         Ok(bytes.into())
     }
 }

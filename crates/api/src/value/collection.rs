@@ -25,11 +25,11 @@ impl<V: Value> Value for Vec<V> {
         violations: &mut Violations,
     ) -> Result<Self, D::Error> {
         let marker = std::marker::PhantomData;
-        deserializer.deserialize_seq(ListVisitor { shape: item(shape), violations, marker })
+        deserializer.deserialize_seq(ListVisitor { shape: item_shape(shape), violations, marker })
     }
 
     fn write<S: Serializer>(&self, shape: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
-        let shape = item(shape);
+        let shape = item_shape(shape);
         let mut out = serializer.serialize_seq(Some(self.len()))?;
         for value in self {
             out.serialize_element(&SerializeValue(value, shape))?;
@@ -39,7 +39,7 @@ impl<V: Value> Value for Vec<V> {
 
     fn write_xml(&self, shape: &ValueShape, xml: &mut Xml) {
         for value in self {
-            xml.element("member", |xml| value.write_xml(item(shape), xml));
+            xml.element("member", |xml| value.write_xml(item_shape(shape), xml));
         }
     }
 
@@ -48,7 +48,7 @@ impl<V: Value> Value for Vec<V> {
             return;
         }
         violations.check_length(shape, self.len(), None);
-        let shape = item(shape);
+        let shape = item_shape(shape);
         for (index, value) in self.iter().enumerate() {
             violations.enter_item(index);
             value.check(shape, violations);
@@ -57,11 +57,13 @@ impl<V: Value> Value for Vec<V> {
     }
 
     fn fmt_debug(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.iter().map(|value| DebugValue(value, item(shape)))).finish()
+        f.debug_list()
+            .entries(self.iter().map(|value| DebugValue(value, item_shape(shape))))
+            .finish()
     }
 
     fn normalise(&mut self, shape: &ValueShape) -> bool {
-        let shape = item(shape);
+        let shape = item_shape(shape);
         for value in self {
             value.normalise(shape);
         }
@@ -85,8 +87,8 @@ impl Value for BTreeMap<String, String> {
     fn write_xml(&self, _: &ValueShape, xml: &mut Xml) {
         for (key, value) in self {
             xml.element("entry", |xml| {
-                xml.text("key", key);
-                xml.text("value", value);
+                xml.text_element("key", key);
+                xml.text_element("value", value);
             });
         }
     }
@@ -103,7 +105,7 @@ impl Value for BTreeMap<String, String> {
 }
 
 /// The shape of a list's items.
-fn item(shape: &ValueShape) -> &ValueShape {
+fn item_shape(shape: &ValueShape) -> &ValueShape {
     match shape.kind {
         Kind::List(item) => item,
         _ => shape,
@@ -161,7 +163,7 @@ impl<'de, V: Value> Visitor<'de> for ListVisitor<'_, V> {
                 None => return Ok(values),
             }
             if violations.exceeds_item_limit(values.len(), MAX_ITEMS) {
-                return Err(violations.fail("Too many items"));
+                return Err(violations.fail_decoding("Too many items"));
             }
         }
     }
@@ -227,10 +229,10 @@ impl<'de> Visitor<'de> for MapVisitor<'_> {
         while let Some((key, Text(value))) = map.next_entry::<String, Text>()? {
             match pairs.entry(key) {
                 Entry::Vacant(entry) => entry.insert(value),
-                Entry::Occupied(_) => return Err(self.violations.fail("Duplicate key")),
+                Entry::Occupied(_) => return Err(self.violations.fail_decoding("Duplicate key")),
             };
             if self.violations.exceeds_item_limit(pairs.len(), MAX_PAIRS) {
-                return Err(self.violations.fail("Too many items"));
+                return Err(self.violations.fail_decoding("Too many items"));
             }
         }
         Ok(pairs)

@@ -29,17 +29,21 @@ pub trait Members: Sized + Default {
     ///
     /// # Errors
     /// The error of the visitor.
-    fn visit<V: Visit>(&self, visit: &mut V) -> Result<(), V::Error>;
+    fn visit<V: MemberVisitor>(&self, visit: &mut V) -> Result<(), V::Error>;
 
     /// Calls the visitor with mutable access to the member at `index` in the table.
     ///
     /// # Errors
     /// The error of the visitor.
-    fn assign<A: Assign>(&mut self, index: usize, assign: A) -> Result<(), A::Error>;
+    fn visit_member_mut<A: MemberVisitorMut>(
+        &mut self,
+        index: usize,
+        assign: A,
+    ) -> Result<(), A::Error>;
 }
 
 /// A visitor that reads every member of a message.
-pub trait Visit {
+pub trait MemberVisitor {
     /// The visitor's error type.
     type Error;
 
@@ -55,7 +59,7 @@ pub trait Visit {
 }
 
 /// A visitor that changes one member of a message.
-pub trait Assign: Sized {
+pub trait MemberVisitorMut: Sized {
     /// The visitor's error type.
     type Error;
 
@@ -73,7 +77,7 @@ pub trait Assign: Sized {
     ///
     /// # Errors
     /// Defined by the implementation.
-    fn unknown(self) -> Result<(), Self::Error>;
+    fn unknown_member(self) -> Result<(), Self::Error>;
 }
 
 /// The value of a member that is set, or an item of a list.
@@ -119,7 +123,7 @@ pub trait Field {
     fn get(&self) -> Option<&Self::Value>;
 
     /// Returns the value of an absent list or map, for members that are written even if empty.
-    fn empty(&self) -> Option<&Self::Value>;
+    fn value_if_absent(&self) -> Option<&Self::Value>;
 
     /// Sets or clears the member.
     fn set(&mut self, value: Option<Self::Value>);
@@ -135,7 +139,7 @@ impl<V: Value> Field for Option<V> {
         self.as_ref()
     }
 
-    fn empty(&self) -> Option<&V> {
+    fn value_if_absent(&self) -> Option<&V> {
         None
     }
 
@@ -159,7 +163,7 @@ impl<V: Value> Field for Vec<V> {
         (!self.is_empty()).then_some(self)
     }
 
-    fn empty(&self) -> Option<&Self> {
+    fn value_if_absent(&self) -> Option<&Self> {
         Some(self)
     }
 
@@ -179,7 +183,7 @@ impl Field for BTreeMap<String, String> {
         (!self.is_empty()).then_some(self)
     }
 
-    fn empty(&self) -> Option<&Self> {
+    fn value_if_absent(&self) -> Option<&Self> {
         Some(self)
     }
 

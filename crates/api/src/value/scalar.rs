@@ -12,7 +12,7 @@ use crate::violations::Violations;
 
 /// The placeholder for an unknown enumeration name. It never leaves the decoder, because such a
 /// name is a violation.
-const UNKNOWN: i32 = -1;
+const UNKNOWN_ENUM_NUMBER: i32 = -1;
 
 impl Value for String {
     fn read<'de, D: Deserializer<'de>>(
@@ -81,21 +81,21 @@ impl Value for i32 {
 
     fn write<S: Serializer>(&self, shape: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
         match shape.kind {
-            Kind::Enum(of) => of().text(*self).unwrap_or_default().serialize(serializer),
+            Kind::Enum(of) => of().name_of(*self).unwrap_or_default().serialize(serializer),
             _ => self.serialize(serializer),
         }
     }
 
     fn write_xml(&self, shape: &ValueShape, xml: &mut Xml) {
         match shape.kind {
-            Kind::Enum(of) => xml.push_escaped(of().text(*self).unwrap_or_default()),
+            Kind::Enum(of) => xml.push_escaped(of().name_of(*self).unwrap_or_default()),
             _ => xml.push_escaped(&self.to_string()),
         }
     }
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
         match shape.kind {
-            Kind::Enum(of) if of().text(*self).is_none() => {
+            Kind::Enum(of) if of().name_of(*self).is_none() => {
                 violations.reject_enum_number(of(), *self);
             }
             Kind::Enum(_) => {}
@@ -105,7 +105,7 @@ impl Value for i32 {
 
     fn fmt_debug(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match shape.kind {
-            Kind::Enum(of) => match of().text(*self) {
+            Kind::Enum(of) => match of().name_of(*self) {
                 Some(text) => f.write_str(text),
                 None => fmt::Debug::fmt(self, f),
             },
@@ -132,9 +132,9 @@ impl Visitor<'_> for EnumVisitor<'_> {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<i32, E> {
-        Ok(self.shape.number(text).unwrap_or_else(|| {
+        Ok(self.shape.number_of(text).unwrap_or_else(|| {
             self.violations.reject_enum_name(self.shape, text);
-            UNKNOWN
+            UNKNOWN_ENUM_NUMBER
         }))
     }
 }

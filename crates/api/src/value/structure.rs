@@ -9,7 +9,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserializer, Serializer};
 
 use super::collection::SerializeValue;
-use super::{Assign, DebugValue, Field, Members, Value, Visit};
+use super::{DebugValue, Field, MemberVisitor, MemberVisitorMut, Members, Value};
 use crate::query::Xml;
 use crate::shape::{MemberShape, ValueShape};
 use crate::violations::Violations;
@@ -45,7 +45,7 @@ pub(crate) fn validate<M: Members>(message: &M, violations: &mut Violations) {
 /// Normalises a protobuf message to match JSON decoding: an enum value of 0 becomes absent.
 pub(crate) fn normalise<M: Members>(message: &mut M) {
     for index in 0..M::shape().members.len() {
-        let Ok(()) = message.assign(index, Normaliser);
+        let Ok(()) = message.visit_member_mut(index, Normaliser);
     }
 }
 
@@ -89,11 +89,11 @@ impl<M: Members> Value for M {
 
 struct JsonWriter<S>(S);
 
-impl<S: SerializeMap> Visit for JsonWriter<S> {
+impl<S: SerializeMap> MemberVisitor for JsonWriter<S> {
     type Error = S::Error;
 
     fn member<F: Field>(&mut self, shape: &'static MemberShape, field: &F) -> Result<(), S::Error> {
-        let empty = if shape.emit_empty { field.empty() } else { None };
+        let empty = if shape.emit_empty { field.value_if_absent() } else { None };
         match field.get().or(empty) {
             Some(value) => self.0.serialize_entry(shape.name, &SerializeValue(value, &shape.value)),
             None => Ok(()),
@@ -103,7 +103,7 @@ impl<S: SerializeMap> Visit for JsonWriter<S> {
 
 struct ElementWriter<'a>(&'a mut Xml);
 
-impl Visit for ElementWriter<'_> {
+impl MemberVisitor for ElementWriter<'_> {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -111,7 +111,7 @@ impl Visit for ElementWriter<'_> {
         shape: &'static MemberShape,
         field: &F,
     ) -> Result<(), Infallible> {
-        let empty = if shape.emit_empty { field.empty() } else { None };
+        let empty = if shape.emit_empty { field.value_if_absent() } else { None };
         if let Some(value) = field.get().or(empty) {
             self.0.element(shape.name, |xml| value.write_xml(&shape.value, xml));
         }
@@ -121,7 +121,7 @@ impl Visit for ElementWriter<'_> {
 
 struct Validator<'a>(&'a mut Violations);
 
-impl Visit for Validator<'_> {
+impl MemberVisitor for Validator<'_> {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -129,7 +129,7 @@ impl Visit for Validator<'_> {
         shape: &'static MemberShape,
         field: &F,
     ) -> Result<(), Infallible> {
-        self.0.enter(shape.path);
+        self.0.enter(shape.name_in_errors);
         match field.get() {
             Some(value) => value.check(&shape.value, self.0),
             None if shape.required => self.0.record_missing(),
@@ -142,7 +142,7 @@ impl Visit for Validator<'_> {
 
 struct DebugWriter<'a, 'b>(fmt::DebugStruct<'a, 'b>);
 
-impl Visit for DebugWriter<'_, '_> {
+impl MemberVisitor for DebugWriter<'_, '_> {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -159,7 +159,7 @@ impl Visit for DebugWriter<'_, '_> {
 
 struct Normaliser;
 
-impl Assign for Normaliser {
+impl MemberVisitorMut for Normaliser {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -171,7 +171,7 @@ impl Assign for Normaliser {
         Ok(())
     }
 
-    fn unknown(self) -> Result<(), Infallible> {
+    fn unknown_member(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -196,12 +196,13 @@ impl<'de, M: Members> Visitor<'de> for ObjectVisitor<'_, M> {
         while let Some(index) = map.next_key_seed(MemberIndex(members))? {
             let bit = if index < members.len() { 1 << index } else { 0 };
             if seen & bit != 0 {
-                self.violations.enter(members[index].path);
-                return Err(self.violations.fail("Duplicate member"));
+                self.violations.enter(members[index].name_in_errors);
+                return Err(self.violations.fail_decoding("Duplicate member"));
             }
             seen |= bit;
-            let reader = Reader { map: &mut map, violations: self.violations, marker: PhantomData };
-            message.assign(index, reader)?;
+            let reader =
+                MemberReader { map: &mut map, violations: self.violations, marker: PhantomData };
+            message.visit_member_mut(index, reader)?;
         }
         Ok(message)
     }
@@ -232,18 +233,18 @@ impl Visitor<'_> for MemberIndex {
 }
 
 /// Reads the value of the member whose name was just read.
-struct Reader<'a, 'de, A> {
+struct MemberReader<'a, 'de, A> {
     map: &'a mut A,
     violations: &'a mut Violations,
     marker: PhantomData<&'de ()>,
 }
 
-impl<'de, A: MapAccess<'de>> Assign for Reader<'_, 'de, A> {
+impl<'de, A: MapAccess<'de>> MemberVisitorMut for MemberReader<'_, 'de, A> {
     type Error = A::Error;
 
     fn member<F: Field>(self, shape: &'static MemberShape, field: &mut F) -> Result<(), A::Error> {
         // `leave` is called only on success, so that an error reports the member's path.
-        self.violations.enter(shape.path);
+        self.violations.enter(shape.name_in_errors);
         let value = Nullable {
             shape: &shape.value,
             violations: &mut *self.violations,
@@ -254,7 +255,7 @@ impl<'de, A: MapAccess<'de>> Assign for Reader<'_, 'de, A> {
         Ok(())
     }
 
-    fn unknown(self) -> Result<(), A::Error> {
+    fn unknown_member(self) -> Result<(), A::Error> {
         self.map.next_value::<IgnoredAny>().map(|_| ())
     }
 }

@@ -68,10 +68,10 @@ struct TimestampVisitor<'a> {
 }
 
 impl TimestampVisitor<'_> {
-    fn at_millis<E: de::Error>(self, millis: i128) -> Result<Timestamp, E> {
+    fn timestamp_from_millis<E: de::Error>(self, millis: i128) -> Result<Timestamp, E> {
         let seconds = i64::try_from(millis.div_euclid(1000)).unwrap_or(i64::MAX);
         if !(MIN_SECONDS..=MAX_SECONDS).contains(&seconds) {
-            return Err(self.violations.fail("Timestamp out of range"));
+            return Err(self.violations.fail_decoding("Timestamp out of range"));
         }
         let nanos = i32::try_from(millis.rem_euclid(1000) * 1_000_000).unwrap_or_default();
         Ok(Timestamp { seconds, nanos })
@@ -86,18 +86,18 @@ impl Visitor<'_> for TimestampVisitor<'_> {
     }
 
     fn visit_i64<E: de::Error>(self, seconds: i64) -> Result<Timestamp, E> {
-        self.at_millis(i128::from(seconds) * 1000)
+        self.timestamp_from_millis(i128::from(seconds) * 1000)
     }
 
     fn visit_u64<E: de::Error>(self, seconds: u64) -> Result<Timestamp, E> {
-        self.at_millis(i128::from(seconds) * 1000)
+        self.timestamp_from_millis(i128::from(seconds) * 1000)
     }
 
     fn visit_f64<E: de::Error>(self, seconds: f64) -> Result<Timestamp, E> {
         // The conversion saturates, and a saturated value is rejected as out of range.
         #[allow(clippy::cast_possible_truncation, reason = "rounded before, saturating")]
         let millis = (seconds * 1000.0).round() as i128;
-        self.at_millis(millis)
+        self.timestamp_from_millis(millis)
     }
 }
 

@@ -37,12 +37,17 @@ fn responses_match_the_golden_file() {
 
     impl Visitor for Replies {
         fn operation<I: Message, O: Message>(&mut self, name: &'static str) {
-            let full =
-                operations::object(O::shape(), &mut |member| sample(member.name, &member.value));
+            let full = operations::json_object_for_shape(O::shape(), &mut |member| {
+                sample_value(member.name, &member.value)
+            });
             let empty = Value::Object(Map::new());
             let pair = |meant: Value| {
-                let xml =
-                    query::encode(name, IAM_NAMESPACE, "id-1", &operations::message::<O>(&meant));
+                let xml = query::encode(
+                    name,
+                    IAM_NAMESPACE,
+                    "id-1",
+                    &operations::message_from_json::<O>(&meant),
+                );
                 json!({ "meant": meant, "xml": xml })
             };
             self.0.insert(name.to_owned(), json!([pair(full), pair(empty)]));
@@ -60,7 +65,7 @@ fn responses_match_the_golden_file() {
 }
 
 /// Returns a value that is hard to encode. Strings contain the member's name.
-fn sample(name: &str, shape: &'static ValueShape) -> Value {
+fn sample_value(name: &str, shape: &'static ValueShape) -> Value {
     match shape.kind {
         Kind::Text | Kind::Blob => format!(" {name}\t<&>\"']]> é\u{2028}😀\r\n").into(),
         Kind::Integer => (-7).into(),
@@ -68,10 +73,14 @@ fn sample(name: &str, shape: &'static ValueShape) -> Value {
         Kind::Timestamp => 1_795_525_200.into(),
         // Some clients parse the values of the map as numbers.
         Kind::Map => json!({ "a": "7" }),
-        Kind::Enum(of) => of().texts.last().copied().into(),
+        Kind::Enum(of) => of().value_names.last().copied().into(),
         Kind::Structure(of) => {
-            operations::object(of(), &mut |MemberShape { name, value, .. }| sample(name, value))
+            operations::json_object_for_shape(of(), &mut |MemberShape { name, value, .. }| {
+                sample_value(name, value)
+            })
         }
-        Kind::List(item) => (0..3).map(|index| sample(&format!("{name}{index}"), item)).collect(),
+        Kind::List(item) => {
+            (0..3).map(|index| sample_value(&format!("{name}{index}"), item)).collect()
+        }
     }
 }

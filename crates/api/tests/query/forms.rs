@@ -12,13 +12,13 @@ use serde_json::{Map, Value};
 use crate::operations::{self, Visitor};
 
 /// Generates the members of a message. Most are present, and many are invalid.
-fn object(shape: &'static MessageShape) -> BoxedStrategy<Value> {
+fn arbitrary_object(shape: &'static MessageShape) -> BoxedStrategy<Value> {
     let members: Vec<_> = shape
         .members
         .iter()
         .map(|member| {
             let name = member.name.to_owned();
-            proptest::option::weighted(0.8, value(&member.value))
+            proptest::option::weighted(0.8, arbitrary_value(&member.value))
                 .prop_map(move |value| value.map(|value| (name.clone(), value)))
         })
         .collect();
@@ -27,7 +27,7 @@ fn object(shape: &'static MessageShape) -> BoxedStrategy<Value> {
         .boxed()
 }
 
-fn value(shape: &'static ValueShape) -> BoxedStrategy<Value> {
+fn arbitrary_value(shape: &'static ValueShape) -> BoxedStrategy<Value> {
     match shape.kind {
         Kind::Text | Kind::Blob => {
             let plain = select(vec!["/", "/a/", "bob", "v1", "AKIAIOSFODNN7EXAMPLE", "", "aws:x"]);
@@ -40,12 +40,12 @@ fn value(shape: &'static ValueShape) -> BoxedStrategy<Value> {
         Kind::Timestamp => (0..4_000_000_000_u32).prop_map(Value::from).boxed(),
         Kind::Map => unreachable!("IAM's messages have no maps"),
         Kind::Enum(of) => {
-            let texts = of().texts.iter().copied().chain(["", "active"]).collect::<Vec<_>>();
+            let texts = of().value_names.iter().copied().chain(["", "active"]).collect::<Vec<_>>();
             select(texts).prop_map(Value::from).boxed()
         }
-        Kind::Structure(of) => object(of()),
+        Kind::Structure(of) => arbitrary_object(of()),
         Kind::List(item) => {
-            proptest::collection::vec(value(item), 1..12).prop_map(Value::from).boxed()
+            proptest::collection::vec(arbitrary_value(item), 1..12).prop_map(Value::from).boxed()
         }
     }
 }
@@ -68,7 +68,7 @@ fn flatten(name: &str, value: &Value, pairs: &mut Vec<(String, String)>) {
     }
 }
 
-fn form(pairs: &[(String, String)]) -> Params {
+fn form_params(pairs: &[(String, String)]) -> Params {
     let pairs: Vec<_> = pairs
         .iter()
         .map(|(name, value)| format!("{}={}", encode_document(name), encode_document(value)))
@@ -95,7 +95,7 @@ fn forms_decode_like_the_equivalent_json() {
         fn operation<I: Message + PartialEq, O: Message>(&mut self, name: &'static str) {
             let mut runner = TestRunner::new(Config::with_cases(100));
             let accepted = std::cell::Cell::new(0);
-            let shuffled = object(I::shape()).prop_flat_map(|json| {
+            let shuffled = arbitrary_object(I::shape()).prop_flat_map(|json| {
                 let mut pairs = Vec::new();
                 flatten("", &json, &mut pairs);
                 (Just(json), Just(pairs).prop_shuffle())
@@ -104,7 +104,7 @@ fn forms_decode_like_the_equivalent_json() {
                 // A form cannot express an empty structure.
                 let nothing = json.as_object().is_some_and(Map::is_empty);
                 prop_assume!(nothing || !has_empty_structure(&json));
-                let by_form = query::decode::<I>(&form(&pairs));
+                let by_form = query::decode::<I>(&form_params(&pairs));
                 let by_json = decode::<I>(Wire::AwsJson, json.to_string().as_bytes());
                 accepted.set(accepted.get() + usize::from(by_form.is_ok()));
                 match (by_form, by_json) {
@@ -180,7 +180,7 @@ fn arbitrary_forms_decode_or_return_a_client_error() {
     let mut runner = TestRunner::new(Config::with_cases(cases));
     let result = runner.run(&pairs, |pairs| {
         let pairs: Vec<_> = pairs.into_iter().filter(|(name, _)| !name.is_empty()).collect();
-        let params = form(&pairs);
+        let params = form_params(&pairs);
         check_decoding::<iam::CreateUserRequest>(&params);
         check_decoding::<iam::TagPolicyRequest>(&params);
         check_decoding::<iam::UntagUserRequest>(&params);
@@ -196,6 +196,6 @@ fn deeply_nested_and_very_long_forms_do_not_panic() {
     let many: Vec<_> = (1..=1000).map(|i| (format!("Tags.member.{i}.Key"), "k".into())).collect();
     let alone = vec![(deep, "x".to_owned())];
     for pairs in [alone, many] {
-        check_decoding::<iam::CreateUserRequest>(&form(&pairs));
+        check_decoding::<iam::CreateUserRequest>(&form_params(&pairs));
     }
 }

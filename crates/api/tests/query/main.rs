@@ -20,22 +20,22 @@ fn params(pairs: &[(&str, &str)]) -> Params {
     parse(encoded.join("&").as_bytes()).unwrap()
 }
 
-fn read<M: Message>(pairs: &[(&str, &str)]) -> Result<M, Fault> {
+fn decode_pairs<M: Message>(pairs: &[(&str, &str)]) -> Result<M, Fault> {
     query::decode(&params(pairs))
 }
 
 /// The text of a `ValidationError`.
 #[track_caller]
-fn violations<M: Message>(pairs: &[(&str, &str)]) -> String {
-    let fault = read::<M>(pairs).unwrap_err();
+fn validation_error_text<M: Message>(pairs: &[(&str, &str)]) -> String {
+    let fault = decode_pairs::<M>(pairs).unwrap_err();
     assert_eq!(fault.code(), FaultCode::ValidationError, "{fault}");
     fault.message().to_owned()
 }
 
 /// The text of a `MalformedInput`.
 #[track_caller]
-fn malformed<M: Message>(pairs: &[(&str, &str)]) -> String {
-    let fault = read::<M>(pairs).unwrap_err();
+fn malformed_input_text<M: Message>(pairs: &[(&str, &str)]) -> String {
+    let fault = decode_pairs::<M>(pairs).unwrap_err();
     assert_eq!(fault.code(), FaultCode::MalformedInput, "{pairs:?}: {fault}");
     fault.message().to_owned()
 }
@@ -46,7 +46,7 @@ fn tag(key: &str, value: &str) -> iam::Tag {
 
 #[test]
 fn lists_and_nested_structures_are_decoded() {
-    let request: iam::CreateUserRequest = read(&[
+    let request: iam::CreateUserRequest = decode_pairs(&[
         ("Action", "CreateUser"),
         ("Version", "2010-05-08"),
         ("UserName", "bob"),
@@ -71,7 +71,7 @@ fn lists_and_nested_structures_are_decoded() {
 #[test]
 fn numbers_booleans_and_enums_are_parsed_from_strings() {
     let request: iam::ListPoliciesRequest =
-        read(&[("MaxItems", "7"), ("OnlyAttached", "true"), ("Scope", "Local")]).unwrap();
+        decode_pairs(&[("MaxItems", "7"), ("OnlyAttached", "true"), ("Scope", "Local")]).unwrap();
     assert_eq!(request.max_items, Some(7));
     assert_eq!(request.only_attached, Some(true));
     assert_eq!(request.scope, Some(iam::PolicyScopeType::Local.into()));
@@ -85,7 +85,7 @@ fn numbers_booleans_and_enums_are_parsed_from_strings() {
         ("OnlyAttached.member.1", "true", "onlyAttached"),
         ("Scope.x", "Local", "scope"),
     ] {
-        let text = malformed::<iam::ListPoliciesRequest>(&[(name, value)]);
+        let text = malformed_input_text::<iam::ListPoliciesRequest>(&[(name, value)]);
         assert_eq!(text, format!("Unexpected type of value at '{path}'."), "{name}={value}");
     }
 }
@@ -97,7 +97,7 @@ fn scalar_parameters_with_nested_members_are_rejected() {
         [("MaxItems", "7"), ("MaxItems.member.1", "8")],
         [("PathPrefix", ""), ("PathPrefix.", "")],
     ] {
-        let text = malformed::<iam::ListAttachedUserPoliciesRequest>(&[value, part]);
+        let text = malformed_input_text::<iam::ListAttachedUserPoliciesRequest>(&[value, part]);
         assert!(text.starts_with("Unexpected type of value at '"), "{text}");
     }
 }
@@ -108,7 +108,7 @@ fn list_items_are_ordered_by_numeric_index() {
         (1..=50).map(|i| (format!("TagKeys.member.{i}"), format!("k{i}"))).collect();
     let mut pairs: Vec<_> = pairs.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
     pairs.push(("UserName", "bob"));
-    let request: iam::UntagUserRequest = read(&pairs).unwrap();
+    let request: iam::UntagUserRequest = decode_pairs(&pairs).unwrap();
     let expected: Vec<_> = (1..=50).map(|i| format!("k{i}")).collect();
     assert_eq!(request.tag_keys, expected);
 }
@@ -135,7 +135,7 @@ fn items_are_numbered_from_one_without_gaps() {
         let mut pairs: Vec<_> = names.iter().map(|name| (*name, "a")).collect();
         pairs.push(("UserName", "bob"));
         assert_eq!(
-            malformed::<iam::UntagUserRequest>(&pairs),
+            malformed_input_text::<iam::UntagUserRequest>(&pairs),
             "Lists have the items member.1, member.2 and so on at 'tagKeys'.",
             "{names:?}"
         );
@@ -143,7 +143,7 @@ fn items_are_numbered_from_one_without_gaps() {
     for names in [&["TagKeys"][..], &["TagKeys", "TagKeys.member.1"]] {
         let mut pairs: Vec<_> = names.iter().map(|name| (*name, "a")).collect();
         pairs.push(("UserName", "bob"));
-        let text = malformed::<iam::UntagUserRequest>(&pairs);
+        let text = malformed_input_text::<iam::UntagUserRequest>(&pairs);
         assert_eq!(text, "Unexpected type of value at 'tagKeys'.", "{names:?}");
     }
 }
@@ -152,25 +152,26 @@ fn items_are_numbered_from_one_without_gaps() {
 fn list_item_type_errors_report_the_item_path() {
     for pair in [("Tags.member.2", "a"), ("Tags.member.2.Key.member.1", "a")] {
         let pairs = [("UserName", "bob"), ("Tags.member.1.Key", "a"), pair];
-        let text = malformed::<iam::TagUserRequest>(&pairs);
+        let text = malformed_input_text::<iam::TagUserRequest>(&pairs);
         assert!(text.starts_with("Unexpected type of value at 'tags.2.member"), "{text}");
     }
     let both = [("Tags.member.1", ""), ("Tags.member.1.Key", "a"), ("Tags.member.1.Value", "a")];
-    malformed::<iam::CreatePolicyRequest>(&both);
+    malformed_input_text::<iam::CreatePolicyRequest>(&both);
 }
 
 #[test]
 fn empty_parameter_value_decodes_as_an_empty_list() {
-    let request: iam::CreateUserRequest = read(&[("UserName", "bob"), ("Tags", "")]).unwrap();
+    let request: iam::CreateUserRequest =
+        decode_pairs(&[("UserName", "bob"), ("Tags", "")]).unwrap();
     assert_eq!(request.tags, []);
-    let text = violations::<iam::TagUserRequest>(&[("UserName", "bob"), ("Tags", "")]);
+    let text = validation_error_text::<iam::TagUserRequest>(&[("UserName", "bob"), ("Tags", "")]);
     assert!(text.contains("Value null at 'tags'"), "{text}");
 }
 
 #[test]
 fn unknown_parameters_are_ignored() {
     let deep = "X".to_owned() + &".member.1".repeat(27);
-    let request: iam::GetUserRequest = read(&[
+    let request: iam::GetUserRequest = decode_pairs(&[
         ("UserName", "bob"),
         ("username", "eve"),
         ("userName", "eve"),
@@ -186,12 +187,15 @@ fn unknown_parameters_are_ignored() {
 #[test]
 fn all_violations_are_reported_together_in_iam_wording() {
     assert_eq!(
-        violations::<iam::CreateUserRequest>(&[]),
+        validation_error_text::<iam::CreateUserRequest>(&[]),
         "1 validation error detected: Value null at 'userName' failed to satisfy constraint: \
          Member must not be null"
     );
     assert_eq!(
-        violations::<iam::UpdateAccessKeyRequest>(&[("AccessKeyId", "short"), ("Status", "On")]),
+        validation_error_text::<iam::UpdateAccessKeyRequest>(&[
+            ("AccessKeyId", "short"),
+            ("Status", "On")
+        ]),
         "2 validation errors detected: \
          Value 'On' at 'status' failed to satisfy constraint: \
          Member must satisfy enum value set: [Active, Inactive, Expired]; \
@@ -199,7 +203,7 @@ fn all_violations_are_reported_together_in_iam_wording() {
          Member must have length greater than or equal to 16"
     );
     let long = "u".repeat(65);
-    let text = violations::<iam::CreateUserRequest>(&[
+    let text = validation_error_text::<iam::CreateUserRequest>(&[
         ("UserName", &long),
         ("Path", "no slash"),
         ("Tags.member.1.Key", "a"),
@@ -212,7 +216,7 @@ fn all_violations_are_reported_together_in_iam_wording() {
     let fifty_one: Vec<_> = (1..=51).map(|i| format!("TagKeys.member.{i}")).collect();
     let mut pairs: Vec<_> = fifty_one.iter().map(|name| (name.as_str(), "k")).collect();
     pairs.push(("UserName", "bob"));
-    let text = violations::<iam::UntagUserRequest>(&pairs);
+    let text = validation_error_text::<iam::UntagUserRequest>(&pairs);
     assert!(text.ends_with("Member must have length less than or equal to 50"), "{text}");
 }
 

@@ -1,7 +1,7 @@
 //! Visits IAM's messages by operation name, and builds them from JSON without validation.
 
 use keystead_api::shape::{MemberShape, MessageShape};
-use keystead_api::value::{Assign, Field, Members, Value as _};
+use keystead_api::value::{Field, MemberVisitorMut, Members, Value as _};
 use keystead_api::{Violations, Wire};
 use serde_json::{Map, Value};
 
@@ -114,11 +114,11 @@ operations! {
 }
 
 /// Builds a message from JSON without validating it.
-pub fn message<M: Members>(json: &Value) -> M {
+pub fn message_from_json<M: Members>(json: &Value) -> M {
     let mut message = M::default();
     for (index, MemberShape { name, .. }) in M::shape().members.iter().enumerate() {
         if let Some(value) = json.get(name) {
-            message.assign(index, JsonAssigner(value)).unwrap();
+            message.visit_member_mut(index, JsonAssigner(value)).unwrap();
         }
     }
     message
@@ -126,7 +126,7 @@ pub fn message<M: Members>(json: &Value) -> M {
 
 struct JsonAssigner<'a>(&'a Value);
 
-impl Assign for JsonAssigner<'_> {
+impl MemberVisitorMut for JsonAssigner<'_> {
     type Error = serde_json::Error;
 
     fn member<F: Field>(
@@ -139,13 +139,13 @@ impl Assign for JsonAssigner<'_> {
         Ok(())
     }
 
-    fn unknown(self) -> Result<(), serde_json::Error> {
+    fn unknown_member(self) -> Result<(), serde_json::Error> {
         unreachable!("the shape has no more members")
     }
 }
 
 /// A JSON object with a value for each member of a shape.
-pub fn object(
+pub fn json_object_for_shape(
     shape: &'static MessageShape,
     value: &mut dyn FnMut(&'static MemberShape) -> Value,
 ) -> Value {

@@ -53,7 +53,7 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
             let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
             last.extend(serde_json::from_str(line).ok().filter(is_entry));
         } else if after_panic || has_plain_prefix(line) {
-            last.push_back(redact_long_words(&redact::text(line)).into());
+            last.push_back(redact_long_words(&redact::redact_text(line)).into());
         }
         after_panic = line.starts_with(PANIC_PREFIX);
         if last.len() > MAX_LINES {

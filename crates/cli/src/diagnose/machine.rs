@@ -33,10 +33,10 @@ pub fn system_info() -> Value {
 
 /// Returns one line for each file that the configuration names or that its directories contain.
 pub fn describe_files(config: &Config) -> Vec<String> {
-    let mut paths = vec![config.audit.clone()];
-    paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret).cloned());
+    let mut paths = vec![config.audit_file.clone()];
+    paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret_file).cloned());
     paths.extend(config.tls.iter().flat_map(|(chain, key)| [chain.clone(), key.clone()]));
-    let backups = config.backups.iter().map(|backups| &backups.folder);
+    let backups = config.backups.iter().map(|backups| &backups.dir);
     for folder in backups.chain([&config.data_dir]) {
         paths.push(folder.clone());
         paths.extend(

@@ -60,7 +60,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         "Log": value_or_error(log),
     });
     scrub(&mut report, &redacted);
-    output::object(true, &report)
+    output::print_object(true, &report)
 }
 
 async fn node_report(config: &Config) -> Value {
@@ -71,8 +71,8 @@ async fn node_report(config: &Config) -> Value {
         command_json("seal status"),
         command_json("root status"),
         command_json("region status"),
-        fetch_page(config.operations, "/readyz"),
-        fetch_page(config.operations, "/metrics"),
+        fetch_page(config.monitoring_addr, "/readyz"),
+        fetch_page(config.monitoring_addr, "/metrics"),
     );
     json!({
         "Warnings": config.warnings(),

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use http::{Request, Uri};
 use http_body_util::Full;
-use keystead_aws_client::text;
+use keystead_aws_client::json_string_field;
 use keystead_aws_client::transport::{encode_form, send};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -28,8 +28,8 @@ const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// An issuer and the endpoints from its discovery document.
 pub struct Issuer {
     name: String,
-    device_authorization: Uri,
-    token: Uri,
+    device_authorization_endpoint: Uri,
+    token_endpoint: Uri,
 }
 
 impl Issuer {
@@ -46,7 +46,7 @@ impl Issuer {
         );
         let document: Value =
             serde_json::from_slice(&body).with_context(|| format!("read {at}"))?;
-        let issuer = text(&document, "issuer");
+        let issuer = json_string_field(&document, "issuer");
         ensure!(issuer == url, "{at} describes issuer {:?}, not {url:?}", escaped(issuer));
         let endpoint = |name: &str| {
             let Some(endpoint) = document[name].as_str() else {
@@ -59,8 +59,8 @@ impl Issuer {
         };
         Ok(Self {
             name: url.to_owned(),
-            device_authorization: endpoint("device_authorization_endpoint")?,
-            token: endpoint("token_endpoint")?,
+            device_authorization_endpoint: endpoint("device_authorization_endpoint")?,
+            token_endpoint: endpoint("token_endpoint")?,
         })
     }
 
@@ -75,7 +75,7 @@ impl Issuer {
         let secret = secret.as_ref().map(|secret| ("client_secret", secret.as_str()));
         let client = || client.into_iter().chain(secret);
         let asked = client().chain([("scope", scope)]);
-        let (status, device) = post(&self.device_authorization, asked).await?;
+        let (status, device) = post(&self.device_authorization_endpoint, asked).await?;
         ensure!(status == 200, "{} refuses: {}", self.name, error_message(&device));
         let code = Zeroizing::new(required_string(&device, "device_code")?.to_owned());
         print_sign_in_instructions(&device)?;
@@ -88,12 +88,12 @@ impl Issuer {
             ensure!(Instant::now() < until, "the sign-in timed out; run the command again");
             let asked =
                 client().chain([("grant_type", DEVICE_CODE_GRANT_TYPE), ("device_code", &code)]);
-            let Ok((status, answer)) = post(&self.token, asked).await else {
+            let Ok((status, answer)) = post(&self.token_endpoint, asked).await else {
                 // Section 3.5: poll less often after a connection failure.
                 interval = interval.max(POLL_INTERVAL) * 2;
                 continue;
             };
-            match (status, text(&answer, "error")) {
+            match (status, json_string_field(&answer, "error")) {
                 (200, _) => return id_token(&answer),
                 (_, "authorization_pending") => {}
                 (_, "slow_down") => interval += POLL_INTERVAL,
@@ -140,7 +140,7 @@ async fn post<'a>(
 
 /// Parses a URL that is safe for secrets: https, or http on the loopback address.
 fn parse_secure_url(url: &str) -> Result<Uri> {
-    match keystead_oidc::secure_url(url) {
+    match keystead_oidc::parse_secure_url(url) {
         Some(url) => Ok(url),
         None => bail!("{:?} must be an https URL, or http on the loopback address", escaped(url)),
     }
@@ -152,7 +152,7 @@ fn required_string<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
 
 /// Formats an issuer's error response (RFC 6749, section 5.2).
 fn error_message(answer: &Value) -> String {
-    match (text(answer, "error"), text(answer, "error_description")) {
+    match (json_string_field(answer, "error"), json_string_field(answer, "error_description")) {
         ("", _) => "it does not say why".into(),
         (error, "") => escaped(error),
         (error, description) => format!("{}: {}", escaped(error), escaped(description)),

@@ -51,5 +51,5 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     let credentials = Role::from(arguments.role).assume(&token).await?;
     profile.save_credentials(&credentials)?;
     let until = credentials["Expiration"].as_str().unwrap_or_default();
-    output::text(&format!("Profile {} is signed in until {until}.", arguments.profile))
+    output::print_escaped(&format!("Profile {} is signed in until {until}.", arguments.profile))
 }

@@ -9,7 +9,7 @@ use proto::region_incident::What;
 use serde_json::{Value, json};
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, line};
+use crate::output::{self, Output, print_line};
 use crate::secret::confirm;
 
 /// Arguments of `keystead region fail-over`.
@@ -46,15 +46,17 @@ pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
         bail!("no replica key here has its primary key in {lost}; nothing was changed");
     }
     if output == Output::Table {
-        show(&plan, &lost)?;
+        show_plan(&plan, &lost)?;
     }
     confirm(yes, &format!("Fail over from {lost}? Do so in one Region only."))?;
     let request = proto::FailOverRequest { carry_out: true, ..request };
     let done = client.api().fail_over(request).await.into_message()?;
     let promoted = done.keys.iter().filter(|key| key.promoted).count();
     match output {
-        Output::Table if promoted == 1 => line("1 replica key was promoted to primary key"),
-        Output::Table => line(&format!("{promoted} replica keys were promoted to primary keys")),
+        Output::Table if promoted == 1 => print_line("1 replica key was promoted to primary key"),
+        Output::Table => {
+            print_line(&format!("{promoted} replica keys were promoted to primary keys"))
+        }
         Output::Json => output::print_rows(output, "Keys", &COLUMNS, rows(&done)),
     }
 }
@@ -76,21 +78,21 @@ fn rows(plan: &proto::FailOverResponse) -> Vec<Value> {
     plan.keys.iter().map(row).collect()
 }
 
-fn show(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
-    output::table(&COLUMNS, &rows(plan))?;
+fn show_plan(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
+    output::print_table(&COLUMNS, &rows(plan))?;
     match plan.heard_ms {
-        Some(heard) => line(&format!(
+        Some(heard) => print_line(&format!(
             "{lost} last answered this node at {}. Rotations and other changes made there since \
             then are missing here.",
             UnixMillis(heard)
         ))?,
-        None => line(&format!(
+        None => print_line(&format!(
             "{lost} has not answered this node since it started. Rotations and other changes made \
             there meanwhile are missing here."
         ))?,
     }
     if plan.keys.iter().any(|key| key.rotation_ms.is_some()) {
-        line(
+        print_line(
             "Keys with a date in the last column were due for a rotation, which may have taken \
             place.",
         )?;
@@ -99,7 +101,7 @@ fn show(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
 }
 
 /// Lists the incidents of multi-Region keys: refused replicas and discarded changes.
-pub(super) async fn report(arguments: ShowRegionArguments) -> Result<()> {
+pub(super) async fn report_incidents(arguments: ShowRegionArguments) -> Result<()> {
     let ShowRegionArguments { region, output } = arguments;
     let request = proto::ReportRegionsRequest { region: region.name() };
     let found = region.connect().await?.api().report_regions(request).await.into_message()?;

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, line};
+use crate::output::{self, Output, print_line};
 
 /// `keystead region`
 #[derive(Subcommand)]
@@ -75,7 +75,7 @@ struct Card {
 /// Runs `keystead region …`.
 pub async fn run(command: RegionCommand) -> Result<()> {
     match command {
-        RegionCommand::Card(arguments) => card(arguments).await,
+        RegionCommand::Card(arguments) => print_card(arguments).await,
         RegionCommand::Peer(PeerCommand::Add { region, card, endpoints }) => {
             let peer = Some(read_card(&card)?);
             let request = proto::AddRegionPeerRequest { region: region.name(), peer, endpoints };
@@ -88,14 +88,14 @@ pub async fn run(command: RegionCommand) -> Result<()> {
             region.connect().await?.api().remove_region_peer(request).await.into_message()?;
             Ok(())
         }
-        RegionCommand::Peer(PeerCommand::List(arguments)) => list(arguments).await,
+        RegionCommand::Peer(PeerCommand::List(arguments)) => list_peers(arguments).await,
         RegionCommand::FailOver(arguments) => fail_over::run(arguments).await,
-        RegionCommand::Report(arguments) => fail_over::report(arguments).await,
-        RegionCommand::Status(arguments) => status(arguments).await,
+        RegionCommand::Report(arguments) => fail_over::report_incidents(arguments).await,
+        RegionCommand::Status(arguments) => print_status(arguments).await,
     }
 }
 
-async fn card(arguments: RegionArguments) -> Result<()> {
+async fn print_card(arguments: RegionArguments) -> Result<()> {
     let request = proto::ShowRegionRequest { region: arguments.name() };
     let card = arguments.connect().await?.api().show_region(request).await.into_message()?;
     let card = Card {
@@ -104,7 +104,7 @@ async fn card(arguments: RegionArguments) -> Result<()> {
         identity: STANDARD.encode(card.identity),
         authority: STANDARD.encode(card.authority),
     };
-    line(&serde_json::to_string_pretty(&card)?)
+    print_line(&serde_json::to_string_pretty(&card)?)
 }
 
 fn read_card(path: &Path) -> Result<proto::RegionCard> {
@@ -129,7 +129,7 @@ async fn fetch_peers(arguments: &RegionArguments) -> Result<proto::ListRegionPee
     Ok(arguments.connect().await?.api().list_region_peers(request).await.into_message()?)
 }
 
-async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
+async fn list_peers(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let rows = fetch_peers(&region).await?.peers.into_iter().map(|peer| {
         json!({
             "Region": peer.region,
@@ -142,11 +142,11 @@ async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Re
     output::print_rows(output, "Peers", &columns, rows.collect())
 }
 
-async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
+async fn print_status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let found = fetch_peers(&region).await?;
     if output == Output::Table && found.leader.as_ref() != Some(&found.node) {
         let leader = found.leader.as_deref().unwrap_or("nobody that it knows");
-        line(&format!("{} answers; {leader} leads, and carries what waits", found.node))?;
+        print_line(&format!("{} answers; {leader} leads, and carries what waits", found.node))?;
     }
     let rows = found.peers.into_iter().map(|peer| {
         json!({

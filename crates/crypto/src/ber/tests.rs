@@ -27,27 +27,27 @@ impl Tree {
     fn ber(&self, rng: &mut fastrand::Rng) -> Vec<u8> {
         match self {
             Self::Primitive(tag, bytes) => encode_definite(*tag, bytes, rng),
-            Self::Octets(bytes) => octets(bytes, rng, 3),
+            Self::Octets(bytes) => encode_octet_string(bytes, rng, 3),
             Self::Bits(unused, bytes) if rng.bool() => {
                 let (first, last) = bytes.split_at(rng.usize(..=bytes.len()));
                 let pieces = [
                     encode_definite(BIT_STRING, &[&[0], first].concat(), rng),
                     encode_definite(BIT_STRING, &[&[*unused], last].concat(), rng),
                 ];
-                constructed(BIT_STRING | CONSTRUCTED, &pieces.concat(), rng)
+                encode_constructed(BIT_STRING | CONSTRUCTED, &pieces.concat(), rng)
             }
             Self::Bits(unused, bytes) => {
                 encode_definite(BIT_STRING, &[&[*unused], &bytes[..]].concat(), rng)
             }
             Self::Constructed(tag, parts) => {
                 let parts: Vec<u8> = parts.iter().flat_map(|part| part.ber(rng)).collect();
-                constructed(*tag, &parts, rng)
+                encode_constructed(*tag, &parts, rng)
             }
         }
     }
 }
 
-fn octets(bytes: &[u8], rng: &mut fastrand::Rng, depth: usize) -> Vec<u8> {
+fn encode_octet_string(bytes: &[u8], rng: &mut fastrand::Rng, depth: usize) -> Vec<u8> {
     if depth == 0 || rng.bool() {
         return encode_definite(OCTET_STRING, bytes, rng);
     }
@@ -55,13 +55,16 @@ fn octets(bytes: &[u8], rng: &mut fastrand::Rng, depth: usize) -> Vec<u8> {
         [] => Vec::new(),
         bytes => {
             let size = rng.usize(1..=bytes.len());
-            bytes.chunks(size).flat_map(|piece| octets(piece, rng, depth - 1)).collect()
+            bytes
+                .chunks(size)
+                .flat_map(|piece| encode_octet_string(piece, rng, depth - 1))
+                .collect()
         }
     };
-    constructed(OCTET_STRING | CONSTRUCTED, &pieces, rng)
+    encode_constructed(OCTET_STRING | CONSTRUCTED, &pieces, rng)
 }
 
-fn constructed(tag: u8, contents: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
+fn encode_constructed(tag: u8, contents: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
     match rng.bool() {
         true => [&[tag, 0x80], contents, &END_OF_CONTENTS].concat(),
         false => encode_definite(tag, contents, rng),
@@ -92,7 +95,7 @@ fn tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
     [header, contents.to_vec()].concat()
 }
 
-fn tree() -> impl Strategy<Value = Tree> {
+fn arbitrary_tree() -> impl Strategy<Value = Tree> {
     let bytes = || prop::collection::vec(any::<u8>(), 0..40);
     let leaf = prop_oneof![
         (prop::sample::select(&[0x01, 0x02, 0x05, 0x06, 0x0c, 0x80][..]), bytes())
@@ -109,7 +112,7 @@ fn tree() -> impl Strategy<Value = Tree> {
 
 /// Generates the fields of a `PrivateKeyInfo` and, separately, its private key.
 fn pkcs8_parts() -> impl Strategy<Value = (Vec<Tree>, Tree)> {
-    (prop::collection::vec(tree(), 2..4), tree())
+    (prop::collection::vec(arbitrary_tree(), 2..4), arbitrary_tree())
 }
 
 proptest! {
@@ -157,13 +160,13 @@ proptest! {
 }
 
 /// Returns a `PrivateKeyInfo` with the given second field.
-fn pkcs8_with(second: &[u8]) -> Vec<u8> {
+fn pkcs8_with_second_field(second: &[u8]) -> Vec<u8> {
     tlv(SEQUENCE, &[&[0x02, 1, 0], second, &[OCTET_STRING, 2, 0x30, 0]].concat())
 }
 
 #[test]
 fn malformed_ber_is_rejected() {
-    assert!(pkcs8_to_der(&pkcs8_with(&[0x05, 0])).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with_second_field(&[0x05, 0])).is_some());
     for (what, second) in [
         ("a number in elements", &[0x22, 3, 0x02, 1, 0][..]),
         ("an open length of what has no elements", &[OCTET_STRING, 0x80, 1, 0, 0]),
@@ -180,7 +183,7 @@ fn malformed_ber_is_rejected() {
         ("a piece without its count", &[0x23, 2, 0x03, 0]),
         ("no end", &[SEQUENCE, 0x80, 0x05, 0]),
     ] {
-        assert!(pkcs8_to_der(&pkcs8_with(second)).is_none(), "{what}");
+        assert!(pkcs8_to_der(&pkcs8_with_second_field(second)).is_none(), "{what}");
     }
     for (what, bytes) in [
         ("nothing", &[][..]),
@@ -197,16 +200,22 @@ fn malformed_ber_is_rejected() {
 #[test]
 fn nesting_depth_and_size_are_limited() {
     let deep = |levels| (0..levels).fold(Vec::new(), |inner, _| tlv(SEQUENCE, &inner));
-    assert!(pkcs8_to_der(&pkcs8_with(&deep(MAX_DEPTH - 1))).is_some());
-    assert!(pkcs8_to_der(&pkcs8_with(&deep(MAX_DEPTH))).is_none());
+    assert!(pkcs8_to_der(&pkcs8_with_second_field(&deep(MAX_DEPTH - 1))).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with_second_field(&deep(MAX_DEPTH))).is_none());
     let open = |levels| [[SEQUENCE, 0x80].repeat(levels), vec![0; 2 * levels]].concat();
-    assert!(pkcs8_to_der(&pkcs8_with(&open(MAX_DEPTH - 1))).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with_second_field(&open(MAX_DEPTH - 1))).is_some());
     for levels in [MAX_DEPTH, 1000, 100_000] {
         assert!(pkcs8_to_der(&open(levels)).is_none());
         assert!(pkcs8_to_der(&[SEQUENCE, 0x80].repeat(levels)).is_none());
         assert!(pkcs8_to_der(&[OCTET_STRING | CONSTRUCTED, 0x80].repeat(levels)).is_none());
     }
-    let frame = pkcs8_with(&tlv(OCTET_STRING, &[0; 1000])).len() - 1000;
-    assert!(pkcs8_to_der(&pkcs8_with(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame]))).is_some());
-    assert!(pkcs8_to_der(&pkcs8_with(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame + 1]))).is_none());
+    let frame = pkcs8_with_second_field(&tlv(OCTET_STRING, &[0; 1000])).len() - 1000;
+    assert!(
+        pkcs8_to_der(&pkcs8_with_second_field(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame])))
+            .is_some()
+    );
+    assert!(
+        pkcs8_to_der(&pkcs8_with_second_field(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame + 1])))
+            .is_none()
+    );
 }

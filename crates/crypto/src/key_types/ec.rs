@@ -19,8 +19,8 @@ use crate::public::{PublicKey, import_digest};
 pub struct EcKey {
     pkcs8: LockedBytes,
     curve: Curve,
-    signing: EcdsaKeyPair,
-    agreement: OnceLock<agreement::PrivateKey>,
+    signing_key: EcdsaKeyPair,
+    agreement_key: OnceLock<agreement::PrivateKey>,
     public: PublicKey,
 }
 
@@ -34,7 +34,7 @@ struct Curve {
 
 impl EcKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
-        let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
+        let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::generate(curve.signing).map_err(|_| CryptoError::Library)?;
         Self::from_key_pair(spec, curve, pair)
     }
@@ -42,22 +42,22 @@ impl EcKey {
     /// Imports PKCS#8 that contains an `ECPrivateKey` (RFC 5915) on the named curve of `spec`. If a
     /// public key is included, it must match the private key.
     pub(crate) fn import(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
-        let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
-        let pair = parse(&curve, der)?;
+        let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
+        let pair = parse_pkcs8(&curve, der)?;
         Self::from_key_pair(spec, curve, pair)
     }
 
     /// Parses PKCS#8 or a bare `ECPrivateKey`.
     pub(crate) fn from_any_der(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
-        let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
+        let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::from_private_key_der(curve.signing, der);
         Self::from_key_pair(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)
     }
 
     /// Parses stored PKCS#8 and keeps its bytes, even if the library would encode them differently.
     pub(crate) fn from_stored(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
-        let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
-        let pair = parse(&curve, der)?;
+        let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
+        let pair = parse_pkcs8(&curve, der)?;
         Self::new(spec, curve, pair, der)
     }
 
@@ -79,7 +79,7 @@ impl EcKey {
         let public = signing.public_key().as_der().map_err(|_| CryptoError::Library)?;
         let public = PublicKey::parse(spec, public.as_ref()).map_err(|_| CryptoError::Library)?;
         let pkcs8 = LockedBytes::copy_of(pkcs8)?;
-        Ok(Self { pkcs8, curve, signing, agreement: OnceLock::new(), public })
+        Ok(Self { pkcs8, curve, signing_key: signing, agreement_key: OnceLock::new(), public })
     }
 
     pub(crate) fn public(&self) -> &PublicKey {
@@ -97,8 +97,10 @@ impl EcKey {
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
         let signature = match message_type {
-            MessageType::Raw => self.signing.sign(&SystemRandom::new(), message),
-            MessageType::Digest => self.signing.sign_digest(&import_digest(algorithm, message)?),
+            MessageType::Raw => self.signing_key.sign(&SystemRandom::new(), message),
+            MessageType::Digest => {
+                self.signing_key.sign_digest(&import_digest(algorithm, message)?)
+            }
             MessageType::ExternalMu => return Err(OperationError::Unsupported),
         };
         Ok(signature.map_err(|_| CryptoError::Library)?.as_ref().to_vec())
@@ -108,13 +110,13 @@ impl EcKey {
     /// SubjectPublicKeyInfo.
     pub(crate) fn agree(&self, peer: &[u8]) -> Result<Zeroizing<Vec<u8>>, OperationError> {
         let algorithm = self.curve.agreement.ok_or(OperationError::Unsupported)?;
-        let key = get_or_try_init(&self.agreement, || {
+        let key = get_or_try_init(&self.agreement_key, || {
             agreement::PrivateKey::from_private_key_der(algorithm, self.pkcs8.expose())
                 .map_err(|_| CryptoError::Library)
         })?;
         // The library also accepts bare points and explicit curve parameters, so reject them here.
-        let named =
-            der::sequence(peer).is_some_and(|contents| contents.starts_with(self.curve.identifier));
+        let named = der::parse_sequence(peer)
+            .is_some_and(|contents| contents.starts_with(self.curve.identifier));
         if !named {
             return Err(OperationError::InvalidPublicKey);
         }
@@ -125,9 +127,9 @@ impl EcKey {
     }
 }
 
-fn parse(curve: &Curve, der: &[u8]) -> Result<EcdsaKeyPair, MaterialError> {
+fn parse_pkcs8(curve: &Curve, der: &[u8]) -> Result<EcdsaKeyPair, MaterialError> {
     // The library accepts trailing bytes and explicit curve parameters, so reject them here.
-    let named = der::sequence(der)
+    let named = der::parse_sequence(der)
         .and_then(|contents| contents.strip_prefix(&[0x02, 1, 0]))
         .is_some_and(|contents| contents.starts_with(curve.identifier));
     if !named {
@@ -136,7 +138,7 @@ fn parse(curve: &Curve, der: &[u8]) -> Result<EcdsaKeyPair, MaterialError> {
     EcdsaKeyPair::from_pkcs8(curve.signing, der).map_err(|_| MaterialError::Malformed)
 }
 
-fn curve(spec: KeySpec) -> Option<Curve> {
+fn curve_for(spec: KeySpec) -> Option<Curve> {
     Some(match spec {
         KeySpec::EccNistP256 => Curve {
             signing: &signature::ECDSA_P256_SHA256_ASN1_SIGNING,

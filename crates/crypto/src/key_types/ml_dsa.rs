@@ -57,14 +57,14 @@ impl MlDsaKey {
                 Ok(signature)
             }
             MessageType::ExternalMu => {
-                let key = get_or_try_init(&self.external_mu_key, || self.parse_for_mu())?;
+                let key = get_or_try_init(&self.external_mu_key, || self.parse_external_mu_key())?;
                 Ok(key.sign(message, len)?)
             }
             MessageType::Digest => Err(OperationError::Unsupported),
         }
     }
 
-    fn parse_for_mu(&self) -> Result<Pkey, CryptoError> {
+    fn parse_external_mu_key(&self) -> Result<Pkey, CryptoError> {
         let der = AsDer::<Pkcs8V1Der>::as_der(&self.pair.private_key())
             .map_err(|_| CryptoError::Library)?;
         Pkey::from_pkcs8(der.as_ref())

@@ -18,7 +18,7 @@ pub struct MlKemKey {
     parameters: Parameters,
     seed: LockedBytes,
     private_key: DecapsulationKey,
-    public: PublicKey,
+    public_key: PublicKey,
 }
 
 impl MlKemKey {
@@ -40,11 +40,11 @@ impl MlKemKey {
             DecapsulationKey::new(algorithm, &private).map_err(|_| CryptoError::Library)?;
         let public =
             PublicKey::parse(spec, &parameters.spki(&public)).map_err(|_| CryptoError::Library)?;
-        Ok(Self { parameters, seed, private_key, public })
+        Ok(Self { parameters, seed, private_key, public_key: public })
     }
 
-    pub(crate) fn public(&self) -> &PublicKey {
-        &self.public
+    pub(crate) fn public_key(&self) -> &PublicKey {
+        &self.public_key
     }
 
     pub(crate) fn secret(&self) -> &[u8] {

@@ -13,7 +13,7 @@ use super::get_or_try_init;
 use crate::der;
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::memory::LockedBytes;
-use crate::public::{PublicKey, import_digest, oaep};
+use crate::public::{PublicKey, import_digest, oaep_algorithm};
 
 /// An RSA private key. The secret is PKCS#8 in locked memory.
 pub struct RsaKey {
@@ -81,7 +81,7 @@ impl RsaKey {
         message_type: MessageType,
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        let encoding = encoding(algorithm).ok_or(OperationError::Unsupported)?;
+        let encoding = signature_encoding(algorithm).ok_or(OperationError::Unsupported)?;
         let mut signature = vec![0; self.key_pair.public_modulus_len()];
         let signed = match message_type {
             MessageType::Raw => {
@@ -103,7 +103,7 @@ impl RsaKey {
         algorithm: EncryptionAlgorithm,
         ciphertext: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, OperationError> {
-        let oaep = oaep(algorithm).ok_or(OperationError::Unsupported)?;
+        let oaep = oaep_algorithm(algorithm).ok_or(OperationError::Unsupported)?;
         let key = get_or_try_init(&self.oaep_key, || {
             PrivateDecryptingKey::from_pkcs8(self.pkcs8.expose())
                 .ok()
@@ -126,19 +126,19 @@ impl RsaKey {
 fn parse(spec: KeySpec, der: &[u8]) -> Result<KeyPair, MaterialError> {
     key_size(spec).ok_or(MaterialError::Unsupported(spec))?;
     // The library accepts trailing bytes, so reject them here.
-    der::sequence(der).ok_or(MaterialError::Malformed)?;
+    der::parse_sequence(der).ok_or(MaterialError::Malformed)?;
     KeyPair::from_pkcs8(der).map_err(|_| MaterialError::Malformed)
 }
 
 /// Whether the modulus has two different prime factors of half its length (FIPS 186-5, A.1.1).
 fn has_balanced_primes(pkcs8: &[u8]) -> Option<bool> {
-    let (_, info, _) = der::element(pkcs8)?;
-    let (_, _version, info) = der::element(info)?;
-    let (_, _algorithm, info) = der::element(info)?;
-    let (_, key, _) = der::element(info)?;
-    let (_, mut numbers, _) = der::element(key)?;
+    let (_, info, _) = der::parse_element(pkcs8)?;
+    let (_, _version, info) = der::parse_element(info)?;
+    let (_, _algorithm, info) = der::parse_element(info)?;
+    let (_, key, _) = der::parse_element(info)?;
+    let (_, mut numbers, _) = der::parse_element(key)?;
     let mut next = || {
-        let (_, number, rest) = der::element(numbers)?;
+        let (_, number, rest) = der::parse_element(numbers)?;
         numbers = rest;
         Some(number.strip_prefix(&[0]).unwrap_or(number))
     };
@@ -156,7 +156,7 @@ fn key_size(spec: KeySpec) -> Option<KeySize> {
     }
 }
 
-fn encoding(algorithm: SigningAlgorithm) -> Option<&'static RsaSignatureEncoding> {
+fn signature_encoding(algorithm: SigningAlgorithm) -> Option<&'static RsaSignatureEncoding> {
     match algorithm {
         SigningAlgorithm::RsassaPkcs1V15Sha256 => Some(&signature::RSA_PKCS1_SHA256),
         SigningAlgorithm::RsassaPkcs1V15Sha384 => Some(&signature::RSA_PKCS1_SHA384),

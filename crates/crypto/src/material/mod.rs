@@ -7,7 +7,7 @@ mod pair;
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use zeroize::Zeroizing;
 
-use crate::error::OpenError;
+use crate::error::DecryptError;
 use crate::memory::LockedBytes;
 use crate::public::PublicKey;
 use crate::secret::Key32;
@@ -72,9 +72,6 @@ impl KeyMaterial {
     /// length of the hash and at most [`MAX_HMAC_KEY_LEN`](crate::spec::MAX_HMAC_KEY) bytes; PKCS#8, in
     /// BER or DER, for RSA and for elliptic curves (RFC 5915 with a named curve). Other specs
     /// cannot be imported.
-    ///
-    /// # Errors
-    /// [`MaterialError`].
     pub fn import(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         let kind = kind_of(spec)?;
         match kind {
@@ -87,9 +84,6 @@ impl KeyMaterial {
 
     /// Imports fixed test key material, for development nodes only. Accepts the formats of
     /// [`import`](Self::import) and those of emulators: secrets of any length, and SEC 1.
-    ///
-    /// # Errors
-    /// [`MaterialError`].
     pub fn from_fixture(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         /// The smallest block size of the hashes. HMAC itself pads its key with zeros to a block.
         const BLOCK_LEN: usize = 64;
@@ -123,13 +117,13 @@ impl KeyMaterial {
     /// Decodes the output of [`encode`](Self::encode), which must be key material of `spec`.
     ///
     /// # Errors
-    /// [`OpenError`] for every failure.
-    pub fn decode(spec: KeySpec, bytes: &[u8]) -> Result<Self, OpenError> {
-        let (&kind, secret) = bytes.split_first().ok_or(OpenError)?;
+    /// [`DecryptError`] for every failure.
+    pub fn decode(spec: KeySpec, bytes: &[u8]) -> Result<Self, DecryptError> {
+        let (&kind, secret) = bytes.split_first().ok_or(DecryptError)?;
         if kind_of(spec) != Ok(kind) {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
-        Self::from_secret(spec, kind, secret).map_err(|_| OpenError)
+        Self::from_secret(spec, kind, secret).map_err(|_| DecryptError)
     }
 
     /// Returns the key spec.
@@ -141,7 +135,7 @@ impl KeyMaterial {
             Self::Ec(key) => key.public().spec(),
             Self::Ed25519(key) => key.public().spec(),
             Self::MlDsa(key) => key.public().spec(),
-            Self::MlKem(key) => key.public().spec(),
+            Self::MlKem(key) => key.public_key().spec(),
         }
     }
 
@@ -165,7 +159,7 @@ impl KeyMaterial {
     }
 
     /// Returns the secret of a symmetric key, or `None` for other kinds.
-    pub fn symmetric(&self) -> Option<&Key32> {
+    pub fn symmetric_key(&self) -> Option<&Key32> {
         match self {
             Self::Symmetric(key) => Some(key),
             _ => None,
@@ -180,7 +174,7 @@ impl KeyMaterial {
             Self::Ec(key) => Some(key.public()),
             Self::Ed25519(key) => Some(key.public()),
             Self::MlDsa(key) => Some(key.public()),
-            Self::MlKem(key) => Some(key.public()),
+            Self::MlKem(key) => Some(key.public_key()),
         }
     }
 

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::KeyMaterial;
 use crate::error::OperationError;
-use crate::public::Encapsulated;
+use crate::public::EncapsulatedSecret;
 use crate::spec;
 
 impl KeyMaterial {
@@ -112,7 +112,7 @@ impl KeyMaterial {
     ///
     /// # Errors
     /// [`OperationError::InvalidPublicKey`] or [`OperationError::Unsupported`].
-    pub fn agree(
+    pub fn derive_shared_secret(
         &self,
         algorithm: KeyAgreementAlgorithm,
         peer: &[u8],
@@ -131,7 +131,7 @@ impl KeyMaterial {
     pub fn encapsulate(
         &self,
         algorithm: EncapsulationAlgorithm,
-    ) -> Result<Encapsulated, OperationError> {
+    ) -> Result<EncapsulatedSecret, OperationError> {
         self.public_key().ok_or(OperationError::Unsupported)?.encapsulate(algorithm)
     }
 

@@ -6,16 +6,16 @@ use std::fmt;
 use keystead_types::{KeySpec, MessageType, SigningAlgorithm};
 use zeroize::Zeroizing;
 
-use super::{generate, join_prefixed, public, split_prefixed};
+use super::{generate_key_material, join_prefixed, public_key_der, split_prefixed};
 use crate::digest;
-use crate::error::{CryptoError, OpenError, OperationError};
+use crate::error::{CryptoError, DecryptError, OperationError};
 use crate::material::KeyMaterial;
 use crate::public::PublicKey;
 
-const CLASSICAL: KeySpec = KeySpec::EccNistP384;
-const POST_QUANTUM: KeySpec = KeySpec::MlDsa65;
+const CLASSICAL_SPEC: KeySpec = KeySpec::EccNistP384;
+const POST_QUANTUM_SPEC: KeySpec = KeySpec::MlDsa65;
 /// The prefix of every signed message. The message's own label and a zero byte follow.
-const LABEL: &str = "keystead.v1.region.";
+const LABEL_PREFIX: &str = "keystead.v1.region.";
 
 /// The private keys of a Region: ECDSA on P-384, and ML-DSA-65.
 #[derive(Debug)]
@@ -25,18 +25,18 @@ pub struct RegionIdentity {
 }
 
 /// The public keys by which its peers authenticate a Region.
-pub struct RegionKeys {
+pub struct RegionPublicKeys {
     classical: PublicKey,
     post_quantum: PublicKey,
 }
 
 impl RegionIdentity {
     /// Generates an identity.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
     pub fn generate() -> Result<Self, CryptoError> {
-        Ok(Self { classical: generate(CLASSICAL)?, post_quantum: generate(POST_QUANTUM)? })
+        Ok(Self {
+            classical: generate_key_material(CLASSICAL_SPEC)?,
+            post_quantum: generate_key_material(POST_QUANTUM_SPEC)?,
+        })
     }
 
     /// Returns `u16 length ‖ P-384 key ‖ ML-DSA-65 key`, each encoded by [`KeyMaterial::encode`].
@@ -52,22 +52,22 @@ impl RegionIdentity {
     /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// [`OpenError`] for every failure.
-    pub fn decode(bytes: &[u8]) -> Result<Self, OpenError> {
-        let (classical, post_quantum) = split_prefixed(bytes).ok_or(OpenError)?;
+    /// [`DecryptError`] for every failure.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecryptError> {
+        let (classical, post_quantum) = split_prefixed(bytes).ok_or(DecryptError)?;
         Ok(Self {
-            classical: KeyMaterial::decode(CLASSICAL, classical)?,
-            post_quantum: KeyMaterial::decode(POST_QUANTUM, post_quantum)?,
+            classical: KeyMaterial::decode(CLASSICAL_SPEC, classical)?,
+            post_quantum: KeyMaterial::decode(POST_QUANTUM_SPEC, post_quantum)?,
         })
     }
 
-    /// The public keys, as [`RegionKeys::parse`] reads them: `u16 length ‖ P-384 ‖ ML-DSA-65`, each a
+    /// The public keys, as [`RegionPublicKeys::parse`] reads them: `u16 length ‖ P-384 ‖ ML-DSA-65`, each a
     /// SubjectPublicKeyInfo in DER.
     ///
     /// # Errors
     /// [`CryptoError::Library`], which does not happen: both keys are asymmetric and short.
-    pub fn public(&self) -> Result<Vec<u8>, CryptoError> {
-        join_prefixed(public(&self.classical)?, public(&self.post_quantum)?)
+    pub fn encode_public_keys(&self) -> Result<Vec<u8>, CryptoError> {
+        join_prefixed(public_key_der(&self.classical)?, public_key_der(&self.post_quantum)?)
             .ok_or(CryptoError::Library)
     }
 
@@ -83,11 +83,11 @@ impl RegionIdentity {
             self.classical.sign(SigningAlgorithm::EcdsaSha384, MessageType::Digest, &digest)?;
         let post_quantum =
             self.post_quantum.sign(SigningAlgorithm::MlDsaShake256, MessageType::Raw, &digest)?;
-        join_prefixed(&classical, &post_quantum).ok_or(OperationError::Length)
+        join_prefixed(&classical, &post_quantum).ok_or(OperationError::InvalidLength)
     }
 }
 
-impl RegionKeys {
+impl RegionPublicKeys {
     /// Parses the public keys of a Region.
     ///
     /// # Errors
@@ -96,8 +96,8 @@ impl RegionKeys {
         let invalid = OperationError::InvalidPublicKey;
         let (classical, post_quantum) = split_prefixed(bytes).ok_or(invalid)?;
         Ok(Self {
-            classical: PublicKey::parse(CLASSICAL, classical)?,
-            post_quantum: PublicKey::parse(POST_QUANTUM, post_quantum)?,
+            classical: PublicKey::parse(CLASSICAL_SPEC, classical)?,
+            post_quantum: PublicKey::parse(POST_QUANTUM_SPEC, post_quantum)?,
         })
     }
 
@@ -125,12 +125,12 @@ impl RegionKeys {
     }
 }
 
-impl fmt::Debug for RegionKeys {
+impl fmt::Debug for RegionPublicKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("RegionKeys(..)")
     }
 }
 
 fn signing_input(label: &str, statement: &[u8]) -> Vec<u8> {
-    [LABEL.as_bytes(), label.as_bytes(), &[0], statement].concat()
+    [LABEL_PREFIX.as_bytes(), label.as_bytes(), &[0], statement].concat()
 }

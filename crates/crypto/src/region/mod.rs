@@ -12,8 +12,8 @@ use crate::error::CryptoError;
 use crate::material::{KeyMaterial, MaterialError};
 use crate::public::PublicKey;
 
-pub use identity::{RegionIdentity, RegionKeys};
-pub use sealed_message::{Receiver, seal_message};
+pub use identity::{RegionIdentity, RegionPublicKeys};
+pub use sealed_message::{ReceiverKeys, encrypt_message};
 
 /// Splits `bytes` into a part with a `u16` length prefix and the rest.
 fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -27,13 +27,13 @@ fn join_prefixed(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
     Some([&len.to_be_bytes(), first, second].concat())
 }
 
-fn generate(spec: KeySpec) -> Result<KeyMaterial, CryptoError> {
+fn generate_key_material(spec: KeySpec) -> Result<KeyMaterial, CryptoError> {
     KeyMaterial::generate(spec).map_err(|error| match error {
         MaterialError::Crypto(error) => error,
         _ => CryptoError::Library,
     })
 }
 
-fn public(material: &KeyMaterial) -> Result<&[u8], CryptoError> {
+fn public_key_der(material: &KeyMaterial) -> Result<&[u8], CryptoError> {
     material.public_key().map(PublicKey::der).ok_or(CryptoError::Library)
 }

@@ -12,12 +12,12 @@ use std::fmt;
 use keystead_types::{EncapsulationAlgorithm, KeyAgreementAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
-use super::{generate, join_prefixed, public, split_prefixed};
-use crate::error::{CryptoError, OpenError, OperationError};
+use super::{generate_key_material, join_prefixed, public_key_der, split_prefixed};
+use crate::error::{CryptoError, DecryptError, OperationError};
 use crate::material::KeyMaterial;
 use crate::public::PublicKey;
 use crate::secret::Key32;
-use crate::{committing, digest, kbkdf};
+use crate::{committing_aead, digest, kbkdf};
 
 const KEM: KeySpec = KeySpec::MlKem1024;
 const KEM_ALGORITHM: EncapsulationAlgorithm = EncapsulationAlgorithm::MlKem;
@@ -32,49 +32,50 @@ const KEY_LABEL: &str = "keystead.v1.letter-key";
 const LABEL: &str = "keystead.v1.letter";
 
 /// The single-use keys for receiving one sealed message.
-pub struct Receiver {
+pub struct ReceiverKeys {
     kem: KeyMaterial,
-    curve: KeyMaterial,
-    public: Vec<u8>,
+    ecdh: KeyMaterial,
+    public_keys: Vec<u8>,
 }
 
-impl Receiver {
+impl ReceiverKeys {
     /// Generates the keys.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
     pub fn generate() -> Result<Self, CryptoError> {
-        let (kem, curve) = (generate(KEM)?, generate(CURVE)?);
-        let public = join_prefixed(public(&kem)?, public(&curve)?).ok_or(CryptoError::Library)?;
-        Ok(Self { kem, curve, public })
+        let (kem, curve) = (generate_key_material(KEM)?, generate_key_material(CURVE)?);
+        let public = join_prefixed(public_key_der(&kem)?, public_key_der(&curve)?)
+            .ok_or(CryptoError::Library)?;
+        Ok(Self { kem, ecdh: curve, public_keys: public })
     }
 
     /// The public keys for the sender: `u16 length ‖ ML-KEM-1024 ‖ P-384`, each a DER
     /// SubjectPublicKeyInfo.
-    pub fn public(&self) -> &[u8] {
-        &self.public
+    pub fn public_keys(&self) -> &[u8] {
+        &self.public_keys
     }
 
     /// Decrypts a message that was sealed with the associated data `aad`.
     ///
     /// # Errors
-    /// [`OpenError`] for every failure.
-    pub fn open(self, aad: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-        let (ciphertext, rest) = message.split_at_checked(KEM_CIPHERTEXT_LEN).ok_or(OpenError)?;
-        let (sender, sealed) = rest.split_at_checked(CURVE_KEY_LEN).ok_or(OpenError)?;
-        let kem = self.kem.decapsulate(KEM_ALGORITHM, ciphertext).map_err(|_| OpenError)?;
-        let agreed =
-            self.curve.agree(KeyAgreementAlgorithm::Ecdh, sender).map_err(|_| OpenError)?;
-        let key = message_key(&kem, &agreed, &[&self.public, ciphertext, sender]);
-        let key = key.map_err(|_| OpenError)?;
+    /// [`DecryptError`] for every failure.
+    pub fn decrypt(self, aad: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        let (ciphertext, rest) =
+            message.split_at_checked(KEM_CIPHERTEXT_LEN).ok_or(DecryptError)?;
+        let (sender, sealed) = rest.split_at_checked(CURVE_KEY_LEN).ok_or(DecryptError)?;
+        let kem = self.kem.decapsulate(KEM_ALGORITHM, ciphertext).map_err(|_| DecryptError)?;
+        let agreed = self
+            .ecdh
+            .derive_shared_secret(KeyAgreementAlgorithm::Ecdh, sender)
+            .map_err(|_| DecryptError)?;
+        let key = message_key(&kem, &agreed, &[&self.public_keys, ciphertext, sender]);
+        let key = key.map_err(|_| DecryptError)?;
         if !sealed.starts_with(&HEADER) {
-            return Err(OpenError);
+            return Err(DecryptError);
         }
-        committing::open(key.expose(), LABEL, HEADER.len(), aad, sealed)
+        committing_aead::decrypt(key.expose(), LABEL, HEADER.len(), aad, sealed)
     }
 }
 
-impl fmt::Debug for Receiver {
+impl fmt::Debug for ReceiverKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Receiver(..)")
     }
@@ -84,7 +85,7 @@ impl fmt::Debug for Receiver {
 ///
 /// # Errors
 /// [`OperationError::InvalidPublicKey`] if `receiver` is invalid, or an error of the library.
-pub fn seal_message(
+pub fn encrypt_message(
     receiver: &[u8],
     aad: &[u8],
     plaintext: &[u8],
@@ -92,12 +93,12 @@ pub fn seal_message(
     let invalid = OperationError::InvalidPublicKey;
     let (kem, curve) = split_prefixed(receiver).ok_or(invalid)?;
     let encapsulated = PublicKey::parse(KEM, kem)?.encapsulate(KEM_ALGORITHM)?;
-    let own = generate(CURVE)?;
-    let agreed = own.agree(KeyAgreementAlgorithm::Ecdh, curve)?;
-    let (ciphertext, sender) = (&encapsulated.ciphertext, public(&own)?);
+    let own = generate_key_material(CURVE)?;
+    let agreed = own.derive_shared_secret(KeyAgreementAlgorithm::Ecdh, curve)?;
+    let (ciphertext, sender) = (&encapsulated.ciphertext, public_key_der(&own)?);
     let transcript: [&[u8]; 3] = [receiver, ciphertext, sender];
     let key = message_key(&encapsulated.shared_secret, &agreed, &transcript)?;
-    let sealed = committing::seal(key.expose(), LABEL, &HEADER, aad, plaintext)?;
+    let sealed = committing_aead::encrypt(key.expose(), LABEL, &HEADER, aad, plaintext)?;
     Ok([ciphertext, sender, &sealed].concat())
 }
 

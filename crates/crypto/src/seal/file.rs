@@ -35,7 +35,7 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     let mut file = options.open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
     if let Some(problem) = problem_with(&metadata) {
-        return Err(SealError::Refused { path: path.to_owned(), problem });
+        return Err(SealError::InvalidFile { path: path.to_owned(), problem });
     }
     let key = Key32::fill_with(|key| file.read_exact(key).map_err(failed))?;
     Ok(Seal::new(Kind::File, Vec::new(), key)?)
@@ -52,7 +52,7 @@ pub fn open_for_new_seal(path: &Path) -> Result<Seal, SealError> {
         return Ok(seal);
     }
     let problem = "must be 32 random bytes and is not; make it with `head -c 32 /dev/urandom`";
-    Err(SealError::Refused { path: path.to_owned(), problem: problem.into() })
+    Err(SealError::InvalidFile { path: path.to_owned(), problem: problem.into() })
 }
 
 /// Whether the key looks random. One random key in 10^13 fails this test.

@@ -1,7 +1,7 @@
 //! Seals, which protect the root key at rest.
 //!
 //! Every seal is a 32-byte key that wraps the root key. The kinds differ in where that key is kept:
-//! in a file, as a passphrase, in shares. The cluster stores its root key only as a [`SealedRoot`]
+//! in a file, as a passphrase, in shares. The cluster stores its root key only as a [`WrappedRootKey`]
 //! for each seal, and any one seal can open it.
 
 pub mod file;
@@ -14,7 +14,7 @@ use std::{fmt, io};
 use keystead_types::ClusterId;
 
 use crate::envelope::{self, Label};
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 use crate::root_key::RootKey;
 use crate::secret::Key32;
 use crate::{constant_time_eq, kbkdf};
@@ -61,7 +61,7 @@ impl Kind {
     }
 
     /// Returns the kind of a seal id, or `None` for a kind that a later version introduced.
-    pub fn of(seal_id: &str) -> Option<Self> {
+    pub fn from_seal_id(seal_id: &str) -> Option<Self> {
         let (name, _) = seal_id.split_once('-')?;
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
@@ -75,7 +75,7 @@ impl fmt::Display for Kind {
 
 /// The root key wrapped by one seal. It contains no secret, so it may be stored and sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SealedRoot {
+pub struct WrappedRootKey {
     /// The id of the seal that wrapped the root key.
     pub seal_id: String,
     /// Public data that the seal needs to recover its key. The format depends on the kind.
@@ -86,18 +86,18 @@ pub struct SealedRoot {
     pub blob: Vec<u8>,
 }
 
-impl SealedRoot {
+impl WrappedRootKey {
     /// Returns the epoch of the root key, which is not authenticated until the key is unwrapped.
     ///
     /// # Errors
-    /// [`OpenError`] if `blob` is not an envelope.
-    pub fn epoch(&self) -> Result<u32, OpenError> {
+    /// [`DecryptError`] if `blob` is not an envelope.
+    pub fn epoch(&self) -> Result<u32, DecryptError> {
         envelope::epoch(&self.blob)
     }
 }
 
 /// Returns the highest root key epoch in `sealed`, or 0 if there is none.
-pub fn newest_epoch(sealed: &[SealedRoot]) -> u32 {
+pub fn newest_epoch(sealed: &[WrappedRootKey]) -> u32 {
     sealed.iter().filter_map(|root| root.epoch().ok()).max().unwrap_or_default()
 }
 
@@ -132,7 +132,7 @@ pub enum SealError {
     },
     /// The seal file has the wrong type, owner, mode, length or contents.
     #[error("seal file {} {problem}", path.display())]
-    Refused {
+    InvalidFile {
         /// The path of the seal file.
         path: PathBuf,
         /// What is wrong and what to do.
@@ -175,25 +175,16 @@ impl Seal {
     }
 
     /// Creates a seal whose random key exists only in this process, for in-memory clusters.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
     pub fn in_memory() -> Result<Self, CryptoError> {
         Self::generate(Kind::Memory)
     }
 
     /// Creates a seal with a random key, which the caller must store.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
     pub fn generate(kind: Kind) -> Result<Self, CryptoError> {
         Self::new(kind, Vec::new(), Key32::generate()?)
     }
 
     /// Restores a seal from its externally stored key.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
     pub fn from_key(kind: Kind, parameters: Vec<u8>, key: &[u8; 32]) -> Result<Self, CryptoError> {
         Self::new(kind, parameters, Key32::from_bytes(key)?)
     }
@@ -227,19 +218,17 @@ impl Seal {
     }
 
     /// Whether this seal wrapped `sealed`.
-    pub fn matches(&self, sealed: &SealedRoot) -> bool {
+    pub fn matches(&self, sealed: &WrappedRootKey) -> bool {
         constant_time_eq(&sealed.check_value, &self.check_value)
     }
 
     /// Wraps the root key of a cluster.
-    ///
-    /// # Errors
-    /// [`CryptoError`].
-    pub fn wrap(&self, root: &RootKey, cluster: ClusterId) -> Result<SealedRoot, CryptoError> {
-        let binding = binding(cluster, &self.id);
+    pub fn wrap(&self, root: &RootKey, cluster: ClusterId) -> Result<WrappedRootKey, CryptoError> {
+        let binding = associated_data(cluster, &self.id);
         // The envelope records the root key's epoch. A seal has no epoch, as its key never changes.
-        let blob = envelope::seal(Label::Root, &self.key, root.epoch(), &binding, &root.encode())?;
-        Ok(SealedRoot {
+        let blob =
+            envelope::encrypt(Label::RootKey, &self.key, root.epoch(), &binding, &root.encode())?;
+        Ok(WrappedRootKey {
             seal_id: self.id.clone(),
             parameters: self.parameters.clone(),
             check_value: self.check_value.to_vec(),
@@ -252,26 +241,27 @@ impl Seal {
     /// # Errors
     /// [`SealError::WrongSeal`] if another seal wrapped the root key, or [`SealError::Damaged`] if
     /// this seal did but unwrapping fails.
-    pub fn unwrap(&self, sealed: &SealedRoot, cluster: ClusterId) -> Result<RootKey, SealError> {
+    pub fn unwrap(
+        &self,
+        sealed: &WrappedRootKey,
+        cluster: ClusterId,
+    ) -> Result<RootKey, SealError> {
         if !self.matches(sealed) {
             let sealed_by = sealed.seal_id.clone();
             return Err(SealError::WrongSeal { sealed_by, tried: self.id.clone() });
         }
         let damaged = || SealError::Damaged(self.id.clone());
-        let binding = binding(cluster, &sealed.seal_id);
-        let root = envelope::open(Label::Root, &self.key, &binding, &sealed.blob)
+        let binding = associated_data(cluster, &sealed.seal_id);
+        let root = envelope::decrypt(Label::RootKey, &self.key, &binding, &sealed.blob)
             .map_err(|_| damaged())?;
         RootKey::decode(&root).map_err(|_| damaged())
     }
 }
 
 /// Unwraps the root key with any of `seals` that matches an entry of `sealed`.
-///
-/// # Errors
-/// See [`SealError`].
 pub fn unseal(
     seals: &[Seal],
-    sealed: &[SealedRoot],
+    sealed: &[WrappedRootKey],
     cluster: ClusterId,
 ) -> Result<RootKey, SealError> {
     let mut failure = None;
@@ -292,6 +282,6 @@ pub fn unseal(
     }))
 }
 
-fn binding(cluster: ClusterId, seal_id: &str) -> Vec<u8> {
+fn associated_data(cluster: ClusterId, seal_id: &str) -> Vec<u8> {
     [cluster.bytes(), seal_id.as_bytes()].concat()
 }

@@ -14,7 +14,7 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use super::{Kind, Seal, SealError, SealedRoot};
+use super::{Kind, Seal, SealError, WrappedRootKey};
 use crate::error::CryptoError;
 use crate::random;
 use crate::secret::Key32;
@@ -45,7 +45,7 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
         return Err(SealError::WeakPassphrase);
     }
     let salt: [u8; SALT_LEN] = random::bytes()?;
-    let key = derive(&to_nfc(passphrase), COST, &salt)?;
+    let key = derive_key(&to_nfc(passphrase), COST, &salt)?;
     let Cost { memory_kib, passes, lanes } = COST;
     let numbers = [memory_kib, passes, lanes].map(u32::to_be_bytes).concat();
     let parameters = [&[VERSION][..], &numbers, &salt].concat();
@@ -56,14 +56,14 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
 ///
 /// # Errors
 /// [`SealError::WrongPassphrase`], [`SealError::Damaged`] or [`SealError::Crypto`].
-pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
+pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
     let (cost, salt) = parse_parameters(&sealed.parameters)
         .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = to_nfc(passphrase);
     // Also try the passphrase as typed, because seals of the first release did not normalise it.
     let typed = (*composed != *passphrase).then_some(passphrase);
     for text in std::iter::once(composed.as_str()).chain(typed) {
-        let key = derive(text, cost, salt)?;
+        let key = derive_key(text, cost, salt)?;
         let seal = Seal::new(Kind::Passphrase, sealed.parameters.clone(), key)?;
         if seal.matches(sealed) {
             return Ok(seal);
@@ -89,7 +89,7 @@ fn parse_parameters(parameters: &[u8]) -> Option<(Cost, &[u8])> {
     (sane && bounded).then_some((cost, salt))
 }
 
-fn derive(passphrase: &str, cost: Cost, salt: &[u8]) -> Result<Key32, CryptoError> {
+fn derive_key(passphrase: &str, cost: Cost, salt: &[u8]) -> Result<Key32, CryptoError> {
     let failed = |_| CryptoError::Library;
     let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, None).map_err(failed)?;
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);

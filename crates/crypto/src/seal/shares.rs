@@ -20,7 +20,7 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use super::{Kind, Seal, SealError, SealedRoot};
+use super::{Kind, Seal, SealError, WrappedRootKey};
 use crate::digest::sha256;
 use crate::error::CryptoError;
 use crate::secret::Key32;
@@ -85,7 +85,7 @@ impl Share {
         let (values, digest) = bytes.split_at_checked(KEY_LEN).ok_or(ShareError::Malformed)?;
         let number = number.parse().map_err(|_| ShareError::Malformed)?;
         if number == 0
-            || Kind::of(seal_id) != Some(Kind::Shares)
+            || Kind::from_seal_id(seal_id) != Some(Kind::Shares)
             || digest != checksum(head, values)
         {
             return Err(ShareError::Malformed.into());
@@ -124,12 +124,12 @@ impl Share {
     ///
     /// # Errors
     /// [`ShareError`] or [`SealError::Crypto`].
-    pub fn verify(&self, sealed: &SealedRoot) -> Result<(), SealError> {
+    pub fn verify(&self, sealed: &WrappedRootKey) -> Result<(), SealError> {
         let (seal_id, number) = (self.seal_id.clone(), self.number);
         if sealed.seal_id != seal_id {
             return Err(ShareError::OtherSeal(seal_id).into());
         }
-        let ShareScheme { check_values, .. } = ShareScheme::read(sealed)?;
+        let ShareScheme { check_values, .. } = ShareScheme::parse(sealed)?;
         let expected = check_values.chunks_exact(CHECK_LEN).nth(usize::from(number) - 1);
         let known = check_value(number, &self.values)?;
         if expected.is_some_and(|expected| constant_time_eq(expected, &known)) {
@@ -160,7 +160,7 @@ impl<'a> ShareScheme<'a> {
     ///
     /// # Errors
     /// [`SealError::Damaged`].
-    pub fn read(sealed: &'a SealedRoot) -> Result<Self, SealError> {
+    pub fn parse(sealed: &'a WrappedRootKey) -> Result<Self, SealError> {
         match sealed.parameters.as_slice() {
             [VERSION, needed, count, check_values @ ..]
                 if (2..=*count).contains(needed)
@@ -200,8 +200,8 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
 /// # Errors
 /// [`SealError::Share`] if there are too few or one is wrong, [`SealError::Damaged`],
 /// [`SealError::Crypto`].
-pub fn combine(shares: &[Share], sealed: &SealedRoot) -> Result<Seal, SealError> {
-    let needed = usize::from(ShareScheme::read(sealed)?.needed);
+pub fn combine(shares: &[Share], sealed: &WrappedRootKey) -> Result<Seal, SealError> {
+    let needed = usize::from(ShareScheme::parse(sealed)?.needed);
     let mut used: Vec<&Share> = Vec::new();
     for share in shares {
         share.verify(sealed)?;

@@ -2,19 +2,21 @@ use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Range;
 
-use keystead_crypto::OpenError;
-use keystead_crypto::blob::{self, EncryptError, MAX_PLAINTEXT_LEN, OVERHEAD, ParsedBlob};
+use keystead_crypto::DecryptError;
+use keystead_crypto::blob::{
+    self, CIPHERTEXT_OVERHEAD, EncryptError, MAX_PLAINTEXT_LEN, ParsedBlob,
+};
 use keystead_crypto::context::CanonicalContext;
 use keystead_types::{KeyId, KeySpec, MaterialId};
 use proptest::prelude::*;
 
 use crate::reference::Message;
-use crate::{context, damaged, material};
+use crate::{context, damaged_copies, material};
 
-const KEY: [u8; 16] = [0x11; 16];
+const KEY_ID_BYTES: [u8; 16] = [0x11; 16];
 const LABEL: &str = "keystead.v1.sym";
 
-const FIELDS: [Range<usize>; 6] = [4..20, 20..36, 36..60, 60..92, 92..104, 104..109];
+const FIELD_RANGES: [Range<usize>; 6] = [4..20, 20..36, 36..60, 60..92, 92..104, 104..109];
 
 fn encrypt(key_byte: u8, key_id: KeyId, context: &CanonicalContext, plaintext: &[u8]) -> Vec<u8> {
     let material = material(key_byte);
@@ -22,7 +24,11 @@ fn encrypt(key_byte: u8, key_id: KeyId, context: &CanonicalContext, plaintext: &
     blob::encrypt(&material, &key_id, &id, context, plaintext).unwrap()
 }
 
-fn decrypt(key_byte: u8, context: &CanonicalContext, bytes: &[u8]) -> Result<Vec<u8>, OpenError> {
+fn decrypt(
+    key_byte: u8,
+    context: &CanonicalContext,
+    bytes: &[u8],
+) -> Result<Vec<u8>, DecryptError> {
     let opened = blob::decrypt(&material(key_byte), &ParsedBlob::parse(bytes)?, context)?;
     Ok(opened.to_vec())
 }
@@ -30,7 +36,7 @@ fn decrypt(key_byte: u8, context: &CanonicalContext, bytes: &[u8]) -> Result<Vec
 #[test]
 fn ciphertext_round_trips_and_contains_its_key_id() {
     for multi_region in [false, true] {
-        let key_id = KeyId::new(KEY, multi_region);
+        let key_id = KeyId::new(KEY_ID_BYTES, multi_region);
         let id = material(1).id(&key_id, KeySpec::SymmetricDefault).unwrap();
         for len in [1, 32, MAX_PLAINTEXT_LEN] {
             let plaintext = vec![0x5a; len];
@@ -46,7 +52,7 @@ fn ciphertext_round_trips_and_contains_its_key_id() {
 
 #[test]
 fn lengths_outside_the_limits_are_rejected() {
-    let (key_id, id) = (KeyId::new(KEY, false), MaterialId::new([2; 32]));
+    let (key_id, id) = (KeyId::new(KEY_ID_BYTES, false), MaterialId::new([2; 32]));
     for plaintext in [vec![], vec![0; MAX_PLAINTEXT_LEN + 1]] {
         let result =
             blob::encrypt(&material(1), &key_id, &id, &CanonicalContext::empty(), &plaintext);
@@ -55,23 +61,24 @@ fn lengths_outside_the_limits_are_rejected() {
     let mut bytes = encrypt(1, key_id, &CanonicalContext::empty(), &[0; MAX_PLAINTEXT_LEN]);
     bytes.push(0);
     assert!(ParsedBlob::parse(&bytes).is_err());
-    assert!(ParsedBlob::parse(&bytes[..OVERHEAD]).is_err());
-    assert!(ParsedBlob::parse(&bytes[..=OVERHEAD]).is_ok());
+    assert!(ParsedBlob::parse(&bytes[..CIPHERTEXT_OVERHEAD]).is_err());
+    assert!(ParsedBlob::parse(&bytes[..=CIPHERTEXT_OVERHEAD]).is_ok());
 }
 
 #[test]
 fn tampered_ciphertexts_are_rejected() {
     let context = context(&[("purpose", "test"), ("", "")]);
-    let original = encrypt(1, KeyId::new(KEY, true), &context, b"the plaintext");
+    let original = encrypt(1, KeyId::new(KEY_ID_BYTES, true), &context, b"the plaintext");
     assert!(decrypt(1, &context, &original).is_ok());
-    for bytes in damaged(&original) {
-        assert_eq!(decrypt(1, &context, &bytes), Err(OpenError));
+    for bytes in damaged_copies(&original) {
+        assert_eq!(decrypt(1, &context, &bytes), Err(DecryptError));
     }
 }
 
 #[test]
 fn unknown_versions_suites_and_flags_are_rejected() {
-    let original = encrypt(1, KeyId::new(KEY, false), &CanonicalContext::empty(), b"plain");
+    let original =
+        encrypt(1, KeyId::new(KEY_ID_BYTES, false), &CanonicalContext::empty(), b"plain");
     for (offset, right) in [(0, 0x4b..=0x4b), (1, 1..=1), (2, 0..=1), (3, 0..=0)] {
         for value in 0..=255 {
             let mut bytes = original.clone();
@@ -85,11 +92,11 @@ fn unknown_versions_suites_and_flags_are_rejected() {
 fn fields_of_two_ciphertexts_cannot_be_exchanged() {
     let context = context(&[("a", "b")]);
     // Two ciphertexts of one key and one of another key, all with the same key material.
-    let blobs =
-        [KEY, KEY, [0x22; 16]].map(|id| encrypt(1, KeyId::new(id, false), &context, b"plain"));
+    let blobs = [KEY_ID_BYTES, KEY_ID_BYTES, [0x22; 16]]
+        .map(|id| encrypt(1, KeyId::new(id, false), &context, b"plain"));
     for one in &blobs {
         for other in &blobs {
-            for field in FIELDS.into_iter().chain(iter::once(109..one.len())) {
+            for field in FIELD_RANGES.into_iter().chain(iter::once(109..one.len())) {
                 let mut bytes = one.clone();
                 bytes[field.clone()].copy_from_slice(&other[field]);
                 assert_eq!(decrypt(1, &context, &bytes).is_ok(), bytes == *one);
@@ -101,8 +108,8 @@ fn fields_of_two_ciphertexts_cannot_be_exchanged() {
 #[test]
 fn wrong_key_material_or_context_is_rejected() {
     let right = context(&[("a", "b")]);
-    let bytes = encrypt(1, KeyId::new(KEY, false), &right, b"plain");
-    assert_eq!(decrypt(2, &right, &bytes), Err(OpenError));
+    let bytes = encrypt(1, KeyId::new(KEY_ID_BYTES, false), &right, b"plain");
+    assert_eq!(decrypt(2, &right, &bytes), Err(DecryptError));
     let wrong: [&[(&str, &str)]; 6] = [
         &[],
         &[("a", "B")],
@@ -112,52 +119,55 @@ fn wrong_key_material_or_context_is_rejected() {
         &[("a", "b "), ("c", "d")],
     ];
     for pairs in wrong {
-        assert_eq!(decrypt(1, &context(pairs), &bytes), Err(OpenError), "{pairs:?}");
+        assert_eq!(decrypt(1, &context(pairs), &bytes), Err(DecryptError), "{pairs:?}");
     }
 }
 
 #[test]
 fn ciphertext_matches_the_reference_implementation() {
     let context = context(&[("a", "b")]);
-    let bytes = encrypt(1, KeyId::new(KEY, false), &context, b"plain");
+    let bytes = encrypt(1, KeyId::new(KEY_ID_BYTES, false), &context, b"plain");
     let reference = Message {
         key: &[1; 32],
         label: LABEL,
         salted_header: &bytes[..60],
-        binding: context.bytes(),
+        associated_data: context.bytes(),
         iv: bytes[92..104].try_into().unwrap(),
         plaintext: b"plain",
     };
-    assert_eq!(hex::encode(reference.seal()), hex::encode(&bytes));
+    assert_eq!(hex::encode(reference.encrypt()), hex::encode(&bytes));
 }
 
 /// The tag alone would accept this ciphertext. Only the commitment rejects it.
 #[test]
 fn valid_tag_with_a_wrong_commitment_is_rejected() {
     let context = context(&[("a", "b")]);
-    let bytes = encrypt(1, KeyId::new(KEY, false), &context, b"plain");
+    let bytes = encrypt(1, KeyId::new(KEY_ID_BYTES, false), &context, b"plain");
     let forged = Message {
         key: &[1; 32],
         label: LABEL,
         salted_header: &bytes[..60],
-        binding: context.bytes(),
+        associated_data: context.bytes(),
         iv: [9; 12],
         plaintext: b"forged",
     };
-    assert_eq!(decrypt(1, &context, &forged.seal()), Ok(b"forged".to_vec()));
+    assert_eq!(decrypt(1, &context, &forged.encrypt()), Ok(b"forged".to_vec()));
     for byte in 0..32 {
         let mut commitment = bytes[60..92].to_vec();
         commitment[byte] ^= 1;
-        assert_eq!(decrypt(1, &context, &forged.seal_with_commitment(&commitment)), Err(OpenError));
+        assert_eq!(
+            decrypt(1, &context, &forged.encrypt_with_commitment(&commitment)),
+            Err(DecryptError)
+        );
     }
 }
 
 #[test]
 fn equal_plaintexts_give_different_ciphertexts() {
-    let key_id = KeyId::new(KEY, false);
+    let key_id = KeyId::new(KEY_ID_BYTES, false);
     let [one, two] =
         [1, 1].map(|key_byte| encrypt(key_byte, key_id, &CanonicalContext::empty(), b"plain"));
-    for field in FIELDS.into_iter().skip(2) {
+    for field in FIELD_RANGES.into_iter().skip(2) {
         assert_ne!(one[field.clone()], two[field]);
     }
 }
@@ -176,9 +186,9 @@ proptest! {
     ) {
         let sealed_with = CanonicalContext::from_map(&sealed).unwrap();
         let tried_with = CanonicalContext::from_map(&tried).unwrap();
-        let bytes = encrypt(1, KeyId::new(KEY, false), &sealed_with, &plaintext);
+        let bytes = encrypt(1, KeyId::new(KEY_ID_BYTES, false), &sealed_with, &plaintext);
         let opened = decrypt(1, &tried_with, &bytes);
-        prop_assert_eq!(opened, if sealed == tried { Ok(plaintext) } else { Err(OpenError) });
+        prop_assert_eq!(opened, if sealed == tried { Ok(plaintext) } else { Err(DecryptError) });
     }
 
     #[test]

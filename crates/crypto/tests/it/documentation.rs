@@ -9,31 +9,33 @@ use keystead_crypto::spec::{self, Signing, Spec, Usage};
 use keystead_types::KeySpec;
 
 const DOCUMENT: &str = "../../docs/cryptography.md";
-const BEGIN: &str = "<!-- The table of crates/crypto/src/spec.rs; do not edit by hand. -->\n";
-const END: &str = "<!-- End of the table. -->\n";
+const BEGIN_MARKER: &str =
+    "<!-- The table of crates/crypto/src/spec.rs; do not edit by hand. -->\n";
+const END_MARKER: &str = "<!-- End of the table. -->\n";
 
 #[test]
 fn documented_key_spec_table_matches_the_code() {
     let (_, table, _) = split_document();
-    assert_eq!(table, self::table(), "write_table brings them together");
+    assert_eq!(table, render_table(), "write_table brings them together");
 }
 
 #[test]
 #[ignore = "writes files"]
 fn write_table() {
     let (before, _, after) = split_document();
-    fs::write(DOCUMENT, [&before, BEGIN, &table(), END, &after].concat()).unwrap();
+    fs::write(DOCUMENT, [&before, BEGIN_MARKER, &render_table(), END_MARKER, &after].concat())
+        .unwrap();
 }
 
 /// Splits the document into the text before the table, the table, and the text after it.
 fn split_document() -> (String, String, String) {
     let document = fs::read_to_string(DOCUMENT).unwrap();
-    let (before, rest) = document.split_once(BEGIN).unwrap();
-    let (table, after) = rest.split_once(END).unwrap();
+    let (before, rest) = document.split_once(BEGIN_MARKER).unwrap();
+    let (table, after) = rest.split_once(END_MARKER).unwrap();
     (before.to_owned(), table.to_owned(), after.to_owned())
 }
 
-fn table() -> String {
+fn render_table() -> String {
     let mut table = String::from(
         "| spec | usage | algorithm | input | longest output | public key | data key pairs |\n\
          |---|---|---|---|---|---|---|\n",
@@ -43,9 +45,9 @@ fn table() -> String {
         if !spec.is_supported() {
             writeln!(table, "| `{key_spec}` | – | not supported | – | – | – | – |").unwrap();
         }
-        for (usage, algorithm, input, output) in spec.usages.iter().flat_map(rows) {
+        for (usage, algorithm, input, output) in spec.usages.iter().flat_map(rows_for_usage) {
             let (public_key, pairs) =
-                (yes_or_no(spec.public_key), yes_or_no(spec.has_data_key_pair));
+                (yes_or_no(spec.has_public_key), yes_or_no(spec.has_data_key_pair));
             let Spec { key_spec, .. } = spec;
             writeln!(
                 table,
@@ -60,7 +62,7 @@ fn table() -> String {
 
 type Row = (&'static str, &'static str, String, String);
 
-fn rows(of: &Usage) -> Vec<Row> {
+fn rows_for_usage(of: &Usage) -> Vec<Row> {
     let usage = of.usage().as_str();
     let row = |algorithm, input, output| (usage, algorithm, input, output);
     match of {
@@ -107,7 +109,7 @@ fn rows(of: &Usage) -> Vec<Row> {
 }
 
 fn message_types(of: &Signing) -> String {
-    let each = of.messages.iter().map(|message| match message.length {
+    let each = of.message_rules.iter().map(|message| match message.length {
         Some(length) => format!("`{}` {length}", message.message_type),
         None => format!("`{}`", message.message_type),
     });

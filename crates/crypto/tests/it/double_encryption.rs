@@ -6,7 +6,7 @@ use keystead_crypto::blob::{self, ParsedBlob};
 use keystead_crypto::double_encryption::DoubleEncryption;
 
 use crate::reference::Message;
-use crate::{context, damaged, material};
+use crate::{context, damaged_copies, material};
 
 #[test]
 fn documented_format_decrypts_and_tampering_is_rejected() {
@@ -16,11 +16,11 @@ fn documented_format_decrypts_and_tampering_is_rejected() {
         key: &key,
         label: "keystead.v1.store",
         salted_header: &[&header[..], &[4; 24]].concat(),
-        binding: context.bytes(),
+        associated_data: context.bytes(),
         iv: [5; 12],
         plaintext: b"secret",
     };
-    let inner = message.seal().split_off(header.len());
+    let inner = message.encrypt().split_off(header.len());
     let aad = digest::digest(&digest::SHA256, &[&header[..], context.bytes()].concat());
     // Simulate a key store whose ciphertext is the unchanged inner layer.
     let mut blob = [&header[..], &[16, 3], &[6; 16], &[8; 3], &inner, &[9; 16]].concat();
@@ -28,12 +28,13 @@ fn documented_format_decrypts_and_tampering_is_rejected() {
     let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, &key), &input.concat());
     blob.extend(&mac.as_ref()[..32]);
 
-    let (layers, outer) = DoubleEncryption::verify(&material, &blob, &context).unwrap();
+    let (layers, outer) = DoubleEncryption::begin_decryption(&material, &blob, &context).unwrap();
     assert_eq!(layers.aad(), aad.as_ref());
     assert_eq!((outer.iv, outer.metadata, outer.tag), (vec![6; 16], vec![8; 3], [9; 16]));
-    assert_eq!(*layers.decrypt(&outer.ciphertext).unwrap(), b"secret");
+    assert_eq!(*layers.finish_decryption(&outer.ciphertext).unwrap(), b"secret");
     assert!(blob::decrypt(&material, &ParsedBlob::parse(&blob).unwrap(), &context).is_err());
     assert!(
-        damaged(&blob).all(|wrong| DoubleEncryption::verify(&material, &wrong, &context).is_err())
+        damaged_copies(&blob)
+            .all(|wrong| DoubleEncryption::begin_decryption(&material, &wrong, &context).is_err())
     );
 }

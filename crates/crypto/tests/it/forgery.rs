@@ -14,7 +14,7 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_types::{KeyId, KeySpec};
 
 use crate::reference::{Message, gcm_accepts};
-use crate::{context, damaged, material};
+use crate::{context, damaged_copies, material};
 
 const LABEL: &str = "keystead.v1.sym";
 const BLOB_COUNT: usize = 100;
@@ -25,13 +25,13 @@ const COMMITMENT_END: usize = 92;
 const IV_END: usize = 104;
 
 /// A ciphertext with its key material and encryption context.
-struct Sealed {
+struct TestCiphertext {
     key_byte: u8,
     context: CanonicalContext,
     bytes: Vec<u8>,
 }
 
-impl Sealed {
+impl TestCiphertext {
     fn new(rng: &mut Rng, key_byte: u8, len: usize) -> Self {
         let key_id = KeyId::new([key_byte; 16], key_byte.is_multiple_of(2));
         let id = material(key_byte).id(&key_id, KeySpec::SymmetricDefault).unwrap();
@@ -56,7 +56,8 @@ impl Sealed {
         if parsed.material_id_prefix() != right.material_id_prefix() {
             return "another material";
         }
-        let (aes_key, commitment) = keys(self.key_byte, &bytes[..SALT_END], &self.context);
+        let (aes_key, commitment) =
+            aes_key_and_commitment(self.key_byte, &bytes[..SALT_END], &self.context);
         let aad = [&bytes[..COMMITMENT_END], self.context.bytes()].concat();
         let tag = gcm_accepts(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..]);
         match (commitment == bytes[SALT_END..COMMITMENT_END], tag) {
@@ -72,17 +73,21 @@ fn decrypts(material: &KeyMaterial, context: &CanonicalContext, bytes: &[u8]) ->
     ParsedBlob::parse(bytes).is_ok_and(|blob| blob::decrypt(material, &blob, context).is_ok())
 }
 
-fn keys(key_byte: u8, salted_header: &[u8], context: &CanonicalContext) -> (Vec<u8>, Vec<u8>) {
+fn aes_key_and_commitment(
+    key_byte: u8,
+    salted_header: &[u8],
+    context: &CanonicalContext,
+) -> (Vec<u8>, Vec<u8>) {
     let binding = context.bytes();
     Message {
         key: &[key_byte; 32],
         label: LABEL,
         salted_header,
-        binding,
+        associated_data: binding,
         iv: [0; 12],
         plaintext: &[],
     }
-    .keys()
+    .key_and_commitment()
 }
 
 fn print_counts(what: &str, refused: &BTreeMap<&str, usize>) {
@@ -94,9 +99,9 @@ fn corrupted_ciphertexts_are_rejected() {
     let mut rng = Rng::with_seed(1);
     let mut refused = BTreeMap::new();
     for number in 0..BLOB_COUNT {
-        let sealed = Sealed::new(&mut rng, (number % 7) as u8 + 1, number + 1);
+        let sealed = TestCiphertext::new(&mut rng, (number % 7) as u8 + 1, number + 1);
         assert!(sealed.decrypts(&sealed.bytes));
-        for bytes in damaged(&sealed.bytes) {
+        for bytes in damaged_copies(&sealed.bytes) {
             assert!(!sealed.decrypts(&bytes), "{}", hex::encode(&bytes));
             *refused.entry(sealed.rejecting_check(&bytes)).or_default() += 1;
         }
@@ -111,7 +116,8 @@ fn corrupted_ciphertexts_are_rejected() {
 fn ciphertexts_spliced_from_two_others_are_rejected() {
     let mut rng = Rng::with_seed(2);
     let mut refused = BTreeMap::new();
-    let all: Vec<Sealed> = (0..12).map(|one| Sealed::new(&mut rng, one % 4 + 1, 32)).collect();
+    let all: Vec<TestCiphertext> =
+        (0..12).map(|one| TestCiphertext::new(&mut rng, one % 4 + 1, 32)).collect();
     let ends = [4, 20, HEADER_END, SALT_END, COMMITMENT_END, IV_END, 136, 152];
     for one in &all {
         for other in &all {
@@ -147,11 +153,11 @@ fn commitment_rejects_gcm_ciphertexts_valid_under_two_keys() {
     let mut rng = Rng::with_seed(3);
     let (mut under_both, mut accepted) = (0, 0);
     for number in 0..1000 {
-        let first = Sealed::new(&mut rng, 1, 32);
+        let first = TestCiphertext::new(&mut rng, 1, 32);
         let bytes = forge_for_two_keys(&first, [1, 2]);
         let aad = [&bytes[..COMMITMENT_END], first.context.bytes()].concat();
         let gcm = [1, 2].map(|key_byte| {
-            let (aes_key, _) = keys(key_byte, &bytes[..SALT_END], &first.context);
+            let (aes_key, _) = aes_key_and_commitment(key_byte, &bytes[..SALT_END], &first.context);
             gcm_accepts(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..])
         });
         under_both += usize::from(gcm == [true, true]);
@@ -168,7 +174,7 @@ fn commitment_rejects_gcm_ciphertexts_valid_under_two_keys() {
 
 /// Crafts a ciphertext whose tag is valid under the message keys of both key materials, and whose
 /// commitment is that of the first.
-fn forge_for_two_keys(like: &Sealed, key_byte: [u8; 2]) -> Vec<u8> {
+fn forge_for_two_keys(like: &TestCiphertext, key_byte: [u8; 2]) -> Vec<u8> {
     let mut bytes = like.bytes[..IV_END].to_vec();
     let aad = [&bytes[..COMMITMENT_END], like.context.bytes()].concat();
     let iv: [u8; 12] = bytes[COMMITMENT_END..IV_END].try_into().unwrap();
@@ -176,17 +182,18 @@ fn forge_for_two_keys(like: &Sealed, key_byte: [u8; 2]) -> Vec<u8> {
     let (free, lengths) = (block(IV_END), (aad.len() as u128 * 8) << 64 | 256);
     // For each key: its GHASH key, and the tag that the ciphertext has with a zero second block.
     let [(h1, t1), (h2, t2)] = key_byte.map(|key_byte| {
-        let (aes_key, _) = keys(key_byte, &bytes[..SALT_END], &like.context);
-        let hash = aes(&aes_key, [0; 16]);
+        let (aes_key, _) = aes_key_and_commitment(key_byte, &bytes[..SALT_END], &like.context);
+        let hash = aes_block(&aes_key, [0; 16]);
         let mut counter = [0; 16];
         counter[..12].copy_from_slice(&iv);
         counter[15] = 1;
-        let blocks = aad.chunks(16).map(padded).chain([free, 0, lengths]);
+        let blocks = aad.chunks(16).map(padded_block).chain([free, 0, lengths]);
         let sum = blocks.fold(0, |sum, block| gf128_multiply(sum ^ block, hash));
-        (hash, sum ^ aes(&aes_key, counter))
+        (hash, sum ^ aes_block(&aes_key, counter))
     });
     // t1 ^ x * h1^2 = t2 ^ x * h2^2
-    let second = gf128_multiply(t1 ^ t2, inverse(gf128_multiply(h1, h1) ^ gf128_multiply(h2, h2)));
+    let second =
+        gf128_multiply(t1 ^ t2, gf128_inverse(gf128_multiply(h1, h1) ^ gf128_multiply(h2, h2)));
     let tag = t1 ^ gf128_multiply(second, gf128_multiply(h1, h1));
     for block in [free, second, tag] {
         bytes.extend_from_slice(&block.to_be_bytes());
@@ -194,14 +201,14 @@ fn forge_for_two_keys(like: &Sealed, key_byte: [u8; 2]) -> Vec<u8> {
     bytes
 }
 
-fn padded(chunk: &[u8]) -> u128 {
+fn padded_block(chunk: &[u8]) -> u128 {
     let mut block = [0; 16];
     block[..chunk.len()].copy_from_slice(chunk);
     u128::from_be_bytes(block)
 }
 
 /// Encrypts one block with AES, as the first block of a counter mode's key stream.
-fn aes(key: &[u8], block: [u8; 16]) -> u128 {
+fn aes_block(key: &[u8], block: [u8; 16]) -> u128 {
     let key = EncryptingKey::ctr(UnboundCipherKey::new(&AES_256, key).unwrap()).unwrap();
     let mut stream = [0; 16];
     let context = EncryptionContext::Iv128(FixedLength::from(block));
@@ -223,7 +230,7 @@ fn gf128_multiply(x: u128, y: u128) -> u128 {
 }
 
 /// The inverse, which is the power 2^128 - 2.
-fn inverse(x: u128) -> u128 {
+fn gf128_inverse(x: u128) -> u128 {
     let (mut power, mut product) = (x, None);
     for _ in 1..128 {
         power = gf128_multiply(power, power);
@@ -239,6 +246,6 @@ fn gf128_multiplication_has_identity_and_inverses() {
     for _ in 0..100 {
         let x = rng.u128(1..);
         assert_eq!(gf128_multiply(x, one), x);
-        assert_eq!(gf128_multiply(x, inverse(x)), one);
+        assert_eq!(gf128_multiply(x, gf128_inverse(x)), one);
     }
 }

@@ -6,15 +6,15 @@ use aws_lc_rs::key_wrap::{AES_128, AES_256, AesKek, KeyWrapPadded};
 use keystead_crypto::import::{self, WrappingAlgorithm, WrappingKey};
 use keystead_crypto::material::{DataKeyPair, KeyMaterial, MaterialError};
 use keystead_crypto::public::PublicKey;
-use keystead_crypto::{OpenError, OperationError};
+use keystead_crypto::{DecryptError, OperationError};
 use keystead_types::{EncryptionAlgorithm, KeySpec};
 
 const SPECS: [KeySpec; 2] = [KeySpec::Rsa2048, KeySpec::Rsa3072];
 
-static KEYS: LazyLock<Vec<(KeySpec, WrappingKey)>> =
+static WRAPPING_KEYS: LazyLock<Vec<(KeySpec, WrappingKey)>> =
     LazyLock::new(|| SPECS.map(|spec| (spec, WrappingKey::generate(spec).unwrap())).into());
 
-fn oaep(algorithm: WrappingAlgorithm) -> EncryptionAlgorithm {
+fn oaep_algorithm(algorithm: WrappingAlgorithm) -> EncryptionAlgorithm {
     match algorithm {
         WrappingAlgorithm::OaepSha1 | WrappingAlgorithm::AesSha1 => {
             EncryptionAlgorithm::RsaesOaepSha1
@@ -41,7 +41,7 @@ fn wrap(
     material: &[u8],
 ) -> Vec<u8> {
     let public = PublicKey::parse(spec, key.public_key()).unwrap();
-    let encrypt = |plaintext: &[u8]| public.encrypt(oaep(algorithm), plaintext).unwrap();
+    let encrypt = |plaintext: &[u8]| public.encrypt(oaep_algorithm(algorithm), plaintext).unwrap();
     match has_aes_key(algorithm) {
         true => [encrypt(&[7; 32]), aes_kwp_wrap(&[7; 32], material)].concat(),
         false => encrypt(material),
@@ -50,17 +50,17 @@ fn wrap(
 
 #[test]
 fn unwrapping_requires_the_same_key_and_algorithm() {
-    for (spec, key) in KEYS.iter() {
+    for (spec, key) in WRAPPING_KEYS.iter() {
         let stored = WrappingKey::from_secret(*spec, key.secret()).unwrap();
         assert_eq!(stored.public_key(), key.public_key());
-        let (_, other) = KEYS.iter().find(|(other, _)| other != spec).unwrap();
+        let (_, other) = WRAPPING_KEYS.iter().find(|(other, _)| other != spec).unwrap();
         for algorithm in WrappingAlgorithm::ALL {
             assert_eq!(algorithm.as_str().parse(), Ok(algorithm));
             let wrapped = wrap(*spec, key, algorithm, &[5; 128]);
             assert_eq!(*stored.unwrap(algorithm, &wrapped).unwrap(), [5; 128]);
-            assert_eq!(other.unwrap(algorithm, &wrapped).unwrap_err(), OpenError);
+            assert_eq!(other.unwrap(algorithm, &wrapped).unwrap_err(), DecryptError);
             for another in WrappingAlgorithm::ALL.into_iter().filter(|one| *one != algorithm) {
-                assert_eq!(stored.unwrap(another, &wrapped).unwrap_err(), OpenError);
+                assert_eq!(stored.unwrap(another, &wrapped).unwrap_err(), DecryptError);
             }
         }
     }
@@ -72,7 +72,7 @@ fn unwrapping_requires_the_same_key_and_algorithm() {
 
 #[test]
 fn wrap_and_unwrap_round_trip() {
-    for (spec, key) in KEYS.iter() {
+    for (spec, key) in WRAPPING_KEYS.iter() {
         let public = PublicKey::parse(*spec, key.public_key()).unwrap();
         for algorithm in WrappingAlgorithm::ALL {
             for len in [1, 7, 8, 32, 33, 128] {
@@ -85,7 +85,7 @@ fn wrap_and_unwrap_round_trip() {
             if has_aes_key(algorithm) {
                 assert_eq!(*key.unwrap(algorithm, &long.unwrap()).unwrap(), [5; 2400]);
             } else {
-                assert_eq!(long, Err(OperationError::Length));
+                assert_eq!(long, Err(OperationError::InvalidLength));
             }
         }
     }
@@ -107,26 +107,26 @@ fn default_algorithm_can_wrap_every_importable_spec() {
 
 #[test]
 fn corrupted_wrapped_material_is_rejected() {
-    let (spec, key) = &KEYS[0];
+    let (spec, key) = &WRAPPING_KEYS[0];
     for algorithm in WrappingAlgorithm::ALL {
         let wrapped = wrap(*spec, key, algorithm, &[5; 32]);
         // Only some cases are tried, because each costs an RSA private key operation.
-        for bad in crate::damaged(&wrapped).step_by(17) {
-            assert_eq!(key.unwrap(algorithm, &bad).unwrap_err(), OpenError);
+        for bad in crate::damaged_copies(&wrapped).step_by(17) {
+            assert_eq!(key.unwrap(algorithm, &bad).unwrap_err(), DecryptError);
         }
     }
 }
 
 #[test]
 fn rsa_aes_key_wrap_rejects_a_128_bit_aes_key() {
-    let (spec, key) = &KEYS[0];
+    let (spec, key) = &WRAPPING_KEYS[0];
     let public = PublicKey::parse(*spec, key.public_key()).unwrap();
     let mut wrapped = [0; 48];
     let kek = AesKek::new(&AES_128, &[7; 16]).unwrap();
     let by_aes = kek.wrap_with_padding(&[5; 32], &mut wrapped).unwrap();
     let by_rsa = public.encrypt(EncryptionAlgorithm::RsaesOaepSha256, &[7; 16]).unwrap();
     let wrapped = [by_rsa, by_aes.to_vec()].concat();
-    assert_eq!(key.unwrap(WrappingAlgorithm::AesSha256, &wrapped).unwrap_err(), OpenError);
+    assert_eq!(key.unwrap(WrappingAlgorithm::AesSha256, &wrapped).unwrap_err(), DecryptError);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn oaep_can_wrap_only_material_within_its_size_limit() {
 
 #[test]
 fn debug_redacts_the_wrapping_key() {
-    assert_eq!(format!("{:?}", KEYS[0].1), "WrappingKey(..)");
+    assert_eq!(format!("{:?}", WRAPPING_KEYS[0].1), "WrappingKey(..)");
 }
 
 /// The integers of an RSA private key, convertible to and from PKCS#8.
@@ -168,15 +168,15 @@ const DP: usize = 6;
 const QINV: usize = 8;
 
 impl RsaComponents {
-    fn of(pkcs8: &[u8]) -> Self {
-        let (info, _) = split_element(pkcs8);
-        let (_, info) = split_element(info);
-        let (_, info) = split_element(info);
-        let (key, _) = split_element(info);
-        let (mut numbers, _) = split_element(key);
+    fn from_pkcs8(pkcs8: &[u8]) -> Self {
+        let (info, _) = split_der_element(pkcs8);
+        let (_, info) = split_der_element(info);
+        let (_, info) = split_der_element(info);
+        let (key, _) = split_der_element(info);
+        let (mut numbers, _) = split_der_element(key);
         let mut all = Vec::new();
         while !numbers.is_empty() {
-            let (number, rest) = split_element(numbers);
+            let (number, rest) = split_der_element(numbers);
             all.push(number.to_vec());
             numbers = rest;
         }
@@ -184,13 +184,13 @@ impl RsaComponents {
         Self(all)
     }
 
-    fn with(&self, at: usize, change: impl Fn(&mut Vec<u8>)) -> Self {
+    fn with_changed(&self, at: usize, change: impl Fn(&mut Vec<u8>)) -> Self {
         let mut numbers = self.0.clone();
         change(&mut numbers[at]);
         Self(numbers)
     }
 
-    fn pkcs8(&self, more: &[u8]) -> Vec<u8> {
+    fn to_pkcs8(&self, more: &[u8]) -> Vec<u8> {
         let numbers: Vec<u8> = self.0.iter().flat_map(|number| tlv(0x02, number)).collect();
         let key = tlv(0x30, &[&numbers, more].concat());
         let identifier = b"\x30\x0d\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00";
@@ -198,7 +198,7 @@ impl RsaComponents {
     }
 }
 
-fn split_element(bytes: &[u8]) -> (&[u8], &[u8]) {
+fn split_der_element(bytes: &[u8]) -> (&[u8], &[u8]) {
     let (len, header) = match bytes[1] {
         0x81 => (usize::from(bytes[2]), 3),
         0x82 => (usize::from(u16::from_be_bytes([bytes[2], bytes[3]])), 4),
@@ -220,38 +220,41 @@ fn tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
 #[test]
 fn rsa_keys_with_inconsistent_components_are_rejected() {
     let pair = DataKeyPair::generate(KeySpec::Rsa2048).unwrap();
-    let good = RsaComponents::of(&pair.private_key);
+    let good = RsaComponents::from_pkcs8(&pair.private_key);
     let import = |pkcs8: &[u8]| KeyMaterial::import(KeySpec::Rsa2048, pkcs8).map(|_| ());
-    assert_eq!(import(&good.pkcs8(b"")), Ok(()));
+    assert_eq!(import(&good.to_pkcs8(b"")), Ok(()));
     let last = |number: &mut Vec<u8>| *number.last_mut().unwrap() ^= 2;
     let bad = [
-        ("another modulus", good.with(N, last)),
-        ("an even modulus", good.with(N, |n| *n.last_mut().unwrap() ^= 1)),
-        ("a negative modulus", good.with(N, |n| *n = n[1..].to_vec())),
-        ("a longer encoding", good.with(N, |n| n.insert(0, 0))),
-        ("e is 1", good.with(E, |e| *e = vec![1])),
-        ("e is even", good.with(E, |e| *e = vec![1, 0, 0])),
-        ("e is 0", good.with(E, |e| *e = vec![0])),
-        ("e is 3", good.with(E, |e| *e = vec![3])),
-        ("another d", good.with(D, last)),
-        ("d is 1", good.with(D, |d| *d = vec![1])),
-        ("another p", good.with(P, last)),
-        ("p is 1", good.with(P, |p| *p = vec![1])),
-        ("another q", good.with(Q, last)),
-        ("q is 0", good.with(Q, |q| *q = vec![0])),
+        ("another modulus", good.with_changed(N, last)),
+        ("an even modulus", good.with_changed(N, |n| *n.last_mut().unwrap() ^= 1)),
+        ("a negative modulus", good.with_changed(N, |n| *n = n[1..].to_vec())),
+        ("a longer encoding", good.with_changed(N, |n| n.insert(0, 0))),
+        ("e is 1", good.with_changed(E, |e| *e = vec![1])),
+        ("e is even", good.with_changed(E, |e| *e = vec![1, 0, 0])),
+        ("e is 0", good.with_changed(E, |e| *e = vec![0])),
+        ("e is 3", good.with_changed(E, |e| *e = vec![3])),
+        ("another d", good.with_changed(D, last)),
+        ("d is 1", good.with_changed(D, |d| *d = vec![1])),
+        ("another p", good.with_changed(P, last)),
+        ("p is 1", good.with_changed(P, |p| *p = vec![1])),
+        ("another q", good.with_changed(Q, last)),
+        ("q is 0", good.with_changed(Q, |q| *q = vec![0])),
         ("p is q", RsaComponents([&good.0[..Q], &good.0[P..=P], &good.0[DP..]].concat())),
-        ("p is n, q is 1", good.with(P, |p| *p = good.0[N].clone()).with(Q, |q| *q = vec![1])),
-        ("another dp", good.with(DP, last)),
-        ("another inverse", good.with(QINV, last)),
-        ("a version for more primes", good.with(0, |version| *version = vec![1])),
+        (
+            "p is n, q is 1",
+            good.with_changed(P, |p| *p = good.0[N].clone()).with_changed(Q, |q| *q = vec![1]),
+        ),
+        ("another dp", good.with_changed(DP, last)),
+        ("another inverse", good.with_changed(QINV, last)),
+        ("a version for more primes", good.with_changed(0, |version| *version = vec![1])),
     ];
     for (what, numbers) in bad {
-        assert_eq!(import(&numbers.pkcs8(b"")), Err(MaterialError::Malformed), "{what}");
+        assert_eq!(import(&numbers.to_pkcs8(b"")), Err(MaterialError::Malformed), "{what}");
     }
     let more = tlv(0x30, &tlv(0x30, &[2, 1, 3, 2, 1, 3, 2, 1, 3]));
-    let three = good.with(0, |version| *version = vec![1]);
-    assert_eq!(import(&three.pkcs8(&more)), Err(MaterialError::Malformed), "three primes");
-    assert_eq!(import(&good.pkcs8(&more)), Err(MaterialError::Malformed), "more in the key");
-    let within = [&good.pkcs8(b"")[..], b"\0"].concat();
+    let three = good.with_changed(0, |version| *version = vec![1]);
+    assert_eq!(import(&three.to_pkcs8(&more)), Err(MaterialError::Malformed), "three primes");
+    assert_eq!(import(&good.to_pkcs8(&more)), Err(MaterialError::Malformed), "more in the key");
+    let within = [&good.to_pkcs8(b"")[..], b"\0"].concat();
     assert_eq!(import(&within), Err(MaterialError::Malformed), "a byte more");
 }

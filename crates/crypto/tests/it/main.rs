@@ -32,16 +32,16 @@ fn material(byte: u8) -> KeyMaterial {
     KeyMaterial::Symmetric(key(byte))
 }
 
-fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+fn string_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
 }
 
 fn context(of: &[(&str, &str)]) -> CanonicalContext {
-    CanonicalContext::from_map(&pairs(of)).unwrap()
+    CanonicalContext::from_map(&string_map(of)).unwrap()
 }
 
 /// Returns copies of `original` that have one bit flipped, or are shortened or lengthened.
-fn damaged(original: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
+fn damaged_copies(original: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
     let flipped = (0..original.len() * 8).map(|bit| {
         let mut bytes = original.to_vec();
         bytes[bit / 8] ^= 1 << (bit % 8);

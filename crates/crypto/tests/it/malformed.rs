@@ -49,7 +49,10 @@ fn explicit_curve_parameters_are_rejected() {
     let invalid = OperationError::InvalidPublicKey;
     assert_eq!(PublicKey::parse(spec, &public).unwrap_err(), invalid);
     let material = MATERIALS.iter().find(|material| material.spec() == spec).unwrap();
-    assert_eq!(material.agree(KeyAgreementAlgorithm::Ecdh, &public).unwrap_err(), invalid);
+    assert_eq!(
+        material.derive_shared_secret(KeyAgreementAlgorithm::Ecdh, &public).unwrap_err(),
+        invalid
+    );
 }
 
 /// Generates bytes that are almost a valid key.
@@ -90,12 +93,12 @@ proptest! {
         }
         let _ = wrap::unwrap_padded(&[7; 32], &bytes);
         for material in MATERIALS.iter() {
-            let _ = material.agree(KeyAgreementAlgorithm::Ecdh, &bytes);
+            let _ = material.derive_shared_secret(KeyAgreementAlgorithm::Ecdh, &bytes);
             let _ = material.decrypt(EncryptionAlgorithm::RsaesOaepSha256, &bytes);
             let _ = material.decapsulate(EncapsulationAlgorithm::MlKem, &bytes);
             for &algorithm in SigningAlgorithm::ALL {
                 let entry = spec::of(material.spec()).signing(algorithm);
-                for message in entry.map_or(&[][..], |entry| entry.messages) {
+                for message in entry.map_or(&[][..], |entry| entry.message_rules) {
                     let input = vec![7; message.length.unwrap_or(10)];
                     let verified = material.verify(algorithm, message.message_type, &input, &bytes);
                     prop_assert_eq!(verified, Err(OperationError::InvalidSignature));

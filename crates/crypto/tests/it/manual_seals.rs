@@ -2,32 +2,32 @@
 
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_crypto::seal::shares::{self, Share, ShareError, ShareScheme};
-use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, passphrase};
+use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, passphrase};
 use keystead_types::ClusterId;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 
 /// Generates a root key and wraps it with `seal`.
-fn sealed_root(seal: &Seal) -> (RootKey, SealedRoot) {
+fn new_wrapped_root_key(seal: &Seal) -> (RootKey, WrappedRootKey) {
     let root = RootKey::generate().unwrap();
     let sealed = seal.wrap(&root, CLUSTER).unwrap();
     (root, sealed)
 }
 
-fn assert_opens(seal: &Seal, sealed: &SealedRoot, root: &RootKey) {
+fn assert_opens(seal: &Seal, sealed: &WrappedRootKey, root: &RootKey) {
     let opened = seal.unwrap(sealed, CLUSTER).unwrap();
     let [one, two] = [&opened, root].map(|root| Keyring::new(root).unwrap());
-    let value = one.seal_value(Purpose::Backup, b"", b"").unwrap();
-    assert!(two.open_value(Purpose::Backup, b"", &value).is_ok());
+    let value = one.encrypt_value(Purpose::Backup, b"", b"").unwrap();
+    assert!(two.decrypt_value(Purpose::Backup, b"", &value).is_ok());
 }
 
-fn new_shares(needed: u8, count: u8) -> (Vec<Share>, RootKey, SealedRoot) {
+fn new_shares(needed: u8, count: u8) -> (Vec<Share>, RootKey, WrappedRootKey) {
     let (seal, shares) = shares::create(needed, count).unwrap();
-    let (root, sealed) = sealed_root(&seal);
+    let (root, sealed) = new_wrapped_root_key(&seal);
     (shares, root, sealed)
 }
 
-fn texts(shares: &[Share]) -> Vec<String> {
+fn share_texts(shares: &[Share]) -> Vec<String> {
     shares.iter().map(|share| share.to_text().to_string()).collect()
 }
 
@@ -38,7 +38,7 @@ fn parse_shares(texts: &[&String]) -> Vec<Share> {
 #[test]
 fn any_three_of_five_shares_unseal_but_two_do_not() {
     let (shares, root, sealed) = new_shares(3, 5);
-    let texts = texts(&shares);
+    let texts = share_texts(&shares);
     let mut opened = 0;
     for chosen in 0..1u32 << 5 {
         let some: Vec<&String> = texts
@@ -70,7 +70,7 @@ fn duplicate_shares_count_once() {
 #[test]
 fn corrupted_shares_are_detected() {
     let (shares, _, sealed) = new_shares(3, 5);
-    let texts = texts(&shares);
+    let texts = share_texts(&shares);
     let mut random = fastrand::Rng::with_seed(9);
     for round in 0..1000 {
         let mut text = texts[round % 5].clone().into_bytes();
@@ -119,15 +119,15 @@ fn share_threshold_must_be_between_2_and_the_share_count() {
         assert!(matches!(error, SealError::Share(ShareError::InvalidThreshold)));
     }
     let (shares, root, sealed) = new_shares(255, 255);
-    assert_eq!(ShareScheme::read(&sealed).unwrap().needed, 255);
+    assert_eq!(ShareScheme::parse(&sealed).unwrap().needed, 255);
     assert_opens(&shares::combine(&shares, &sealed).unwrap(), &sealed, &root);
 }
 
 #[test]
 fn only_the_correct_passphrase_unseals() {
     let seal = passphrase::create("correct horse battery").unwrap();
-    assert_eq!(Kind::of(seal.id()), Some(Kind::Passphrase));
-    let (root, sealed) = sealed_root(&seal);
+    assert_eq!(Kind::from_seal_id(seal.id()), Some(Kind::Passphrase));
+    let (root, sealed) = new_wrapped_root_key(&seal);
     assert_opens(&passphrase::open("correct horse battery", &sealed).unwrap(), &sealed, &root);
     let wrong = passphrase::open("correct horse batterz", &sealed).unwrap_err();
     assert!(matches!(wrong, SealError::WrongPassphrase(_)));
@@ -142,9 +142,10 @@ fn truncated_or_excessive_seal_parameters_are_rejected() {
         let (shares, _, sealed) = new_shares(2, 3);
         (shares, sealed)
     });
-    let (_, sealed) = sealed_root(&seal);
+    let (_, sealed) = new_wrapped_root_key(&seal);
     for length in 0..sealed.parameters.len() {
-        let cut = SealedRoot { parameters: sealed.parameters[..length].to_vec(), ..sealed.clone() };
+        let cut =
+            WrappedRootKey { parameters: sealed.parameters[..length].to_vec(), ..sealed.clone() };
         assert!(matches!(passphrase::open("x", &cut), Err(SealError::Damaged(_))));
     }
     let mut greedy = sealed.clone();
@@ -152,7 +153,7 @@ fn truncated_or_excessive_seal_parameters_are_rejected() {
     assert!(matches!(passphrase::open("x", &greedy), Err(SealError::Damaged(_))));
     for length in 0..division.parameters.len() {
         let parameters = division.parameters[..length].to_vec();
-        assert!(ShareScheme::read(&SealedRoot { parameters, ..division.clone() }).is_err());
+        assert!(ShareScheme::parse(&WrappedRootKey { parameters, ..division.clone() }).is_err());
     }
 }
 

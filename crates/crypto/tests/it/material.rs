@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use keystead_crypto::material::{DataKeyPair, KeyMaterial, MaterialError};
 use keystead_crypto::public::PublicKey;
 use keystead_crypto::spec::{self, Usage};
-use keystead_crypto::{OpenError, OperationError, digest};
+use keystead_crypto::{DecryptError, OperationError, digest};
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, KeyId, KeySpec,
     MacAlgorithm, MessageType, SigningAlgorithm,
@@ -45,7 +45,7 @@ fn encoded_material_round_trips_and_its_id_requires_its_spec() {
         {
             // An HMAC key may have other lengths.
             if !matches!(material, KeyMaterial::Hmac(_)) {
-                assert_eq!(KeyMaterial::decode(spec, damaged).unwrap_err(), OpenError, "{spec}");
+                assert_eq!(KeyMaterial::decode(spec, damaged).unwrap_err(), DecryptError, "{spec}");
             }
         }
     }
@@ -67,7 +67,7 @@ fn debug_shows_no_secret() {
 fn public_key_parsing_requires_the_right_spec_and_exact_encoding() {
     for material in MATERIALS.iter() {
         let spec = spec::of(material.spec());
-        assert_eq!(material.public_key().is_some(), spec.public_key, "{spec:?}");
+        assert_eq!(material.public_key().is_some(), spec.has_public_key, "{spec:?}");
         let Some(key) = material.public_key() else { continue };
         for &other in KeySpec::ALL {
             let parsed = PublicKey::parse(other, key.der());
@@ -93,7 +93,7 @@ fn sign_and_verify_follow_the_spec_table() {
         for &algorithm in SigningAlgorithm::ALL {
             for &message_type in MessageType::ALL {
                 let entry = spec::of(material.spec()).signing(algorithm);
-                match entry.and_then(|entry| Some((entry, entry.message(message_type)?))) {
+                match entry.and_then(|entry| Some((entry, entry.message_rule(message_type)?))) {
                     Some((entry, message)) => {
                         let message = vec![7; message.length.unwrap_or(100)];
                         check_signature(material, entry, message_type, &message);
@@ -140,10 +140,10 @@ fn check_signature(
     assert_eq!(verify(message, &signature[..signature.len() - 1]), invalid);
     assert_eq!(verify(message, &[&signature[..], &[0]].concat()), invalid);
 
-    if entry.message(message_type).unwrap().length.is_some() {
+    if entry.message_rule(message_type).unwrap().length.is_some() {
         for wrong in [&message[1..], &[message, &[0]].concat(), b""] {
-            assert_eq!(sign(wrong).unwrap_err(), OperationError::Length);
-            assert_eq!(verify(wrong, &signature), Err(OperationError::Length));
+            assert_eq!(sign(wrong).unwrap_err(), OperationError::InvalidLength);
+            assert_eq!(verify(wrong, &signature), Err(OperationError::InvalidLength));
         }
     } else {
         assert_eq!(verify(b"", &sign(b"").unwrap()), Ok(()));
@@ -190,14 +190,16 @@ fn run_each_operation(material: &KeyMaterial) {
                 assert_eq!(*material.decrypt(all[0].algorithm, &ciphertext).unwrap(), b"plaintext");
             }
             Usage::SignVerify(all) => {
-                for message in all[0].messages {
+                for message in all[0].message_rules {
                     let input = vec![7; message.length.unwrap_or(10)];
                     let (algorithm, message_type) = (all[0].algorithm, message.message_type);
                     let signed = material.sign(algorithm, message_type, &input).unwrap();
                     material.verify(algorithm, message_type, &input, &signed).unwrap();
                 }
             }
-            Usage::KeyAgreement(all) => assert!(material.agree(all[0].algorithm, der).is_ok()),
+            Usage::KeyAgreement(all) => {
+                assert!(material.derive_shared_secret(all[0].algorithm, der).is_ok())
+            }
             Usage::EncapsulateDecapsulate(all) => {
                 let made = material.encapsulate(all[0].algorithm).unwrap();
                 let secret = material.decapsulate(all[0].algorithm, &made.ciphertext).unwrap();
@@ -241,7 +243,10 @@ fn rsa_encrypts_up_to_the_maximum_plaintext_length() {
                 assert_eq!(*material.decrypt(algorithm, &ciphertext).unwrap(), plaintext);
             }
             let longer = vec![7; entry.max_plaintext_len + 1];
-            assert_eq!(material.encrypt(algorithm, &longer).unwrap_err(), OperationError::Length);
+            assert_eq!(
+                material.encrypt(algorithm, &longer).unwrap_err(),
+                OperationError::InvalidLength
+            );
         }
     }
 }
@@ -280,7 +285,7 @@ fn macs_have_the_specified_length_and_truncated_macs_are_rejected() {
             assert_eq!(material.verify_mac(algorithm, b"message", &mac), Ok(()));
             let invalid = Err(OperationError::InvalidMac);
             assert_eq!(material.verify_mac(algorithm, b"massage", &mac), invalid);
-            for bad in crate::damaged(&mac) {
+            for bad in crate::damaged_copies(&mac) {
                 assert_eq!(material.verify_mac(algorithm, b"message", &bad), invalid);
             }
         }
@@ -293,20 +298,26 @@ fn ecdh_derives_a_shared_secret_and_rejects_invalid_peer_keys() {
     let public = |material: &KeyMaterial| material.public_key().unwrap().der().to_vec();
     for material in MATERIALS.iter() {
         let Some(entry) = spec::of(material.spec()).agreement(ecdh) else {
-            assert_eq!(material.agree(ecdh, b"").unwrap_err(), OperationError::Unsupported);
+            assert_eq!(
+                material.derive_shared_secret(ecdh, b"").unwrap_err(),
+                OperationError::Unsupported
+            );
             continue;
         };
         let peer = KeyMaterial::generate(material.spec()).unwrap();
-        let secret = material.agree(ecdh, &public(&peer)).unwrap();
+        let secret = material.derive_shared_secret(ecdh, &public(&peer)).unwrap();
         assert_eq!(secret.len(), entry.shared_secret_len);
-        assert_eq!(secret, peer.agree(ecdh, &public(material)).unwrap());
+        assert_eq!(secret, peer.derive_shared_secret(ecdh, &public(material)).unwrap());
 
         let spki = public(&peer);
         let others = MATERIALS.iter().filter(|other| other.spec() != material.spec());
         let others = others.filter_map(|other| other.public_key()).map(|key| key.der().to_vec());
         let point = spki[spki.len() - 2 * entry.shared_secret_len - 1..].to_vec();
         for bad in others.chain([point, spki[..spki.len() - 1].to_vec(), Vec::new()]) {
-            assert_eq!(material.agree(ecdh, &bad).unwrap_err(), OperationError::InvalidPublicKey);
+            assert_eq!(
+                material.derive_shared_secret(ecdh, &bad).unwrap_err(),
+                OperationError::InvalidPublicKey
+            );
         }
     }
 }

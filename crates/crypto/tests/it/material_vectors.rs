@@ -8,7 +8,8 @@ use keystead_types::{ClusterId, KeyAgreementAlgorithm, KeySpec, MessageType};
 use serde_json::{Value, json};
 
 use crate::vectors::{
-    KEY_IDS, binding, file_seal, key_id, keyring, list, read_vectors, sequential_bytes, text, unhex,
+    KEY_IDS, as_list, as_str, file_seal, parse_binding, parse_key_id, read_vectors,
+    rebuild_keyring, sequential_bytes, unhex,
 };
 
 const ECDH: KeyAgreementAlgorithm = KeyAgreementAlgorithm::Ecdh;
@@ -16,15 +17,15 @@ const ECDH: KeyAgreementAlgorithm = KeyAgreementAlgorithm::Ecdh;
 #[test]
 fn stored_key_material_decodes_with_unchanged_ids() {
     for vector in read_vectors("material") {
-        let spec: KeySpec = text(&vector["spec"]).parse().unwrap();
+        let spec: KeySpec = as_str(&vector["spec"]).parse().unwrap();
         let encoded = unhex(&vector["encoded"]);
         let material = KeyMaterial::decode(spec, &encoded).unwrap();
         assert_eq!(*material.encode(), encoded);
-        let id = material.id(&key_id(&vector), spec).unwrap();
-        assert_eq!(id.to_string(), text(&vector["id"]));
+        let id = material.id(&parse_key_id(&vector), spec).unwrap();
+        assert_eq!(id.to_string(), as_str(&vector["id"]));
         let public = material.public_key().map(PublicKey::der).map(hex::encode);
         assert_eq!(public.as_deref(), vector["public_key"].as_str());
-        for made in list(&vector["made"]) {
+        for made in as_list(&vector["made"]) {
             check_output(&material, made);
         }
     }
@@ -33,9 +34,9 @@ fn stored_key_material_decodes_with_unchanged_ids() {
 #[test]
 fn stored_wrapped_material_still_unwraps() {
     for vector in read_vectors("wrapped_material") {
-        let keyring = keyring(&vector);
-        for wrap in list(&vector["materials"]) {
-            let material = keyring.unwrap_material(&binding(wrap), &unhex(&wrap["wrapped"]));
+        let keyring = rebuild_keyring(&vector);
+        for wrap in as_list(&vector["materials"]) {
+            let material = keyring.unwrap_material(&parse_binding(wrap), &unhex(&wrap["wrapped"]));
             assert_eq!(*material.unwrap().encode(), unhex(&wrap["encoded"]));
         }
     }
@@ -43,15 +44,15 @@ fn stored_wrapped_material_still_unwraps() {
 
 /// Checks a recorded output of the key material.
 fn check_output(material: &KeyMaterial, made: &Value) {
-    let algorithm = text(&made["algorithm"]);
+    let algorithm = as_str(&made["algorithm"]);
     let bytes = |name: &str| unhex(&made[name]);
-    match text(&made["what"]) {
+    match as_str(&made["what"]) {
         "ciphertext" => {
             let plaintext = material.decrypt(algorithm.parse().unwrap(), &bytes("ciphertext"));
             assert_eq!(*plaintext.unwrap(), bytes("plaintext"));
         }
         "signature" => {
-            let message_type: MessageType = text(&made["message_type"]).parse().unwrap();
+            let message_type: MessageType = as_str(&made["message_type"]).parse().unwrap();
             let (message, signature) = (bytes("message"), bytes("signature"));
             let algorithm = algorithm.parse().unwrap();
             material.verify(algorithm, message_type, &message, &signature).unwrap();
@@ -61,7 +62,8 @@ fn check_output(material: &KeyMaterial, made: &Value) {
             assert_eq!(mac, bytes("mac"));
         }
         "agreement" => {
-            let secret = material.agree(algorithm.parse().unwrap(), &bytes("peer")).unwrap();
+            let secret =
+                material.derive_shared_secret(algorithm.parse().unwrap(), &bytes("peer")).unwrap();
             assert_eq!(*secret, bytes("secret"));
         }
         "encapsulation" => {
@@ -74,7 +76,7 @@ fn check_output(material: &KeyMaterial, made: &Value) {
 
 /// Generates key material of every spec except the symmetric one, which has its own vectors. Adds
 /// an HMAC key that is longer than the hash, as an imported key may be.
-fn generate() -> Vec<KeyMaterial> {
+fn generate_materials() -> Vec<KeyMaterial> {
     let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).is_supported());
     let others = supported.filter(|&&spec| spec != KeySpec::SymmetricDefault);
     let mut materials: Vec<_> = others.map(|&spec| KeyMaterial::generate(spec).unwrap()).collect();
@@ -82,7 +84,7 @@ fn generate() -> Vec<KeyMaterial> {
     materials
 }
 
-pub(crate) fn materials() -> Vec<Value> {
+pub(crate) fn material_vectors() -> Vec<Value> {
     let vector = |(i, material): (usize, KeyMaterial)| {
         let key_id = KEY_IDS[i % KEY_IDS.len()];
         let spec = material.spec();
@@ -92,14 +94,14 @@ pub(crate) fn materials() -> Vec<Value> {
             "encoded": hex::encode(&*material.encode()),
             "id": material.id(&key_id.parse().unwrap(), spec).unwrap().to_string(),
             "public_key": material.public_key().map(|key| hex::encode(key.der())),
-            "made": spec::of(spec).usages.iter().flat_map(|one| outputs(&material, one)).collect::<Vec<_>>(),
+            "made": spec::of(spec).usages.iter().flat_map(|one| make_outputs(&material, one)).collect::<Vec<_>>(),
         })
     };
-    generate().into_iter().enumerate().map(vector).collect()
+    generate_materials().into_iter().enumerate().map(vector).collect()
 }
 
 /// Produces one output of each kind that the key usage allows.
-fn outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
+fn make_outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
     match one {
         Usage::EncryptDecrypt(all) => {
             let make = |entry: &spec::Encryption| {
@@ -135,7 +137,7 @@ fn outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
                 "what": "agreement",
                 "algorithm": ECDH.as_str(),
                 "peer": hex::encode(peer),
-                "secret": hex::encode(&*material.agree(ECDH, peer).unwrap()),
+                "secret": hex::encode(&*material.derive_shared_secret(ECDH, peer).unwrap()),
             })]
         }
         Usage::EncapsulateDecapsulate(all) => {
@@ -154,7 +156,7 @@ fn outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
 }
 
 fn make_signatures(material: &KeyMaterial, entry: &spec::Signing) -> Vec<Value> {
-    let make = |message: &spec::Message| {
+    let make = |message: &spec::MessageRule| {
         let input = vec![0x6d; message.length.unwrap_or(10)];
         let signed = material.sign(entry.algorithm, message.message_type, &input).unwrap();
         json!({
@@ -165,10 +167,10 @@ fn make_signatures(material: &KeyMaterial, entry: &spec::Signing) -> Vec<Value> 
             "signature": hex::encode(signed),
         })
     };
-    entry.messages.iter().map(make).collect()
+    entry.message_rules.iter().map(make).collect()
 }
 
-pub(crate) fn wrapped_materials() -> Value {
+pub(crate) fn wrapped_material_vector() -> Value {
     let seal = file_seal(&sequential_bytes());
     let cluster = ClusterId::new(*b"a vector cluster");
     let root = RootKey::generate().unwrap();
@@ -187,7 +189,7 @@ pub(crate) fn wrapped_materials() -> Value {
             "origin": "AWS_KMS",
             "encoded": hex::encode(&*material.encode()),
         });
-        let wrapped = keyring.wrap_material(&binding(&vector), &material);
+        let wrapped = keyring.wrap_material(&parse_binding(&vector), &material);
         vector["wrapped"] = hex::encode(wrapped.unwrap()).into();
         vector
     };
@@ -200,6 +202,6 @@ pub(crate) fn wrapped_materials() -> Value {
             "blob": hex::encode(sealed.blob),
         },
         "domain_keys": [{ "epoch": 1, "wrapped": hex::encode(&domain_key) }],
-        "materials": generate().into_iter().map(wrap).collect::<Vec<_>>(),
+        "materials": generate_materials().into_iter().map(wrap).collect::<Vec<_>>(),
     })
 }

@@ -10,22 +10,22 @@ pub struct Message<'a> {
     pub label: &'a str,
     /// The header followed by the salt.
     pub salted_header: &'a [u8],
-    pub binding: &'a [u8],
+    pub associated_data: &'a [u8],
     pub iv: [u8; 12],
     pub plaintext: &'a [u8],
 }
 
 impl Message<'_> {
     /// Encrypts the message.
-    pub fn seal(&self) -> Vec<u8> {
-        let (_, commitment) = self.keys();
-        self.seal_with_commitment(&commitment)
+    pub fn encrypt(&self) -> Vec<u8> {
+        let (_, commitment) = self.key_and_commitment();
+        self.encrypt_with_commitment(&commitment)
     }
 
     /// Encrypts the message with a valid tag but the given commitment.
-    pub fn seal_with_commitment(&self, commitment: &[u8]) -> Vec<u8> {
-        let (aes_key, _) = self.keys();
-        let aad = [self.salted_header, commitment, self.binding].concat();
+    pub fn encrypt_with_commitment(&self, commitment: &[u8]) -> Vec<u8> {
+        let (aes_key, _) = self.key_and_commitment();
+        let aad = [self.salted_header, commitment, self.associated_data].concat();
         let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &aes_key).unwrap());
         let mut ciphertext = self.plaintext.to_vec();
         let iv = Nonce::assume_unique_for_key(self.iv);
@@ -34,13 +34,13 @@ impl Message<'_> {
     }
 
     /// The AES key and the commitment.
-    pub fn keys(&self) -> (Vec<u8>, Vec<u8>) {
+    pub fn key_and_commitment(&self) -> (Vec<u8>, Vec<u8>) {
         let info = [
             &1u32.to_be_bytes(),
             self.label.as_bytes(),
             &[0],
             self.salted_header,
-            digest::digest(&digest::SHA384, self.binding).as_ref(),
+            digest::digest(&digest::SHA384, self.associated_data).as_ref(),
             &512u32.to_be_bytes(),
         ]
         .concat();

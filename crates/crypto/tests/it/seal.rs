@@ -3,17 +3,17 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
-use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, file};
+use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, file};
 use keystead_types::ClusterId;
 use tempfile::TempDir;
 
-use crate::damaged;
+use crate::damaged_copies;
 
 fn cluster(byte: u8) -> ClusterId {
     ClusterId::new([byte; 16])
 }
 
-fn seal_file(folder: &TempDir, len: usize, mode: u32) -> PathBuf {
+fn write_seal_file(folder: &TempDir, len: usize, mode: u32) -> PathBuf {
     let path = folder.path().join(format!("seal-{len}-{mode:o}"));
     fs::write(&path, vec![0x42; len]).unwrap();
     fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
@@ -22,7 +22,7 @@ fn seal_file(folder: &TempDir, len: usize, mode: u32) -> PathBuf {
 
 fn rejection_message(path: &Path) -> String {
     match file::open(path) {
-        Err(error @ SealError::Refused { .. }) => error.to_string(),
+        Err(error @ SealError::InvalidFile { .. }) => error.to_string(),
         other => panic!("{other:?}"),
     }
 }
@@ -30,8 +30,8 @@ fn rejection_message(path: &Path) -> String {
 /// Whether two root keys are equal, judged by the keys derived from them.
 fn root_keys_equal(one: &RootKey, two: &RootKey) -> bool {
     let [one, two] = [one, two].map(|root| Keyring::new(root).unwrap());
-    let sealed = one.seal_value(Purpose::StateValue, b"", b"").unwrap();
-    two.open_value(Purpose::StateValue, b"", &sealed).is_ok()
+    let sealed = one.encrypt_value(Purpose::StateValue, b"", b"").unwrap();
+    two.decrypt_value(Purpose::StateValue, b"", &sealed).is_ok()
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn reopened_seal_file_unwraps_the_root_key() {
 #[test]
 fn an_existing_file_is_never_overwritten() {
     let folder = TempDir::new().unwrap();
-    let path = seal_file(&folder, 32, 0o400);
+    let path = write_seal_file(&folder, 32, 0o400);
     assert!(matches!(file::create(&path), Err(SealError::File { .. })));
     assert_eq!(fs::read(&path).unwrap(), [0x42; 32]);
     let dangling = folder.path().join("link");
@@ -64,11 +64,11 @@ fn an_existing_file_is_never_overwritten() {
 #[test]
 fn seal_file_must_have_mode_0400() {
     let folder = TempDir::new().unwrap();
-    assert!(file::open(&seal_file(&folder, 32, 0o400)).is_ok());
+    assert!(file::open(&write_seal_file(&folder, 32, 0o400)).is_ok());
     for mode in [0o600, 0o440, 0o404, 0o500, 0o644, 0o4400, 0o000] {
         // Only root can open an unreadable file and so reach the check of its mode.
-        match file::open(&seal_file(&folder, 32, mode)) {
-            Err(SealError::Refused { problem, .. }) => {
+        match file::open(&write_seal_file(&folder, 32, mode)) {
+            Err(SealError::InvalidFile { problem, .. }) => {
                 assert!(problem.contains(&format!("{mode:04o}")), "{problem}");
                 assert!(problem.contains("chmod 0400"), "{problem}");
             }
@@ -83,7 +83,7 @@ fn seal_file_must_be_a_regular_file_of_32_bytes() {
     let folder = TempDir::new().unwrap();
     for len in [0, 31, 33, 64] {
         assert!(
-            rejection_message(&seal_file(&folder, len, 0o400))
+            rejection_message(&write_seal_file(&folder, len, 0o400))
                 .contains(&format!("has {len} bytes"))
         );
     }
@@ -97,7 +97,7 @@ fn permission_checks_apply_to_the_symlink_target() {
     let folder = TempDir::new().unwrap();
     for (mode, good) in [(0o400, true), (0o600, false)] {
         let link = folder.path().join(format!("link-{mode:o}"));
-        symlink(seal_file(&folder, 32, mode), &link).unwrap();
+        symlink(write_seal_file(&folder, 32, mode), &link).unwrap();
         assert_eq!(file::open(&link).is_ok(), good);
     }
 }
@@ -116,11 +116,11 @@ fn wrong_seal_error_names_both_seals() {
 fn sealed_root_that_is_corrupt_or_from_another_cluster_is_rejected() {
     let seal = Seal::in_memory().unwrap();
     let sealed = seal.wrap(&RootKey::generate().unwrap(), cluster(1)).unwrap();
-    let refused = |sealed: &SealedRoot, cluster| {
+    let refused = |sealed: &WrappedRootKey, cluster| {
         matches!(seal.unwrap(sealed, cluster).unwrap_err(), SealError::Damaged(_))
     };
     assert!(refused(&sealed, cluster(2)));
-    for blob in damaged(&sealed.blob) {
+    for blob in damaged_copies(&sealed.blob) {
         let mut changed = sealed.clone();
         changed.blob = blob;
         assert!(refused(&changed, cluster(1)));
@@ -133,7 +133,7 @@ fn sealed_root_that_is_corrupt_or_from_another_cluster_is_rejected() {
 #[test]
 fn debug_shows_no_secret() {
     let folder = TempDir::new().unwrap();
-    let shown = format!("{:?}", file::open(&seal_file(&folder, 32, 0o400)).unwrap());
+    let shown = format!("{:?}", file::open(&write_seal_file(&folder, 32, 0o400)).unwrap());
     assert!(shown.contains("key: Key32(..)") && !shown.contains("66, 66"), "{shown}");
 }
 

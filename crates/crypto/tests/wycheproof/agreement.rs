@@ -32,9 +32,9 @@ fn ecdh_with_a_subject_public_key_info() {
     for (name, curve) in
         [(Name::EcdhSecp256r1, P256), (Name::EcdhSecp384r1, P384), (Name::EcdhSecp521r1, P521)]
     {
-        run(&mut tally, name, &curve, |public| public.to_vec());
+        check_vectors(&mut tally, name, &curve, |public| public.to_vec());
     }
-    tally.finish((1733, 154), (3, 685), &[], &[]);
+    tally.assert_counts((1733, 154), (3, 685), &[], &[]);
 }
 
 #[test]
@@ -46,20 +46,26 @@ fn ecdh_with_a_point() {
         (Name::EcdhSecp384r1Ecpoint, P384),
         (Name::EcdhSecp521r1Ecpoint, P521),
     ] {
-        run(&mut tally, name, &curve, |point| {
+        check_vectors(&mut tally, name, &curve, |point| {
             let algorithm = sequence(&[ID_EC_PUBLIC_KEY, curve.oid].concat());
             let bits = tlv(0x03, &[&[0], point].concat());
             sequence(&[algorithm, bits].concat())
         });
     }
-    tally.finish((1733, 70), (3, 0), &[], &[]);
+    tally.assert_counts((1733, 70), (3, 0), &[], &[]);
 }
 
-fn run(tally: &mut Tally, name: ecdh::TestName, curve: &Curve, spki: impl Fn(&[u8]) -> Vec<u8>) {
+fn check_vectors(
+    tally: &mut Tally,
+    name: ecdh::TestName,
+    curve: &Curve,
+    spki: impl Fn(&[u8]) -> Vec<u8>,
+) {
     for group in ecdh::TestSet::load(name).unwrap().test_groups {
         for test in &group.tests {
-            let key = private_key(curve, &test.private_key);
-            let secret = key.agree(KeyAgreementAlgorithm::Ecdh, &spki(&test.public_key)).ok();
+            let key = import_private_key(curve, &test.private_key);
+            let secret =
+                key.derive_shared_secret(KeyAgreementAlgorithm::Ecdh, &spki(&test.public_key)).ok();
             let expected = (test.result, &test.shared_secret[..]);
             tally.check_output(test.tc_id, expected, &test.flags, secret.as_ref().map(|s| &s[..]));
         }
@@ -69,7 +75,7 @@ fn run(tally: &mut Tally, name: ecdh::TestName, curve: &Curve, spki: impl Fn(&[u
 const ID_EC_PUBLIC_KEY: &[u8] = &[0x06, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
 
 /// Imports a private key in AWS's import format, without the public key.
-fn private_key(curve: &Curve, scalar: &[u8]) -> KeyMaterial {
+fn import_private_key(curve: &Curve, scalar: &[u8]) -> KeyMaterial {
     let zeros = scalar.iter().take_while(|&&byte| byte == 0).count();
     let scalar = &scalar[zeros..];
     let padded = [&vec![0; curve.field_len - scalar.len()][..], scalar].concat();

@@ -16,14 +16,14 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_types::KeySpec;
 
 /// Returns a generated SubjectPublicKeyInfo whose raw key is replaced by `raw`.
-fn spki(spec: KeySpec, raw_len: usize, raw: &[u8]) -> Vec<u8> {
+fn spki_with_raw_key(spec: KeySpec, raw_len: usize, raw: &[u8]) -> Vec<u8> {
     let generated = KeyMaterial::generate(spec).unwrap();
     let der = generated.public_key().unwrap().der();
     [&der[..der.len() - raw_len], raw].concat()
 }
 
 /// Derives key material from a seed.
-fn from_seed(spec: KeySpec, seed: &[u8]) -> Option<KeyMaterial> {
+fn material_from_seed(spec: KeySpec, seed: &[u8]) -> Option<KeyMaterial> {
     let kind = KeyMaterial::generate(spec).unwrap().encode()[0];
     KeyMaterial::decode(spec, &[&[kind], seed].concat()).ok()
 }

@@ -32,11 +32,11 @@ fn hmac() {
                 // Even a valid truncated MAC is rejected, so compare it with the full MAC.
                 assert!(!verified);
                 assert_eq!(test.result == TestResult::Valid, full.starts_with(&test.tag));
-                tally.partly_checked("a part of a MAC: refused, valid or not");
+                tally.count_partly_checked("a part of a MAC: refused, valid or not");
             }
         }
     }
-    tally.finish(
+    tally.assert_counts(
         (120, 216),
         (0, 0),
         &[("a part of a MAC: refused, valid or not", 334)],
@@ -62,7 +62,7 @@ fn aes_key_wrapping() {
     for _ in 0..unpadded.number_of_tests {
         tally.skip("AWS KMS has no key wrapping without padding");
     }
-    tally.finish(
+    tally.assert_counts(
         (25, 69),
         (0, 0),
         &[],
@@ -96,7 +96,7 @@ fn aes_gcm_in_aws_lc() {
             tally.check_output(test.tc_id, expected, &test.flags, opened.as_deref());
         }
     }
-    tally.finish(
+    tally.assert_counts(
         (39, 27),
         (0, 0),
         &[],

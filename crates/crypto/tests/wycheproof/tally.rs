@@ -22,7 +22,7 @@ impl Tally {
     }
 
     /// Counts a vector that is checked only in part.
-    pub(crate) fn partly_checked(&mut self, what: &'static str) {
+    pub(crate) fn count_partly_checked(&mut self, what: &'static str) {
         *self.partly_checked.entry(what).or_default() += 1;
     }
 
@@ -71,7 +71,7 @@ impl Tally {
     /// Prints the counts and compares them with the expected ones: "acceptable" vectors as
     /// (accepted, rejected), then partly checked vectors, then skipped vectors.
     #[allow(clippy::print_stdout)]
-    pub(crate) fn finish(
+    pub(crate) fn assert_counts(
         self,
         run: (usize, usize),
         acceptable: (usize, usize),

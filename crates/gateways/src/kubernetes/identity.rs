@@ -13,7 +13,7 @@ use hyper_util::rt::TokioExecutor;
 use keystead_api::{Message, Wire};
 use keystead_aws_client::transport::{explain_error, tls_config};
 use keystead_aws_client::{Client, ServiceError};
-use keystead_net::cause::describe;
+use keystead_net::cause::innermost_message;
 use keystead_net::{client, tls};
 use keystead_types::Region;
 use rustls::sign::SingleCertAndKey;
@@ -22,14 +22,14 @@ use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
 use tonic_types::StatusExt;
 
-pub enum Identity {
+pub enum ClientCredentials {
     /// An access key, found as AWS tools find it. `region` is set if `--key` is an ARN.
     AccessKey { region: Option<Region> },
     /// A client certificate, which nodes accept only with gRPC.
     Certificate { chain: PathBuf, key: PathBuf },
 }
 
-impl Identity {
+impl ClientCredentials {
     /// Calls an operation on one node. An error response becomes a [`ServiceError`].
     pub async fn call<I: Message, O: Message>(&self, node: &Uri, input: I) -> Result<O> {
         let operation = I::NAME.trim_end_matches("Request");
@@ -59,7 +59,7 @@ async fn call_grpc<I: Message, O: Message>(
     config.alpn_protocols = vec![b"h2".to_vec()];
     // In TLS 1.3, the rejection of a client certificate arrives only after the handshake.
     let broken = |error: &(dyn std::error::Error + 'static)| {
-        let (cause, chain) = (describe(error), chain.display());
+        let (cause, chain) = (innermost_message(error), chain.display());
         anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")
     };
     let stream =

@@ -2,11 +2,11 @@
 //!
 //! It is an ordinary client of the cluster, and keeps neither keys nor state.
 
+mod failover_client;
 mod identity;
-mod nodes;
 mod plugin;
 pub mod socket;
 
-pub use identity::Identity;
-pub use nodes::FailoverClient;
+pub use failover_client::FailoverClient;
+pub use identity::ClientCredentials;
 pub use plugin::Plugin;

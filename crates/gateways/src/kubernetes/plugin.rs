@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tonic::service::Routes;
 use tonic::{Code, Request, Response, Status};
 
-use super::nodes::FailoverClient;
+use super::failover_client::FailoverClient;
 use v2::key_management_service_server::{KeyManagementService, KeyManagementServiceServer};
 
 #[allow(clippy::all, unused_qualifications, reason = "generated")]
@@ -30,7 +30,7 @@ const CLUSTER_CONTEXT_KEY: &str = "kubernetes-cluster";
 const KEY_ID_SEPARATOR: char = '#';
 
 pub struct Plugin {
-    nodes: FailoverClient,
+    client: FailoverClient,
     key: String,
     context: BTreeMap<String, String>,
     timeout: Duration,
@@ -41,7 +41,7 @@ pub struct Plugin {
 impl Plugin {
     pub fn new(nodes: FailoverClient, key: String, cluster: String, timeout: Duration) -> Self {
         let context = BTreeMap::from([(CLUSTER_CONTEXT_KEY.to_owned(), cluster)]);
-        Self { nodes, key, context, timeout, healthy_key_id: Mutex::default() }
+        Self { client: nodes, key, context, timeout, healthy_key_id: Mutex::default() }
     }
 
     pub fn into_service(self: Arc<Self>) -> Routes {
@@ -90,7 +90,7 @@ impl Plugin {
         };
         let log_failure = |status| log_failure("kms:Encrypt", &self.key, &uid, &status);
         let output: kms::EncryptResponse =
-            self.nodes.call(&input, deadline).await.map_err(log_failure)?;
+            self.client.call(&input, deadline).await.map_err(log_failure)?;
         // The key material id comes from the ciphertext, so it is correct even during a rotation.
         let blob = ParsedBlob::parse(output.ciphertext_blob())
             .map_err(|_| log_failure(Status::internal("the endpoint is not Keystead")))?;
@@ -115,7 +115,7 @@ impl Plugin {
         };
         let key = key_id.split(KEY_ID_SEPARATOR).next().unwrap_or_default();
         let output =
-            self.nodes.call(&input, deadline).await.map_err(|status| match status.code() {
+            self.client.call(&input, deadline).await.map_err(|status| match status.code() {
                 Code::InvalidArgument => Status::invalid_argument(format!(
                     "{} Check that this plugin wrote it, with the same --cluster.",
                     status.message()

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use keystead_aws_client::text;
+use keystead_aws_client::json_string_field;
 use keystead_crypto::{gcm, random};
 use keystead_xks::ErrorName::{
     DependencyTimeoutException, InternalException, InvalidCiphertextException,
@@ -16,7 +16,7 @@ use keystead_xks::{self as xks, Blob, ErrorResponse, HealthStatus};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::kms::{Kms, error_name};
+use super::kms::{Kms, to_xks_error};
 
 const HMAC_KEY_SPEC: &str = "HMAC_256";
 const DERIVATION_LABEL: &[u8] = b"keystead.v1.xks\0";
@@ -25,14 +25,14 @@ const VERSION: u8 = 1;
 
 type XksResult<T> = Result<T, ErrorResponse>;
 
-pub struct Keys {
+pub struct XksApi {
     /// The id or ARN of each key, by its XksKeyId.
     pub key_ids: BTreeMap<String, String>,
     pub kms: Kms,
     pub version: &'static str,
 }
 
-impl Keys {
+impl XksApi {
     /// Rejects keys of the wrong spec. Ignores failed calls, so that an outage or a revoked key
     /// does not prevent startup.
     pub async fn check_key_specs(&self) -> Result<()> {
@@ -42,7 +42,7 @@ impl Keys {
                     found["KeySpec"] == HMAC_KEY_SPEC,
                     "--key {key} is a {} key; create one with the spec {HMAC_KEY_SPEC} and the usage \
                      GENERATE_VERIFY_MAC",
-                    text(&found, "KeySpec")
+                    json_string_field(&found, "KeySpec")
                 ),
                 Err(error) if error.error_name == DependencyTimeoutException => break,
                 Err(_) => {}
@@ -51,7 +51,7 @@ impl Keys {
         Ok(())
     }
 
-    pub fn find(&self, name: &str) -> XksResult<&str> {
+    pub fn find_key(&self, name: &str) -> XksResult<&str> {
         require(xks::is_key_id(name), "a key id has 1 to 128 letters, digits, '.', '_' or '-'")?;
         Ok(self.key_ids.get(name).ok_or(KeyNotFoundException)?)
     }
@@ -77,8 +77,8 @@ impl Keys {
 
     pub async fn metadata(&self, key: &str) -> XksResult<xks::KeyMetadata> {
         let found = self.describe(key).await?;
-        let (spec, usage) = match text(&found, "KeySpec") {
-            HMAC_KEY_SPEC => (xks::AES_256, xks::USAGE.map(Into::into).into()),
+        let (spec, usage) = match json_string_field(&found, "KeySpec") {
+            HMAC_KEY_SPEC => (xks::AES_256, xks::REQUIRED_KEY_USAGES.map(Into::into).into()),
             other => (other, Vec::new()),
         };
         let status = if found["Enabled"] == true { xks::ENABLED } else { "DISABLED" };
@@ -133,7 +133,7 @@ impl Keys {
 
     async fn describe(&self, key: &str) -> XksResult<Value> {
         let described = self.kms.call("DescribeKey", json!({ "KeyId": key })).await;
-        Ok(described.map_err(|error| error_name(&error))?["KeyMetadata"].clone())
+        Ok(described.map_err(|error| to_xks_error(&error))?["KeyMetadata"].clone())
     }
 
     /// Derives one message's AES key. It is never cached, so a disabled key stops working at once.
@@ -141,7 +141,7 @@ impl Keys {
         let message = Blob([DERIVATION_LABEL, metadata].concat());
         let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
         let output =
-            self.kms.call("GenerateMac", input).await.map_err(|error| error_name(&error))?;
+            self.kms.call("GenerateMac", input).await.map_err(|error| to_xks_error(&error))?;
         let Blob(mac) = serde_json::from_value(output["Mac"].clone()).or(Err(InternalException))?;
         Ok(mac.into())
     }

@@ -55,7 +55,7 @@ impl Kms {
 }
 
 /// Maps a failed call to the XKS error for AWS. Logs the failures that an operator must fix.
-pub fn error_name(error: &anyhow::Error) -> ErrorName {
+pub fn to_xks_error(error: &anyhow::Error) -> ErrorName {
     let name = match error_code(error) {
         Some("DisabledException" | "KMSInvalidStateException") => {
             return ErrorName::InvalidStateException;

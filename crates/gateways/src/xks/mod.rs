@@ -9,6 +9,6 @@ mod kms;
 mod service;
 
 pub use credentials::Credentials;
-pub use keys::Keys;
+pub use keys::XksApi;
 pub use kms::Kms;
 pub use service::XksService;

@@ -22,14 +22,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::credentials::Credentials;
-use super::keys::Keys;
+use super::keys::XksApi;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct XksService {
-    pub path: String,
+    pub path_prefix: String,
     pub credentials: Credentials,
-    pub keys: Keys,
+    pub api: XksApi,
 }
 
 impl Service for XksService {
@@ -65,7 +65,7 @@ impl XksService {
         mut request: Request<Incoming>,
         peer: IpAddr,
     ) -> Result<Value, ErrorResponse> {
-        let body = read(&mut request).await?;
+        let body = read_body(&mut request).await?;
         let (head, _) = request.into_parts();
         let path = head.uri.path();
         let signed = sigv4::Request {
@@ -102,9 +102,9 @@ impl XksService {
         metadata: &xks::RequestMetadata,
         body: &[u8],
     ) -> Result<Value, ErrorResponse> {
-        let route = path.strip_prefix(&self.path).ok_or(InvalidUriPathException)?;
+        let route = path.strip_prefix(&self.path_prefix).ok_or(InvalidUriPathException)?;
         let (name, operation) = match route.split('/').collect::<Vec<_>>()[..] {
-            ["", "health"] => return Ok(json!(self.keys.health().await)),
+            ["", "health"] => return Ok(json!(self.api.health().await)),
             ["", "keys", name, operation @ ("metadata" | "encrypt" | "decrypt")] => {
                 (name, operation)
             }
@@ -115,16 +115,16 @@ impl XksService {
         {
             return Err(ValidationException.with_message("awsPrincipalArn or kmsKeyArn is missing"));
         }
-        let key = self.keys.find(name)?;
+        let key = self.api.find_key(name)?;
         Ok(match operation {
-            "encrypt" => json!(self.keys.encrypt(key, parse(body)?).await?),
-            "decrypt" => json!(self.keys.decrypt(key, parse(body)?).await?),
-            _ => json!(self.keys.metadata(key).await?),
+            "encrypt" => json!(self.api.encrypt(key, parse(body)?).await?),
+            "decrypt" => json!(self.api.decrypt(key, parse(body)?).await?),
+            _ => json!(self.api.metadata(key).await?),
         })
     }
 }
 
-async fn read(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
+async fn read_body(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
     body::read(request, xks::MAX_BODY_BYTES, BODY_TIMEOUT).await.map_err(|error| match error {
         BodyError::NoMemory => ThrottlingException.into(),
         _ => ValidationException.with_message("the body is incomplete, or longer than 64 KiB"),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use crate::history::{KeyState, Observed, Operation};
+use crate::history::{KeyState, ObservedResult, Operation};
 
 /// Compares the final state that each node reports with the acknowledged mutations. The
 /// `final_reads` must have been invoked after every operation in `history` had returned.
@@ -14,7 +14,7 @@ pub fn check(history: &[Operation], final_reads: &[Operation], nodes: usize) -> 
     }
     let mut observed = BTreeMap::<(&str, usize), KeyState>::new();
     for reading in final_reads {
-        if let Observed::State(state) = reading.observed {
+        if let ObservedResult::State(state) = reading.observed {
             observed.insert((&reading.key, reading.node), state);
         }
     }
@@ -65,9 +65,9 @@ impl KeyHistory {
         };
         last.latest_possible_effect =
             last.latest_possible_effect.max(Some(operation.latest_effect_time()));
-        if operation.effect().is_some() {
+        if operation.known_effect().is_some() {
             last.latest_acked_invocation =
-                last.latest_acked_invocation.max(Some(operation.invoked));
+                last.latest_acked_invocation.max(Some(operation.invoked_at));
             self.has_acked_write = true;
         }
     }
@@ -86,13 +86,14 @@ impl KeyHistory {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{done, history, saw_state, unknown_outcome};
+    use super::super::example::{history_after_create, saw_state, succeeded, unknown_outcome};
     use super::*;
-    use crate::history::Kind::{Create, Describe, Disable, Enable};
+    use crate::history::OperationKind::{Create, Describe, Disable, Enable};
 
     /// Returns the violations when both nodes report the final state `end`.
-    fn violations(operations: &[Operation], end: KeyState) -> Vec<String> {
-        check(&history(operations), &[final_read(0, end), final_read(1, end)], 2).violations
+    fn violations_with_final_state(operations: &[Operation], end: KeyState) -> Vec<String> {
+        check(&history_after_create(operations), &[final_read(0, end), final_read(1, end)], 2)
+            .violations
     }
 
     fn final_read(node: usize, state: KeyState) -> Operation {
@@ -101,31 +102,38 @@ mod tests {
 
     #[test]
     fn the_last_acknowledged_mutation_is_visible() {
-        assert!(violations(&[], KeyState::Enabled).is_empty());
-        assert_eq!(violations(&[], KeyState::Disabled).len(), 2, "nobody disabled it");
-        let disabled = [done(Disable, 10, 20)];
-        assert!(violations(&disabled, KeyState::Disabled).is_empty());
-        let lost = violations(&disabled, KeyState::Enabled);
+        assert!(violations_with_final_state(&[], KeyState::Enabled).is_empty());
+        assert_eq!(
+            violations_with_final_state(&[], KeyState::Disabled).len(),
+            2,
+            "nobody disabled it"
+        );
+        let disabled = [succeeded(Disable, 10, 20)];
+        assert!(violations_with_final_state(&disabled, KeyState::Disabled).is_empty());
+        let lost = violations_with_final_state(&disabled, KeyState::Enabled);
         assert_eq!(lost[0], "node 0 has lost a DisableKey of key");
-        let enabled = [done(Disable, 10, 20), done(Enable, 30, 40)];
-        assert!(violations(&enabled, KeyState::Enabled).is_empty());
-        assert_eq!(violations(&enabled, KeyState::Disabled).len(), 2);
-        assert_eq!(violations(&[], KeyState::Absent)[0], "node 0 has lost the creation of key");
+        let enabled = [succeeded(Disable, 10, 20), succeeded(Enable, 30, 40)];
+        assert!(violations_with_final_state(&enabled, KeyState::Enabled).is_empty());
+        assert_eq!(violations_with_final_state(&enabled, KeyState::Disabled).len(), 2);
+        assert_eq!(
+            violations_with_final_state(&[], KeyState::Absent)[0],
+            "node 0 has lost the creation of key"
+        );
     }
 
     #[test]
     fn concurrent_or_indeterminate_writes_allow_either_state() {
-        let overlapping = [done(Disable, 10, 30), done(Enable, 20, 40)];
-        let unknown = [unknown_outcome(Disable, 10), done(Enable, 20, 40)];
+        let overlapping = [succeeded(Disable, 10, 30), succeeded(Enable, 20, 40)];
+        let unknown = [unknown_outcome(Disable, 10), succeeded(Enable, 20, 40)];
         for end in [KeyState::Enabled, KeyState::Disabled] {
-            assert!(violations(&overlapping, end).is_empty());
-            assert!(violations(&unknown, end).is_empty());
+            assert!(violations_with_final_state(&overlapping, end).is_empty());
+            assert!(violations_with_final_state(&unknown, end).is_empty());
         }
     }
 
     #[test]
     fn all_nodes_must_report_the_same_state() {
-        let operations = history(&[unknown_outcome(Disable, 10)]);
+        let operations = history_after_create(&[unknown_outcome(Disable, 10)]);
         let (enabled, disabled) =
             (final_read(0, KeyState::Enabled), final_read(1, KeyState::Disabled));
         assert_eq!(check(&operations, &[enabled.clone(), disabled], 2).violations.len(), 1);

@@ -1,17 +1,22 @@
 //! Builders of short histories for the checkers' tests.
 
-use crate::history::{KeyState, Kind, Observed, Operation};
+use crate::history::{KeyState, ObservedResult, Operation, OperationKind};
 
 /// Returns an operation on the example's only key.
-pub(crate) fn operation(kind: Kind, invoked: u64, returned: u64, observed: Observed) -> Operation {
+pub(crate) fn operation(
+    kind: OperationKind,
+    invoked: u64,
+    returned: u64,
+    observed: ObservedResult,
+) -> Operation {
     let (client, node, index, attempts) = (0, 0, None, 1);
     Operation {
         client,
         node,
         kind,
         key: "key".into(),
-        invoked,
-        returned,
+        invoked_at: invoked,
+        returned_at: returned,
         observed,
         index,
         attempts,
@@ -19,21 +24,26 @@ pub(crate) fn operation(kind: Kind, invoked: u64, returned: u64, observed: Obser
 }
 
 /// Returns an operation that succeeded.
-pub(crate) fn done(kind: Kind, invoked: u64, returned: u64) -> Operation {
-    operation(kind, invoked, returned, Observed::Done)
+pub(crate) fn succeeded(kind: OperationKind, invoked: u64, returned: u64) -> Operation {
+    operation(kind, invoked, returned, ObservedResult::Success)
 }
 
 /// Returns an operation whose outcome is unknown.
-pub(crate) fn unknown_outcome(kind: Kind, invoked: u64) -> Operation {
-    operation(kind, invoked, invoked + 1, Observed::Nothing)
+pub(crate) fn unknown_outcome(kind: OperationKind, invoked: u64) -> Operation {
+    operation(kind, invoked, invoked + 1, ObservedResult::Unknown)
 }
 
 /// Returns an operation whose response reported the key's state.
-pub(crate) fn saw_state(kind: Kind, invoked: u64, returned: u64, state: KeyState) -> Operation {
-    operation(kind, invoked, returned, Observed::State(state))
+pub(crate) fn saw_state(
+    kind: OperationKind,
+    invoked: u64,
+    returned: u64,
+    state: KeyState,
+) -> Operation {
+    operation(kind, invoked, returned, ObservedResult::State(state))
 }
 
 /// Returns a history that creates the key by time 1 and then runs `operations`.
-pub(crate) fn history(operations: &[Operation]) -> Vec<Operation> {
-    [&[done(Kind::Create, 0, 1)], operations].concat()
+pub(crate) fn history_after_create(operations: &[Operation]) -> Vec<Operation> {
+    [&[succeeded(OperationKind::Create, 0, 1)], operations].concat()
 }

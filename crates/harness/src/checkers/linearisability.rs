@@ -17,7 +17,7 @@ mod tests;
 use std::collections::{BTreeMap, HashSet};
 
 use super::Verdict;
-use crate::history::{KeyState, Kind, Observed, Operation};
+use crate::history::{KeyState, ObservedResult, Operation, OperationKind};
 
 /// The number of configurations above which the search gives up.
 const MAX_CONFIGURATIONS: usize = 1 << 20;
@@ -31,14 +31,14 @@ pub fn check(history: &[Operation]) -> Verdict {
     let mut keys = BTreeMap::<&str, Vec<&Operation>>::new();
     for operation in history {
         // A read with an unknown outcome constrains nothing, so it is left out.
-        if operation.kind.effect().is_some() || operation.observed != Observed::Nothing {
+        if operation.kind.effect().is_some() || operation.observed != ObservedResult::Unknown {
             keys.entry(&operation.key).or_default().push(operation);
         }
     }
     let mut verdict = Verdict::default();
     for (key, operations) in keys {
         let explained = linearise(&operations);
-        verdict.checked += 1;
+        verdict.checked_cases += 1;
         verdict.violations.extend(explained.err().map(|why| format!("{key}: {why}")));
     }
     verdict
@@ -47,12 +47,14 @@ pub fn check(history: &[Operation]) -> Verdict {
 /// Returns the key's state after `operation`, or `None` if its response contradicts `state`.
 fn state_after(state: KeyState, operation: &Operation) -> Option<KeyState> {
     match (operation.observed, operation.kind) {
-        (Observed::State(observed), _) => (observed == state).then_some(state),
-        (_, Kind::Create) => (state == KeyState::Absent).then_some(KeyState::Enabled),
-        (_, Kind::Enable) => (state != KeyState::Absent).then_some(KeyState::Enabled),
-        (_, Kind::Disable) => (state != KeyState::Absent).then_some(KeyState::Disabled),
-        (_, Kind::Encrypt | Kind::Decrypt) => (state == KeyState::Enabled).then_some(state),
-        (_, Kind::Describe) => Some(state),
+        (ObservedResult::State(observed), _) => (observed == state).then_some(state),
+        (_, OperationKind::Create) => (state == KeyState::Absent).then_some(KeyState::Enabled),
+        (_, OperationKind::Enable) => (state != KeyState::Absent).then_some(KeyState::Enabled),
+        (_, OperationKind::Disable) => (state != KeyState::Absent).then_some(KeyState::Disabled),
+        (_, OperationKind::Encrypt | OperationKind::Decrypt) => {
+            (state == KeyState::Enabled).then_some(state)
+        }
+        (_, OperationKind::Describe) => Some(state),
     }
 }
 
@@ -60,9 +62,9 @@ fn state_after(state: KeyState, operation: &Operation) -> Option<KeyState> {
 fn linearise(operations: &[&Operation]) -> Result<(), String> {
     let mut events = Vec::new();
     for (number, operation) in operations.iter().enumerate() {
-        events.push((operation.invoked, false, number));
-        if operation.observed != Observed::Nothing {
-            events.push((operation.returned, true, number));
+        events.push((operation.invoked_at, false, number));
+        if operation.observed != ObservedResult::Unknown {
+            events.push((operation.returned_at, true, number));
         }
     }
     // On a tie, invocations sort first, so the operations overlap and more orders are allowed.
@@ -136,7 +138,8 @@ impl<'a> Search<'a> {
         self.in_flight_slots[free] = Some(operation);
         if operation.kind.effect().is_none() {
             let known = std::mem::take(&mut self.configurations);
-            self.configurations = known.into_iter().map(|known| self.with_reads(known)).collect();
+            self.configurations =
+                known.into_iter().map(|known| self.linearise_matching_reads(known)).collect();
         }
         Ok(free)
     }
@@ -149,7 +152,7 @@ impl<'a> Search<'a> {
             if configuration.is_linearised(slot) {
                 remaining.insert(configuration.without_slot(slot));
             } else if seen.insert(configuration) {
-                self.extend(configuration, &mut todo);
+                self.push_successors(configuration, &mut todo);
             }
             if seen.len() > MAX_CONFIGURATIONS {
                 return Err("not decided: there are too many orders".into());
@@ -170,7 +173,7 @@ impl<'a> Search<'a> {
 
     /// Adds every configuration that linearises one more mutation. Mutations with the same effect
     /// are interchangeable, so only the one that returns first is tried.
-    fn extend(&self, configuration: Configuration, to: &mut Vec<Configuration>) {
+    fn push_successors(&self, configuration: Configuration, to: &mut Vec<Configuration>) {
         let does = |operation: &Operation| (operation.kind, operation.possible_effect());
         let mut next = Vec::<(usize, &Operation)>::new();
         for (slot, operation) in self.in_flight() {
@@ -187,13 +190,13 @@ impl<'a> Search<'a> {
         }
         for (slot, operation) in next {
             if let Some(state) = state_after(configuration.state, operation) {
-                to.push(self.with_reads(configuration.with_slot(slot, state)));
+                to.push(self.linearise_matching_reads(configuration.with_slot(slot, state)));
             }
         }
     }
 
     /// Returns `configuration` after linearising every in-flight read that matches its state.
-    fn with_reads(&self, configuration: Configuration) -> Configuration {
+    fn linearise_matching_reads(&self, configuration: Configuration) -> Configuration {
         let fitting = self.in_flight().filter(|(_, operation)| {
             operation.kind.effect().is_none()
                 && state_after(configuration.state, operation).is_some()

@@ -16,14 +16,14 @@ pub(crate) mod example;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// The number of cases checked. If it is zero, the verdict proves nothing.
-    pub checked: usize,
+    pub checked_cases: usize,
     /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
 }
 
 impl Verdict {
     fn check_case(&mut self, holds: bool, violation: impl FnOnce() -> String) {
-        self.checked += 1;
+        self.checked_cases += 1;
         if !holds {
             self.violations.push(violation());
         }
@@ -46,7 +46,7 @@ impl PrefixMax {
         Self(pairs)
     }
 
-    fn at(&self, time: u64) -> Option<u64> {
+    fn max_before(&self, time: u64) -> Option<u64> {
         let earlier = self.0.partition_point(|(other, _)| *other < time);
         self.0[..earlier].last().map(|(_, value)| *value)
     }
@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn lookup_returns_the_maximum_of_all_earlier_values() {
         let greatest = PrefixMax::new([(30, 1), (10, 5), (20, 2), (40, 9)].into_iter());
-        let at = [10, 11, 21, 31, 40, 41].map(|time| greatest.at(time));
+        let at = [10, 11, 21, 31, 40, 41].map(|time| greatest.max_before(time));
         assert_eq!(at, [None, Some(5), Some(5), Some(5), Some(5), Some(9)]);
     }
 }

@@ -10,28 +10,28 @@ pub struct Race {
     /// The name of the kind of revocation, such as `RevokeGrant`.
     pub kind: &'static str,
     /// When the first attempt to revoke began.
-    pub invoked: u64,
+    pub invoked_at: u64,
     /// When the revocation was acknowledged.
-    pub acknowledged: u64,
+    pub acknowledged_at: u64,
     /// The log index in the acknowledgement.
     pub index: Option<u64>,
     /// The uses of the key that were attempted during the race.
-    pub uses: Vec<Use>,
+    pub uses: Vec<KeyUse>,
 }
 
 /// One request that uses the key, sent without retries.
 #[derive(Debug)]
-pub struct Use {
+pub struct KeyUse {
     /// The name of the KMS operation.
     pub operation: &'static str,
     /// Whether the operation changes the state.
-    pub mutation: bool,
+    pub is_mutation: bool,
     /// The node that received the request.
     pub node: usize,
     /// When the request began.
-    pub invoked: u64,
+    pub invoked_at: u64,
     /// When the response arrived, or the client gave up.
-    pub returned: u64,
+    pub returned_at: u64,
     /// The outcome that the client observed.
     pub outcome: UseOutcome,
     /// The log index in the response.
@@ -42,7 +42,7 @@ pub struct Use {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UseOutcome {
     /// The request succeeded.
-    Done,
+    Succeeded,
     /// The request was rejected because the caller has no right to use the key.
     Refused,
     /// There was no response, or the service failed.
@@ -55,7 +55,7 @@ pub struct Findings {
     /// Descriptions of definite violations.
     pub violations: Vec<String>,
     /// Mutations that are violations unless they may have been resent to a second leader.
-    pub suspects: Vec<Suspect>,
+    pub suspects: Vec<SuspectMutation>,
     /// The numbers of uses that were checked.
     pub counts: Counts,
 }
@@ -63,11 +63,11 @@ pub struct Findings {
 /// An acknowledged mutation whose response index is not below the revocation's. This can be
 /// correct: a mutation resent to a second leader returns its first result with a new index.
 #[derive(Debug)]
-pub struct Suspect {
+pub struct SuspectMutation {
     /// When the request began.
-    pub invoked: u64,
+    pub invoked_at: u64,
     /// When the response arrived.
-    pub returned: u64,
+    pub returned_at: u64,
     /// The violation to report if nothing explains the index.
     pub violation: String,
 }
@@ -76,19 +76,19 @@ pub struct Suspect {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
     /// Uses invoked before the revocation was acknowledged.
-    pub before: usize,
+    pub before_ack: usize,
     /// Uses in `before` that overlap the revocation, so that either outcome is valid.
     pub overlapping: usize,
     /// Uses in `overlapping` that were rejected.
     pub overlapping_refused: usize,
     /// Uses invoked after the revocation was acknowledged.
-    pub after: usize,
+    pub after_ack: usize,
     /// Uses in `after` that were rejected.
-    pub after_refused: usize,
+    pub refused_after_ack: usize,
     /// Uses in `after` that succeeded.
-    pub after_done: usize,
+    pub succeeded_after_ack: usize,
     /// Mutations that were acknowledged.
-    pub mutations_done: usize,
+    pub mutations_succeeded: usize,
     /// Mutations that were rejected.
     pub mutations_refused: usize,
 }
@@ -103,21 +103,23 @@ pub fn check(race: &Race) -> Findings {
         .filter(|one| one.outcome == UseOutcome::Refused && !race.ended_before_revocation(one));
     let revoked_at = refused.filter_map(|one| one.index).chain(race.index).min();
     for one in &race.uses {
-        found.counts.count(race, one);
-        let after = one.invoked > race.acknowledged;
+        found.counts.count_use(race, one);
+        let after = one.invoked_at > race.acknowledged_at;
         let later = one.index.zip(revoked_at).is_some_and(|(index, revoked)| index >= revoked);
         match one.outcome {
-            UseOutcome::Done if after => {
+            UseOutcome::Succeeded if after => {
                 found
                     .violations
                     .push(race.describe(one, "done, invoked after the acknowledgement"));
             }
-            UseOutcome::Done if later && one.mutation => found.suspects.push(Suspect {
-                invoked: one.invoked,
-                returned: one.returned,
-                violation: race.describe(one, "applied after the revocation"),
-            }),
-            UseOutcome::Done if later => {
+            UseOutcome::Succeeded if later && one.is_mutation => {
+                found.suspects.push(SuspectMutation {
+                    invoked_at: one.invoked_at,
+                    returned_at: one.returned_at,
+                    violation: race.describe(one, "applied after the revocation"),
+                })
+            }
+            UseOutcome::Succeeded if later => {
                 found.violations.push(race.describe(one, "done in a state without the right"));
             }
             UseOutcome::Refused if race.ended_before_revocation(one) => {
@@ -138,7 +140,7 @@ impl Findings {
     }
 
     /// Turns unexplained suspects into violations and returns the number of explained ones.
-    pub fn resolve_suspects(&mut self, explained: impl Fn(&Suspect) -> bool) -> usize {
+    pub fn resolve_suspects(&mut self, explained: impl Fn(&SuspectMutation) -> bool) -> usize {
         let (open, unexplained): (Vec<_>, Vec<_>) = self.suspects.drain(..).partition(explained);
         self.violations.extend(unexplained.into_iter().map(|suspect| suspect.violation));
         open.len()
@@ -146,22 +148,22 @@ impl Findings {
 }
 
 impl Race {
-    fn ended_before_revocation(&self, one: &Use) -> bool {
-        one.returned < self.invoked
+    fn ended_before_revocation(&self, one: &KeyUse) -> bool {
+        one.returned_at < self.invoked_at
     }
 
-    fn describe(&self, one: &Use, what: &str) -> String {
+    fn describe(&self, one: &KeyUse, what: &str) -> String {
         let milliseconds = |time: u64| time as f64 / 1e6;
-        let (from, to) = (milliseconds(self.invoked), milliseconds(self.acknowledged));
+        let (from, to) = (milliseconds(self.invoked_at), milliseconds(self.acknowledged_at));
         let index = IndexSuffix(self.index);
         format!("{one}: {what}; {} lasted from {from:.3} to {to:.3} ms{index}", self.kind)
     }
 }
 
-impl fmt::Display for Use {
+impl fmt::Display for KeyUse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let milliseconds = |time: u64| time as f64 / 1e6;
-        let (from, to) = (milliseconds(self.invoked), milliseconds(self.returned));
+        let (from, to) = (milliseconds(self.invoked_at), milliseconds(self.returned_at));
         let (operation, node) = (self.operation, self.node);
         write!(
             f,
@@ -180,32 +182,33 @@ impl fmt::Display for IndexSuffix {
 }
 
 impl Counts {
-    fn count(&mut self, race: &Race, one: &Use) {
-        let (done, refused) = (one.outcome == UseOutcome::Done, one.outcome == UseOutcome::Refused);
-        if one.invoked > race.acknowledged {
-            self.after += 1;
-            self.after_refused += usize::from(refused);
-            self.after_done += usize::from(done);
+    fn count_use(&mut self, race: &Race, one: &KeyUse) {
+        let (done, refused) =
+            (one.outcome == UseOutcome::Succeeded, one.outcome == UseOutcome::Refused);
+        if one.invoked_at > race.acknowledged_at {
+            self.after_ack += 1;
+            self.refused_after_ack += usize::from(refused);
+            self.succeeded_after_ack += usize::from(done);
         } else {
-            self.before += 1;
+            self.before_ack += 1;
             let overlaps = !race.ended_before_revocation(one);
             self.overlapping += usize::from(overlaps);
             self.overlapping_refused += usize::from(overlaps && refused);
         }
-        self.mutations_done += usize::from(one.mutation && done);
-        self.mutations_refused += usize::from(one.mutation && refused);
+        self.mutations_succeeded += usize::from(one.is_mutation && done);
+        self.mutations_refused += usize::from(one.is_mutation && refused);
     }
 }
 
 impl AddAssign for Counts {
     fn add_assign(&mut self, other: Self) {
-        self.before += other.before;
+        self.before_ack += other.before_ack;
         self.overlapping += other.overlapping;
         self.overlapping_refused += other.overlapping_refused;
-        self.after += other.after;
-        self.after_refused += other.after_refused;
-        self.after_done += other.after_done;
-        self.mutations_done += other.mutations_done;
+        self.after_ack += other.after_ack;
+        self.refused_after_ack += other.refused_after_ack;
+        self.succeeded_after_ack += other.succeeded_after_ack;
+        self.mutations_succeeded += other.mutations_succeeded;
         self.mutations_refused += other.mutations_refused;
     }
 }
@@ -217,79 +220,93 @@ mod tests {
     /// Returns a race of one use with a revocation that lasts from time 10 to 20, at index 100.
     fn race(invoked: u64, returned: u64, outcome: UseOutcome, index: u64) -> Race {
         let (operation, mutation, node, index) = ("Encrypt", false, 0, Some(index));
-        let one = Use { operation, mutation, node, invoked, returned, outcome, index };
+        let one = KeyUse {
+            operation,
+            is_mutation: mutation,
+            node,
+            invoked_at: invoked,
+            returned_at: returned,
+            outcome,
+            index,
+        };
         let (invoked, acknowledged) = (10, 20);
-        Race { kind: "RevokeGrant", invoked, acknowledged, index: Some(100), uses: vec![one] }
+        Race {
+            kind: "RevokeGrant",
+            invoked_at: invoked,
+            acknowledged_at: acknowledged,
+            index: Some(100),
+            uses: vec![one],
+        }
     }
 
-    fn mutating(mut race: Race) -> Race {
-        race.uses[0].mutation = true;
+    fn with_mutation(mut race: Race) -> Race {
+        race.uses[0].is_mutation = true;
         race
     }
 
-    fn violations(race: &Race) -> usize {
+    fn violation_count(race: &Race) -> usize {
         check(race).violations.len()
     }
 
     #[test]
     fn a_use_invoked_after_the_acknowledgement_must_not_succeed() {
-        assert_eq!(violations(&race(21, 30, UseOutcome::Done, 99)), 1);
-        assert_eq!(violations(&mutating(race(21, 30, UseOutcome::Done, 99))), 1);
-        assert_eq!(violations(&race(20, 30, UseOutcome::Done, 99)), 0, "it overlaps");
-        assert_eq!(violations(&race(21, 30, UseOutcome::Refused, 101)), 0);
-        assert_eq!(violations(&race(21, 30, UseOutcome::Unknown, 101)), 0);
+        assert_eq!(violation_count(&race(21, 30, UseOutcome::Succeeded, 99)), 1);
+        assert_eq!(violation_count(&with_mutation(race(21, 30, UseOutcome::Succeeded, 99))), 1);
+        assert_eq!(violation_count(&race(20, 30, UseOutcome::Succeeded, 99)), 0, "it overlaps");
+        assert_eq!(violation_count(&race(21, 30, UseOutcome::Refused, 101)), 0);
+        assert_eq!(violation_count(&race(21, 30, UseOutcome::Unknown, 101)), 0);
     }
 
     #[test]
     fn success_at_or_after_the_revocation_index_is_a_violation() {
-        assert_eq!(violations(&race(15, 30, UseOutcome::Done, 100)), 1);
-        assert_eq!(violations(&race(15, 30, UseOutcome::Done, 99)), 0);
-        let mut unnamed = race(15, 30, UseOutcome::Done, 90);
+        assert_eq!(violation_count(&race(15, 30, UseOutcome::Succeeded, 100)), 1);
+        assert_eq!(violation_count(&race(15, 30, UseOutcome::Succeeded, 99)), 0);
+        let mut unnamed = race(15, 30, UseOutcome::Succeeded, 90);
         unnamed.index = None;
-        assert_eq!(violations(&unnamed), 0);
+        assert_eq!(violation_count(&unnamed), 0);
         unnamed.uses.extend(race(12, 30, UseOutcome::Refused, 90).uses);
-        assert_eq!(violations(&unnamed), 1, "another was refused in that state");
+        assert_eq!(violation_count(&unnamed), 1, "another was refused in that state");
     }
 
     #[test]
     fn mutation_after_revocation_is_a_violation_unless_explained() {
-        let late = mutating(race(15, 30, UseOutcome::Done, 101));
+        let late = with_mutation(race(15, 30, UseOutcome::Succeeded, 101));
         let mut found = check(&late);
         assert_eq!((found.violations.len(), found.resolve_suspects(|_| true)), (0, 1));
         let mut found = check(&late);
-        let lasted = |suspect: &Suspect| suspect.returned - suspect.invoked > 15;
+        let lasted = |suspect: &SuspectMutation| suspect.returned_at - suspect.invoked_at > 15;
         assert_eq!((found.resolve_suspects(lasted), found.violations.len()), (0, 1));
-        let mut early = check(&mutating(race(15, 30, UseOutcome::Done, 99)));
+        let mut early = check(&with_mutation(race(15, 30, UseOutcome::Succeeded, 99)));
         assert_eq!((early.resolve_suspects(|_| false), early.violations.len()), (0, 0));
     }
 
     #[test]
     fn rejection_before_the_revocation_began_is_a_violation() {
-        assert_eq!(violations(&race(1, 9, UseOutcome::Refused, 90)), 1);
-        assert_eq!(violations(&race(1, 10, UseOutcome::Refused, 100)), 0);
-        assert_eq!(violations(&race(1, 9, UseOutcome::Unknown, 90)), 0);
+        assert_eq!(violation_count(&race(1, 9, UseOutcome::Refused, 90)), 1);
+        assert_eq!(violation_count(&race(1, 10, UseOutcome::Refused, 100)), 0);
+        assert_eq!(violation_count(&race(1, 9, UseOutcome::Unknown, 90)), 0);
         let mut early = race(1, 9, UseOutcome::Refused, 80);
-        early.uses.extend(race(1, 9, UseOutcome::Done, 90).uses);
-        assert_eq!(violations(&early), 1, "it tells nothing of the revocation");
+        early.uses.extend(race(1, 9, UseOutcome::Succeeded, 90).uses);
+        assert_eq!(violation_count(&early), 1, "it tells nothing of the revocation");
     }
 
     #[test]
     fn uses_are_counted_by_timing_and_outcome() {
-        let mut found = check(&race(1, 5, UseOutcome::Done, 90));
-        found.add(check(&mutating(race(15, 30, UseOutcome::Refused, 100))));
+        let mut found = check(&race(1, 5, UseOutcome::Succeeded, 90));
+        found.add(check(&with_mutation(race(15, 30, UseOutcome::Refused, 100))));
         found.add(check(&race(21, 30, UseOutcome::Refused, 101)));
         found.add(check(&race(21, 30, UseOutcome::Unknown, 101)));
         let (before, overlapping, overlapping_refused) = (2, 1, 1);
         let (after, after_refused, after_done) = (2, 1, 0);
         let (mutations_done, mutations_refused) = (0, 1);
         let expected = Counts {
-            before,
+            before_ack: before,
             overlapping,
             overlapping_refused,
-            after,
-            after_refused,
-            after_done,
-            mutations_done,
+            after_ack: after,
+            refused_after_ack: after_refused,
+            succeeded_after_ack: after_done,
+            mutations_succeeded: mutations_done,
             mutations_refused,
         };
         assert_eq!(found.counts, expected);

@@ -14,7 +14,7 @@ use clap::Args;
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use super::{Common, Outcome, worker_rng};
+use super::{CommonArgs, Outcome, worker_rng};
 use crate::client::{Client, Reply, Target};
 use crate::node::{Mode, Node};
 use crate::secret_scanner::SecretScanner;
@@ -23,13 +23,13 @@ const CONNECTIONS: usize = 16;
 const ALIASES_PER_KEY: usize = 50;
 /// How long a client waits for a killed node to restart.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
-const MAX_SHOWN: usize = 10;
+const MAX_VIOLATIONS_SHOWN: usize = 10;
 
 /// Arguments of `audit-under-kill`.
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of responses to collect.
     #[arg(long, default_value_t = 100_000)]
     requests: usize,
@@ -62,7 +62,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     node.kill()?;
 
     let scanner = scanner_for(&node, &seen)?;
-    let trail = AuditTrail::read(&node.audit(), &scanner)?;
+    let trail = AuditSummary::read(&node.audit_path(), &scanner)?;
     outcome.summary = format!(
         "{} replies, {kills} kills, {} requests cut off; {} audit lines, {} cut short; {} secrets \
          searched for; {} data keys; {} aliases and {} ciphertexts kept",
@@ -140,20 +140,20 @@ struct Worker {
     progress: Arc<Progress>,
     key: String,
     alias_count: usize,
-    seen: Observations,
+    observations: Observations,
 }
 
 impl Worker {
     fn new(target: Target, rng: Rng, number: usize, progress: Arc<Progress>) -> Self {
         let (client, key, seen) = (Client::new(target), String::new(), Observations::default());
-        Self { client, rng, number, progress, key, alias_count: 0, seen }
+        Self { client, rng, number, progress, key, alias_count: 0, observations: seen }
     }
 
     async fn run(mut self, requests: usize) -> Result<Observations> {
         let outcome = self.work(requests).await;
         // A failed worker also counts as finished, so that the kill loop does not wait for it.
         self.progress.workers_done.fetch_add(1, Ordering::Relaxed);
-        outcome.map(|()| self.seen)
+        outcome.map(|()| self.observations)
     }
 
     async fn work(&mut self, requests: usize) -> Result<()> {
@@ -183,7 +183,7 @@ impl Worker {
         loop {
             let input = json!({ "Description": format!("worker {}", self.number) });
             if let Some(reply) = self.call("CreateKey", input).await? {
-                let output = reply.ok()?;
+                let output = reply.output()?;
                 let id = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
                 self.key = id.to_owned();
                 return Ok(());
@@ -198,21 +198,21 @@ impl Worker {
             plaintext = hex::encode(plaintext).into_bytes();
         }
         let text = STANDARD.encode(&plaintext);
-        self.seen.secrets.push(plaintext);
-        let input = json!({ "KeyId": self.key, "Plaintext": text, "EncryptionContext": context() });
+        self.observations.secrets.push(plaintext);
+        let input = json!({ "KeyId": self.key, "Plaintext": text, "EncryptionContext": encryption_context() });
         let Some(reply) = self.call("Encrypt", input).await? else { return Ok(()) };
-        let blob = reply.ok()?["CiphertextBlob"].as_str().context("no ciphertext")?.to_owned();
-        self.seen.ciphertexts.push((blob, text));
+        let blob = reply.output()?["CiphertextBlob"].as_str().context("no ciphertext")?.to_owned();
+        self.observations.ciphertexts.push((blob, text));
         Ok(())
     }
 
     async fn decrypt(&mut self) -> Result<()> {
-        let Some((blob, text)) = self.rng.choice(&self.seen.ciphertexts).cloned() else {
+        let Some((blob, text)) = self.rng.choice(&self.observations.ciphertexts).cloned() else {
             return Ok(());
         };
-        let input = json!({ "CiphertextBlob": blob, "EncryptionContext": context() });
+        let input = json!({ "CiphertextBlob": blob, "EncryptionContext": encryption_context() });
         if let Some(reply) = self.call("Decrypt", input).await?
-            && reply.ok()?["Plaintext"] != text.as_str()
+            && reply.output()?["Plaintext"] != text.as_str()
         {
             bail!("a ciphertext opened to something else");
         }
@@ -220,15 +220,14 @@ impl Worker {
     }
 
     async fn generate_data_key(&mut self) -> Result<()> {
-        let input =
-            json!({ "KeyId": self.key, "KeySpec": "AES_256", "EncryptionContext": context() });
+        let input = json!({ "KeyId": self.key, "KeySpec": "AES_256", "EncryptionContext": encryption_context() });
         let Some(reply) = self.call("GenerateDataKey", input).await? else { return Ok(()) };
-        let output = reply.ok()?;
+        let output = reply.output()?;
         let text = |name: &str| output[name].as_str().map(str::to_owned).context("no data key");
         let (blob, plaintext) = (text("CiphertextBlob")?, text("Plaintext")?);
-        self.seen.secrets.push(STANDARD.decode(&plaintext)?);
-        self.seen.data_key_count += 1;
-        self.seen.ciphertexts.push((blob, plaintext));
+        self.observations.secrets.push(STANDARD.decode(&plaintext)?);
+        self.observations.data_key_count += 1;
+        self.observations.ciphertexts.push((blob, plaintext));
         Ok(())
     }
 
@@ -240,8 +239,8 @@ impl Worker {
         let name = format!("alias/worker-{}/{}", self.number, self.alias_count);
         let input = json!({ "AliasName": name, "TargetKeyId": self.key });
         if let Some(reply) = self.call("CreateAlias", input).await? {
-            reply.ok()?;
-            self.seen.aliases.push(name);
+            reply.output()?;
+            self.observations.aliases.push(name);
         }
         Ok(())
     }
@@ -252,12 +251,12 @@ impl Worker {
         match self.client.call(operation, &input).await {
             Ok(reply) => {
                 let id = reply.request_id().context("a reply without its id")?.to_owned();
-                self.seen.request_ids.push(id);
+                self.observations.request_ids.push(id);
                 self.progress.replies.fetch_add(1, Ordering::Relaxed);
                 Ok(Some(reply))
             }
             Err(_) => {
-                self.seen.interrupted_requests += 1;
+                self.observations.interrupted_requests += 1;
                 let address = self.client.target().address;
                 while tokio::net::TcpStream::connect(address).await.is_err() {
                     if Instant::now() > deadline {
@@ -271,7 +270,7 @@ impl Worker {
     }
 }
 
-fn context() -> Value {
+fn encryption_context() -> Value {
     json!({ "purpose": "audit" })
 }
 
@@ -280,7 +279,8 @@ async fn check_durability(node: &Node, seen: &Observations, outcome: &mut Outcom
     let mut client = Client::new(node.target().clone());
     let (mut there, mut marker) = (HashSet::new(), Value::Null);
     loop {
-        let output = client.ok("ListAliases", &json!({ "Limit": 1000, "Marker": marker })).await?;
+        let output =
+            client.call_ok("ListAliases", &json!({ "Limit": 1000, "Marker": marker })).await?;
         let page = output["Aliases"].as_array().context("no aliases told")?;
         there
             .extend(page.iter().filter_map(|alias| alias["AliasName"].as_str()).map(str::to_owned));
@@ -293,8 +293,8 @@ async fn check_durability(node: &Node, seen: &Observations, outcome: &mut Outcom
     outcome.require(lost == 0, || format!("{lost} acknowledged aliases are gone"));
     let step = seen.ciphertexts.len() / 1000 + 1;
     for (blob, text) in seen.ciphertexts.iter().step_by(step) {
-        let input = json!({ "CiphertextBlob": blob, "EncryptionContext": context() });
-        let opened = client.ok("Decrypt", &input).await?;
+        let input = json!({ "CiphertextBlob": blob, "EncryptionContext": encryption_context() });
+        let opened = client.call_ok("Decrypt", &input).await?;
         outcome.require(opened["Plaintext"] == text.as_str(), || "a ciphertext is lost".into());
     }
     Ok(())
@@ -312,17 +312,21 @@ fn scanner_for(node: &Node, seen: &Observations) -> Result<SecretScanner> {
 }
 
 /// A summary of the audit trail.
-struct AuditTrail {
+struct AuditSummary {
     line_count: usize,
     truncated_lines: usize,
-    requests: HashMap<String, usize>,
+    lines_per_request: HashMap<String, usize>,
     leaks: Vec<String>,
 }
 
-impl AuditTrail {
+impl AuditSummary {
     fn read(path: &Path, scanner: &SecretScanner) -> Result<Self> {
-        let mut trail =
-            Self { line_count: 0, truncated_lines: 0, requests: HashMap::new(), leaks: Vec::new() };
+        let mut trail = Self {
+            line_count: 0,
+            truncated_lines: 0,
+            lines_per_request: HashMap::new(),
+            leaks: Vec::new(),
+        };
         let file = std::fs::File::open(path).context("open the audit trail")?;
         for line in BufReader::new(file).split(b'\n') {
             let line = line?;
@@ -333,7 +337,7 @@ impl AuditTrail {
             match serde_json::from_slice::<Value>(&line) {
                 Ok(record) => {
                     let id = record["requestID"].as_str().unwrap_or_default().to_owned();
-                    *trail.requests.entry(id).or_default() += 1;
+                    *trail.lines_per_request.entry(id).or_default() += 1;
                 }
                 Err(_) => trail.truncated_lines += 1,
             }
@@ -342,15 +346,16 @@ impl AuditTrail {
     }
 
     fn report_violations(&self, seen: &Observations, outcome: &mut Outcome) {
-        let count = |id: &String| self.requests.get(id).copied().unwrap_or_default();
+        let count = |id: &String| self.lines_per_request.get(id).copied().unwrap_or_default();
         let wrong: Vec<_> = seen.request_ids.iter().filter(|id| count(id) != 1).collect();
-        for id in wrong.iter().take(MAX_SHOWN) {
-            outcome.violation(format!("the reply {id} has {} audit lines", count(id)));
+        for id in wrong.iter().take(MAX_VIOLATIONS_SHOWN) {
+            outcome.add_violation(format!("the reply {id} has {} audit lines", count(id)));
         }
-        outcome
-            .require(wrong.len() <= MAX_SHOWN, || format!("{} such replies in all", wrong.len()));
-        for line in self.leaks.iter().take(MAX_SHOWN) {
-            outcome.violation(format!("an audit line holds a secret: {line}"));
+        outcome.require(wrong.len() <= MAX_VIOLATIONS_SHOWN, || {
+            format!("{} such replies in all", wrong.len())
+        });
+        for line in self.leaks.iter().take(MAX_VIOLATIONS_SHOWN) {
+            outcome.add_violation(format!("an audit line holds a secret: {line}"));
         }
         let distinct: HashSet<_> = seen.request_ids.iter().collect();
         outcome

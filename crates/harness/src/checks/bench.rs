@@ -23,7 +23,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
-use super::{Common, Outcome, decision_cost, run_workers};
+use super::{CommonArgs, Outcome, decision_cost, run_workers};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
 
@@ -34,7 +34,7 @@ const GRPC_PATH: &str = "/keystead.kms.v1.KeyManagementService/Encrypt";
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of concurrent connections.
     #[arg(long, default_value_t = 32)]
     connections: usize,
@@ -72,14 +72,18 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     for _ in 0..options.rounds {
         let request = encrypt.request()?;
         rounds.push(Round {
-            bare: http_rate(bare.address, &request, options).await.context("the bare server")?,
-            json: http_rate(node.target().address, &request, options).await.context("AWS JSON")?,
-            grpc: grpc_rate(&encrypt, options).await.context("gRPC")?,
+            bare_rate: http_rate(bare.address, &request, options)
+                .await
+                .context("the bare server")?,
+            json_rate: http_rate(node.target().address, &request, options)
+                .await
+                .context("AWS JSON")?,
+            grpc_rate: grpc_rate(&encrypt, options).await.context("gRPC")?,
         });
     }
     let authorisation = measure_policy_cost(&node, &encrypt, options).await?;
-    let json = median(rounds.iter().map(|round| round.json / round.bare));
-    let grpc = median(rounds.iter().map(|round| round.grpc / round.bare));
+    let json = median(rounds.iter().map(|round| round.json_rate / round.bare_rate));
+    let grpc = median(rounds.iter().map(|round| round.grpc_rate / round.bare_rate));
     let rate = |of: fn(&Round) -> f64| median(rounds.iter().map(of)).round();
     let summary = format!(
         "Encrypt per second at {} connections, medians of {} rounds of {} s: bare hyper {}, AWS \
@@ -87,9 +91,9 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         options.connections,
         options.rounds,
         options.seconds,
-        rate(|round| round.bare),
-        rate(|round| round.json),
-        rate(|round| round.grpc),
+        rate(|round| round.bare_rate),
+        rate(|round| round.json_rate),
+        rate(|round| round.grpc_rate),
     );
     let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(json >= options.least, || format!("AWS JSON is below {}", options.least));
@@ -107,7 +111,7 @@ async fn measure_policy_cost(
     let decision = decision_cost::nanoseconds_per_decision(account)?;
     let policy = decision_cost::ten_statement_policy(account).to_string();
     let input = json!({ "KeyId": guarded.key, "Policy": policy });
-    Client::new(node.target().clone()).ok("PutKeyPolicy", &input).await?;
+    Client::new(node.target().clone()).call_ok("PutKeyPolicy", &input).await?;
     let (mut with, mut without) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds {
         with.push(cpu_time_per_call(node, &guarded, options).await?);
@@ -158,9 +162,9 @@ pub async fn serve_bare(options: &BareServerOptions) -> Result<()> {
 
 /// The requests per second that one round measured.
 struct Round {
-    bare: f64,
-    json: f64,
-    grpc: f64,
+    bare_rate: f64,
+    json_rate: f64,
+    grpc_rate: f64,
 }
 
 /// The Encrypt call that is measured.
@@ -173,19 +177,19 @@ struct EncryptCall {
 impl EncryptCall {
     async fn prepare(target: &Target) -> Result<Self> {
         let mut client = Client::new(target.clone());
-        let output = client.ok("CreateKey", &json!({})).await?;
+        let output = client.call_ok("CreateKey", &json!({})).await?;
         let key = output["KeyMetadata"]["Arn"].as_str().context("a key without ARN")?.to_owned();
         let target = target.clone();
         let input = json!({ "KeyId": key, "Plaintext": base64_plaintext() });
         let reply = client.call("Encrypt", &input).await?;
-        reply.ok()?;
+        reply.output()?;
         Ok(Self { target, key, reply })
     }
 
     /// Signs a request. A round sends one request to both servers, so the client's work is equal.
     fn request(&self) -> Result<Request<Full<Bytes>>> {
         let input = json!({ "KeyId": self.key, "Plaintext": base64_plaintext() });
-        self.target.signed("Encrypt", Bytes::from(serde_json::to_vec(&input)?), &[])
+        self.target.signed_kms_request("Encrypt", Bytes::from(serde_json::to_vec(&input)?), &[])
     }
 }
 

@@ -24,11 +24,11 @@ use load::{LoadClient, LoadRun};
 use measurements::{Latency, Measurements};
 use tempfile::TempDir;
 
-use super::{Common, Outcome, worker_rng};
+use super::{CommonArgs, Outcome, worker_rng};
 use crate::client::Target;
 use crate::node::{ACCOUNT, REGION};
-use crate::process::{Process, idle_seconds, own_cpu_seconds};
-use crate::tls::{Authority, Identity, Tls};
+use crate::process::{Process, idle_cpu_seconds, own_cpu_seconds};
+use crate::tls::{ClientTls, Identity, TestCa};
 
 /// How long to measure the latency of the read barrier (ReadIndex).
 const READ_BARRIER_BENCH_TIME: Duration = Duration::from_secs(5);
@@ -43,7 +43,7 @@ const VALUE_LEN: usize = 256;
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of concurrent writers, each with its own connection and key.
     #[arg(long, default_value_t = 64)]
     writers: usize,
@@ -106,15 +106,15 @@ trait Cluster {
 /// The setup that both clusters share: a folder with the nodes' `tls.crt` and `tls.key` and the
 /// client CA, and the client's identity.
 struct Fixture {
-    root: TempDir,
-    server_ca: Authority,
+    dir: TempDir,
+    server_ca: TestCa,
     client: Identity,
 }
 
 struct Bench<'a> {
     options: &'a Options,
-    time: Duration,
-    measured: Measurements,
+    duration: Duration,
+    measurements: Measurements,
     outcome: Outcome,
 }
 
@@ -137,19 +137,19 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     };
     let time = Duration::from_secs(options.seconds);
     let (measured, outcome) = (Measurements::default(), Outcome::default());
-    let mut bench = Bench { options, time, measured, outcome };
+    let mut bench = Bench { options, duration: time, measurements: measured, outcome };
     if let Some(cluster) = &keystead {
         let (confirm, read_index) = cluster.read_barrier_latency(READ_BARRIER_BENCH_TIME).await?;
         print_progress(&format!(
             "barrier at p50, idle: leader {confirm:.3} ms, follower {read_index:.3} ms"
         ));
-        bench.measured.record_read_barrier(confirm, read_index);
+        bench.measurements.record_read_barrier(confirm, read_index);
     }
     for round in 1..=options.rounds {
         print_progress(&format!("round {round} of {}", options.rounds));
         bench.run_round(&fixture, keystead.as_ref(), etcd.as_ref()).await?;
     }
-    let Bench { measured, mut outcome, .. } = bench;
+    let Bench { measurements: measured, mut outcome, .. } = bench;
     outcome.summary = measured.summary(options, etcd.as_ref().map(|etcd| etcd.version.as_str()));
     measured.report_violations(options, &mut outcome);
     Ok(outcome)
@@ -162,15 +162,15 @@ impl Bench<'_> {
         keystead: Option<&Keystead>,
         etcd: Option<&Etcd>,
     ) -> Result<()> {
-        let took = disk::sync_milliseconds(fixture.root.path())?;
+        let took = disk::median_sync_ms(fixture.dir.path())?;
         print_progress(&format!("fdatasync of 4 KiB: p50 {took:.2} ms"));
-        self.measured.record_sync(took);
+        self.measurements.record_sync(took);
         for route in WriteRoute::ALL {
             if let Some(cluster) = keystead {
-                self.write(System::Keystead, cluster, route).await?;
+                self.measure_writes(System::Keystead, cluster, route).await?;
             }
             if let Some(cluster) = etcd {
-                self.write(System::Etcd, cluster, route).await?;
+                self.measure_writes(System::Etcd, cluster, route).await?;
             }
         }
         if let Some(cluster) = keystead {
@@ -180,7 +180,7 @@ impl Bench<'_> {
         Ok(())
     }
 
-    async fn write(
+    async fn measure_writes(
         &mut self,
         side: System,
         cluster: &impl Cluster,
@@ -189,15 +189,15 @@ impl Bench<'_> {
         let what = format!("{} through {}", side.name(), route.name());
         let leader = cluster.leader().await?;
         let before = cpu_time(cluster.processes())?;
-        let load = LoadRun::run(self.writers(cluster, leader, route), self.time).await?;
+        let load = LoadRun::run(self.writers(cluster, leader, route), self.duration).await?;
         let cpu = cpu_time(cluster.processes())?.since(&before);
         print_progress(&format!(
             "{what}: {:.0} mutations/s; {}",
             load.rate(),
-            cpu.format_usage(self.time)
+            cpu.format_usage(self.duration)
         ));
         self.report_violations(&what, cluster, leader, &load).await?;
-        self.measured.rate(side, route, load.rate());
+        self.measurements.record_rate(side, route, load.rate());
         Ok(())
     }
 
@@ -207,9 +207,10 @@ impl Bench<'_> {
         let callers = 0..self.options.connections;
         let callers = callers.map(|number| cluster.encrypter(number, number % NODES)).collect();
         let before = cpu_time(cluster.processes())?;
-        let encrypts = LoadRun::run(callers, self.time);
+        let encrypts = LoadRun::run(callers, self.duration);
         let load = if busy {
-            let writers = LoadRun::run(self.writers(cluster, leader, WriteRoute::All), self.time);
+            let writers =
+                LoadRun::run(self.writers(cluster, leader, WriteRoute::All), self.duration);
             let (load, writes) = tokio::try_join!(encrypts, writers)?;
             print_progress(&format!("beside Encrypt: {:.0} mutations/s", writes.rate()));
             self.report_violations("the writers beside Encrypt", cluster, leader, &writes).await?;
@@ -222,10 +223,10 @@ impl Bench<'_> {
         print_progress(&format!(
             "{what}: {:.0}/s, {latency} ms; {}",
             load.rate(),
-            cpu.format_usage(self.time)
+            cpu.format_usage(self.duration)
         ));
         self.report_violations(what, cluster, leader, &load).await?;
-        self.measured.record_latency(busy, latency);
+        self.measurements.record_latency(busy, latency);
         Ok(())
     }
 
@@ -244,9 +245,9 @@ impl Bench<'_> {
         leader: usize,
         load: &LoadRun,
     ) -> Result<()> {
-        if let Some(failure) = &load.failure {
+        if let Some(failure) = &load.first_failure {
             self.outcome
-                .violation(format!("{what}: {} calls failed: {failure}", load.failed_calls));
+                .add_violation(format!("{what}: {} calls failed: {failure}", load.failed_calls));
         }
         let now = cluster.leader().await?;
         self.outcome.require(now == leader, || format!("{what}: another node leads now"));
@@ -289,38 +290,38 @@ impl Fixture {
         fs::create_dir_all(parent)?;
         let parent = parent.canonicalize()?;
         let root = tempfile::Builder::new().prefix("cluster-").tempdir_in(parent)?;
-        let (server_ca, clients) = (Authority::new("servers")?, Authority::new("clients")?);
+        let (server_ca, clients) = (TestCa::new("servers")?, TestCa::new("clients")?);
         let client = clients.issue_client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
-        let fixture = Self { root, server_ca, client };
-        fs::write(fixture.file("clients.crt"), clients.pem())?;
-        write(
+        let fixture = Self { dir: root, server_ca, client };
+        fs::write(fixture.path("clients.crt"), clients.pem())?;
+        write_identity(
             &fixture.server_ca.issue_server([Ipv4Addr::LOCALHOST.into()])?,
-            &fixture.file("tls"),
+            &fixture.path("tls"),
         )?;
         Ok(fixture)
     }
 
     /// Creates a folder for one of the clusters.
-    fn create_folder(&self, name: &str) -> Result<PathBuf> {
-        let folder = self.file(name);
+    fn create_dir(&self, name: &str) -> Result<PathBuf> {
+        let folder = self.path(name);
         fs::create_dir(&folder)?;
         Ok(folder)
     }
 
-    fn file(&self, name: &str) -> PathBuf {
-        self.root.path().join(name)
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
     }
 
     /// Returns the target for calling the node at `address`.
     fn target(&self, address: SocketAddr) -> Result<Target> {
         // Use one TLS config per node: sessions are cached by IP, and a node resumes only its own.
-        let tls = Tls::new(&self.server_ca, "h2", Some(&self.client))?;
+        let tls = ClientTls::new(&self.server_ca, "h2", Some(&self.client))?;
         Ok(Target::new(address, REGION, Some(tls)))
     }
 }
 
 /// Writes the certificate and the key to `file` with the extensions `crt` and `key`.
-fn write(identity: &Identity, file: &Path) -> Result<()> {
+fn write_identity(identity: &Identity, file: &Path) -> Result<()> {
     fs::write(file.with_extension("crt"), &identity.certificate_pem)?;
     Ok(fs::write(file.with_extension("key"), &identity.key_pem)?)
 }
@@ -330,7 +331,7 @@ struct CpuTime([f64; 3]);
 
 fn cpu_time(nodes: &[Process]) -> Result<CpuTime> {
     let nodes = nodes.iter().map(Process::cpu_seconds).sum::<Result<f64>>()?;
-    Ok(CpuTime([nodes, own_cpu_seconds()?, idle_seconds()?]))
+    Ok(CpuTime([nodes, own_cpu_seconds()?, idle_cpu_seconds()?]))
 }
 
 impl CpuTime {

@@ -13,25 +13,25 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use clap::Args;
 
-use self::final_check::{FinalCheck, FinalChecker};
+use self::final_check::{FinalCheckResult, FinalChecker};
 use self::nemesis::{Nemesis, Report};
 use self::recording_client::ClientLog;
 use self::workload::{CLIENTS, Workload};
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::checkers::{Verdict, durability, index, linearisability, revocation};
 use crate::cluster::{Cluster, NODES};
-use crate::history::{self, Observed};
+use crate::history::{self, ObservedResult};
 
 /// How long the cluster may take to serve again after all three nodes were killed at once.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of violations of each kind that are shown.
-const MAX_SHOWN: usize = 10;
+const MAX_SHOWN_VIOLATIONS: usize = 10;
 
 /// Arguments of `chaos`.
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Duration of the run in minutes, not including the final check.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
@@ -64,23 +64,24 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         if options.calm { nemesis.watch(time).await } else { nemesis.inject_faults(time).await };
     let log = workload.finish().await?;
 
-    let (restart_time, final_check) = match kill_all(&mut cluster).await {
+    let (restart_time, final_check) = match kill_and_restart_all(&mut cluster).await {
         Ok(restart_time) => {
             let checker = FinalChecker { cluster: &cluster, run_start, next_client: CLIENTS };
             (Ok(restart_time), checker.run(&log).await?)
         }
-        Err(error) => (Err(error), FinalCheck::default()),
+        Err(error) => (Err(error), FinalCheckResult::default()),
     };
     let (panics, divergences) = (cluster.panics()?, cluster.divergence_alarms()?);
-    let end = ChaosRun { log, report, restart_time, final_check, panics, divergences };
+    let end =
+        ChaosRun { log, nemesis_report: report, restart_time, final_check, panics, divergences };
     drop(cluster);
     history::write(&folder.path().join("history.jsonl"), &end.history())?;
     let outcome = end.evaluate(options);
-    Ok(outcome.keep_folder(folder, options.keep, "history and logs"))
+    Ok(outcome.keep_dir_if_needed(folder, options.keep, "history and logs"))
 }
 
 /// Kills all nodes at once, restarts them, and returns how long they took to serve again.
-async fn kill_all(cluster: &mut Cluster) -> Result<Duration> {
+async fn kill_and_restart_all(cluster: &mut Cluster) -> Result<Duration> {
     for node in 0..NODES {
         cluster.kill(node)?;
     }
@@ -95,10 +96,10 @@ async fn kill_all(cluster: &mut Cluster) -> Result<Duration> {
 /// Everything that a chaos run recorded.
 struct ChaosRun {
     log: ClientLog,
-    report: Report,
+    nemesis_report: Report,
     /// How long the nodes took to serve again after the last kill.
     restart_time: Result<Duration>,
-    final_check: FinalCheck,
+    final_check: FinalCheckResult,
     panics: Vec<String>,
     /// The nodes' log lines that report diverging states.
     divergences: Vec<String>,
@@ -130,10 +131,12 @@ impl ChaosRun {
             return outcome;
         }
         for (by, what) in self.violations_by_source(&verdicts) {
-            for violation in what.iter().take(MAX_SHOWN) {
-                outcome.violation(format!("{by}: {violation}"));
+            for violation in what.iter().take(MAX_SHOWN_VIOLATIONS) {
+                outcome.add_violation(format!("{by}: {violation}"));
             }
-            outcome.require(what.len() <= MAX_SHOWN, || format!("{by}: {} in all", what.len()));
+            outcome.require(what.len() <= MAX_SHOWN_VIOLATIONS, || {
+                format!("{by}: {} in all", what.len())
+            });
         }
         self.check_liveness_and_coverage(options, &verdicts, &mut outcome);
         outcome
@@ -145,7 +148,9 @@ impl ChaosRun {
         verdicts: &[(&'static str, Verdict)],
     ) -> Vec<(&str, Vec<String>)> {
         let mut unexpected = BTreeMap::<&str, usize>::new();
-        for (what, times) in self.log.unexpected.iter().chain(&self.final_check.log.unexpected) {
+        for (what, times) in
+            self.log.unexpected_errors.iter().chain(&self.final_check.log.unexpected_errors)
+        {
             *unexpected.entry(what).or_default() += times;
         }
         let unexpected = unexpected.iter().map(|(what, times)| format!("{what}, {times} times"));
@@ -166,23 +171,24 @@ impl ChaosRun {
         outcome: &mut Outcome,
     ) {
         for panic in &self.panics {
-            outcome.violation(format!("a panic: {panic}"));
+            outcome.add_violation(format!("a panic: {panic}"));
         }
-        if let Some(failure) = &self.report.failure {
-            outcome.violation(format!("liveness: {failure}"));
+        if let Some(failure) = &self.nemesis_report.failure {
+            outcome.add_violation(format!("liveness: {failure}"));
         }
         if let Err(error) = &self.restart_time {
-            outcome.violation(format!("liveness, after all nodes were killed: {error:#}"));
+            outcome.add_violation(format!("liveness, after all nodes were killed: {error:#}"));
         }
         for (by, verdict) in verdicts {
-            outcome.require(verdict.checked > 0, || format!("{by}: there was nothing to judge"));
+            outcome
+                .require(verdict.checked_cases > 0, || format!("{by}: there was nothing to judge"));
         }
         if options.calm {
-            let elections = self.report.elections;
+            let elections = self.nemesis_report.fault_free_elections;
             outcome.require(elections == 0, || format!("{elections} elections without a fault"));
         } else {
-            for gap in self.report.coverage_gaps(options.minutes) {
-                outcome.violation(format!("coverage: {gap}"));
+            for gap in self.nemesis_report.coverage_gaps(options.minutes) {
+                outcome.add_violation(format!("coverage: {gap}"));
             }
         }
     }
@@ -190,8 +196,10 @@ impl ChaosRun {
     fn summary(&self, verdicts: &[(&str, Verdict)]) -> String {
         let all = &self.log.history;
         let count = |of: fn(&history::Operation) -> bool| all.iter().filter(|op| of(op)).count();
-        let checked: Vec<_> =
-            verdicts.iter().map(|(by, verdict)| format!("{by} {}", verdict.checked)).collect();
+        let checked: Vec<_> = verdicts
+            .iter()
+            .map(|(by, verdict)| format!("{by} {}", verdict.checked_cases))
+            .collect();
         let restart_time = match &self.restart_time {
             Ok(restart_time) => {
                 format!("all killed at once served again after {:.2} s", restart_time.as_secs_f64())
@@ -203,13 +211,13 @@ impl ChaosRun {
              {} sent more than once); {}; {restart_time}; {} keys and {} ciphertexts on {NODES} nodes, {} \
              opened; judged: {}",
             all.len(),
-            count(|operation| operation.effect().is_some()),
-            count(|operation| operation.observed == Observed::Nothing),
+            count(|operation| operation.known_effect().is_some()),
+            count(|operation| operation.observed == ObservedResult::Unknown),
             count(|operation| operation.attempts > 1),
-            self.report,
-            self.final_check.keys,
-            self.log.encrypted.len(),
-            self.final_check.decrypted,
+            self.nemesis_report,
+            self.final_check.key_count,
+            self.log.ciphertexts.len(),
+            self.final_check.decryption_count,
             checked.join(", "),
         )
     }

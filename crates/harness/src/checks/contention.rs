@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::bench::median;
-use super::{Common, Outcome, run_workers};
+use super::{CommonArgs, Outcome, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
@@ -15,7 +15,7 @@ use crate::node::{Mode, Node};
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of concurrent callers.
     #[arg(long, default_value_t = 6)]
     callers: usize,
@@ -66,7 +66,7 @@ async fn mutation_rate(target: &Target, key: &str, callers: usize, lasts: Durati
             let mut made = 0_u32;
             while Instant::now() < until {
                 let tags = json!([{ "TagKey": caller.to_string(), "TagValue": made.to_string() }]);
-                client.ok("TagResource", &json!({ "KeyId": key, "Tags": tags })).await?;
+                client.call_ok("TagResource", &json!({ "KeyId": key, "Tags": tags })).await?;
                 made += 1;
             }
             Ok(made)

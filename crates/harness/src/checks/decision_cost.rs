@@ -50,7 +50,7 @@ pub(super) fn nanoseconds_per_decision(account: &str) -> Result<f64> {
         encryption_context: &[],
         rules: Rules::Current,
     };
-    let policies = Policies { key: Some(&document), ..Policies::default() };
+    let policies = Policies { resource: Some(&document), ..Policies::default() };
     let start = Instant::now();
     for _ in 0..DECISIONS {
         ensure!(decide(black_box(&query), black_box(&policies)).is_allow(), "it is not allowed");

@@ -8,7 +8,7 @@ use clap::Args;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::material::MaterialBinding;
 use keystead_crypto::seal::{self, Seal};
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_state::{Key, View};
 use keystead_types::Region;
 
@@ -33,12 +33,12 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<()> {
     let (seals, place) =
         ([seal::file::open(&options.seal)?], DataLocation::Folder(options.data.clone()));
-    let server = Setup::alone(&options.region, &place, &seals).open().await?;
+    let server = NodeSetup::single_node(&options.region, &place, &seals).open().await?;
     let view = server.view();
-    let keyring = keyring(&view, &seals)?;
+    let keyring = load_keyring(&view, &seals)?;
     let mut output = std::io::stdout().lock();
     for key in view.all_keys(None) {
-        for bytes in materials(key, &keyring)? {
+        for bytes in unwrap_materials(key, &keyring)? {
             writeln!(output, "{} {}", key.id, hex::encode(bytes))?;
         }
     }
@@ -47,16 +47,16 @@ pub async fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn keyring(view: &View, seals: &[Seal]) -> Result<Keyring> {
+fn load_keyring(view: &View, seals: &[Seal]) -> Result<Keyring> {
     let cluster = view.cluster_id().context("the node is of no cluster")?;
-    let keyring = Keyring::new(&seal::unseal(seals, view.sealed_roots(), cluster)?)?;
+    let keyring = Keyring::new(&seal::unseal(seals, view.wrapped_root_keys(), cluster)?)?;
     for domain in view.domain_keys() {
         keyring.add_domain_key(domain.epoch, &domain.wrapped)?;
     }
     Ok(keyring)
 }
 
-fn materials(key: &Key, keyring: &Keyring) -> Result<Vec<Vec<u8>>> {
+fn unwrap_materials(key: &Key, keyring: &Keyring) -> Result<Vec<Vec<u8>>> {
     let Key { account, id: key_id, spec, usage, .. } = *key;
     let present = key.materials.iter().filter(|material| material.is_present());
     let unwrapped = present.map(|material| {

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::bench::median;
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
@@ -25,7 +25,7 @@ const GREEDY_ACCOUNT: &str = "444455556666";
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The greedy account's quota, in requests per second.
     #[arg(long, default_value_t = 50)]
     quota: u32,

@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{ACCOUNT, Node};
 
@@ -22,7 +22,7 @@ const PROJECTED_KEYS: f64 = 1_000_000.0;
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of keys to create, each with an alias, a tag and a grant.
     #[arg(long, default_value_t = 200_000)]
     keys: usize,
@@ -68,7 +68,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let begun = Instant::now();
     node.restart().await?;
     let (started, resident) = (begun.elapsed().as_secs_f64(), node.resident_bytes()?);
-    let count = Client::new(node.target().clone()).ok("ListKeys", &json!({ "Limit": 1 })).await?;
+    let count =
+        Client::new(node.target().clone()).call_ok("ListKeys", &json!({ "Limit": 1 })).await?;
     outcome.require(count["Keys"].as_array().is_some_and(|keys| keys.len() == 1), || {
         "the keys are gone after the start".into()
     });
@@ -112,12 +113,12 @@ async fn create_keys(target: &Target, count: usize) -> Result<BTreeSet<String>> 
 async fn create_key_with_alias_and_grant(client: &mut Client, alias: &str) -> Result<String> {
     let tags = json!({ "Tags": [{ "TagKey": "name", "TagValue": alias }] });
     let key = client.create_key(&tags).await?;
-    client.ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key })).await?;
+    client.call_ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key })).await?;
     let root = format!("arn:aws:iam::{ACCOUNT}:root");
     let grant = json!({
         "KeyId": key, "GranteePrincipal": root, "RetiringPrincipal": root, "Operations": ["Encrypt"],
     });
-    client.ok("CreateGrant", &grant).await?;
+    client.call_ok("CreateGrant", &grant).await?;
     Ok(key)
 }
 
@@ -127,10 +128,10 @@ async fn churn(target: Target, stop: Arc<AtomicBool>) -> Result<usize> {
     while !stop.load(Ordering::Relaxed) {
         let alias = format!("alias/{}-passes-{churned}", if churned % 2 == 0 { "a" } else { "z" });
         let key = create_key_with_alias_and_grant(&mut client, &alias).await?;
-        let grants = client.ok("ListGrants", &json!({ "KeyId": key })).await?;
+        let grants = client.call_ok("ListGrants", &json!({ "KeyId": key })).await?;
         let grant = grants["Grants"][0]["GrantId"].as_str().context("a grant without id")?;
-        client.ok("RevokeGrant", &json!({ "KeyId": key, "GrantId": grant })).await?;
-        client.ok("DeleteAlias", &json!({ "AliasName": alias })).await?;
+        client.call_ok("RevokeGrant", &json!({ "KeyId": key, "GrantId": grant })).await?;
+        client.call_ok("DeleteAlias", &json!({ "AliasName": alias })).await?;
         churned += 1;
     }
     Ok(churned)
@@ -148,7 +149,7 @@ async fn list_all(
     let mut input = arguments.clone();
     input["Limit"] = json!(100);
     loop {
-        let page = client.ok(operation, &input).await?;
+        let page = client.call_ok(operation, &input).await?;
         for item in page[items].as_array().context("a page without items")? {
             // Aliases of AWS services have no key until they are first used.
             seen.extend(item[member].as_str().map(str::to_owned));

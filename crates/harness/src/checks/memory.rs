@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 
-use super::{Common, Outcome, run_workers};
+use super::{CommonArgs, Outcome, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
@@ -16,13 +16,13 @@ const CONNECTIONS: usize = 32;
 /// The number of requests before a measurement, to bring caches and buffers to a steady state.
 const WARM_UP_REQUESTS: usize = 2000;
 /// The number of expired results, kept for retries, that one command removes.
-const EXPIRED_PER_COMMAND: usize = 64;
+const RESULTS_EXPIRED_PER_COMMAND: usize = 64;
 
 /// Arguments of `memory`.
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of keys at the first measurement.
     #[arg(long, default_value_t = 10_000)]
     from: usize,
@@ -95,7 +95,7 @@ async fn create_keys(target: &Target, count: usize) -> Result<()> {
         async move {
             let take = |left: usize| left.checked_sub(1);
             while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
-                client.ok("CreateKey", &json!({})).await?;
+                client.call_ok("CreateKey", &json!({})).await?;
             }
             Ok(())
         }
@@ -107,8 +107,8 @@ async fn create_keys(target: &Target, count: usize) -> Result<()> {
 async fn expire_results(target: &Target, keys: usize) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;
-    for _ in 0..keys.div_ceil(EXPIRED_PER_COMMAND) {
-        client.ok("UpdateKeyDescription", &json!({ "KeyId": key, "Description": "" })).await?;
+    for _ in 0..keys.div_ceil(RESULTS_EXPIRED_PER_COMMAND) {
+        client.call_ok("UpdateKeyDescription", &json!({ "KeyId": key, "Description": "" })).await?;
     }
     Ok(())
 }
@@ -117,13 +117,13 @@ async fn warm_up(target: &Target) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;
     for _ in 0..WARM_UP_REQUESTS {
-        client.ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
+        client.call_ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
     }
     Ok(())
 }
 
 async fn any_key(client: &mut Client) -> Result<String> {
-    let output = client.ok("ListKeys", &json!({ "Limit": 1 })).await?;
+    let output = client.call_ok("ListKeys", &json!({ "Limit": 1 })).await?;
     let key = output["Keys"][0]["KeyId"].as_str().context("there is no key")?;
     Ok(key.to_owned())
 }

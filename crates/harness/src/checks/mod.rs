@@ -35,7 +35,7 @@ use tempfile::TempDir;
 
 /// Arguments that the checks share.
 #[derive(Debug, Clone, Args)]
-pub struct Common {
+pub struct CommonArgs {
     /// Path of the `keystead` binary under test.
     #[arg(long, env = "KEYSTEAD_BIN", value_name = "FILE")]
     pub binary: PathBuf,
@@ -55,17 +55,17 @@ pub struct Outcome {
 
 impl Outcome {
     /// Keeps the folder if there are violations or `always` is set, and reports where `what` are.
-    fn keep_folder(mut self, folder: TempDir, always: bool, what: &str) -> Self {
+    fn keep_dir_if_needed(mut self, folder: TempDir, always: bool, what: &str) -> Self {
         let text = || format!("{what} are in {}", folder.keep().display());
         if !self.violations.is_empty() {
-            self.violation(text());
+            self.add_violation(text());
         } else if always {
             self.summary += &format!("; {}", text());
         }
         self
     }
 
-    fn violation(&mut self, text: impl Into<String>) {
+    fn add_violation(&mut self, text: impl Into<String>) {
         self.violations.push(text.into());
     }
 

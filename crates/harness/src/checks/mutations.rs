@@ -16,7 +16,7 @@ use http::header::CONTENT_TYPE;
 use keystead_api::OperationShape;
 use serde_json::json;
 
-use super::{Common, Outcome, run_workers};
+use super::{CommonArgs, Outcome, run_workers};
 use crate::client::{Client, Target};
 use crate::inputs::{KnownResources, OperationCatalogue};
 use crate::mutate::{self, proto};
@@ -28,14 +28,14 @@ const CONNECTIONS: usize = 16;
 const KEY_COUNT: usize = 20;
 const CIPHERTEXT_COUNT: usize = 8;
 const MEBIBYTE: u64 = 1 << 20;
-const MAX_SHOWN: usize = 10;
+const MAX_PANICS_SHOWN: usize = 10;
 const MAX_ATTEMPTS: usize = 3;
 
 /// Arguments of `mutations`.
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of requests: half mutated and half damaged, split evenly between AWS JSON and gRPC.
     #[arg(long, default_value_t = 100_000)]
     requests: usize,
@@ -54,19 +54,20 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let known = create_resources(node.target()).await?;
     let catalogue = OperationCatalogue::new()?;
     let seed = options.common.seed;
-    let job = Arc::new(Fuzzer { target: node.target().clone(), known, catalogue, seed });
-    let flooded = flood_all(&node, &job, options.requests).await;
+    let job =
+        Arc::new(Fuzzer { target: node.target().clone(), known_resources: known, catalogue, seed });
+    let flooded = send_all_requests(&node, &job, options.requests).await;
 
     let mut outcome = Outcome::default();
     outcome.require(node.is_alive(), || format!("the node ended:\n{}", node.log_tail()));
-    for panic in node.panics()?.iter().take(MAX_SHOWN) {
-        outcome.violation(format!("a panic: {panic}"));
+    for panic in node.panics()?.iter().take(MAX_PANICS_SHOWN) {
+        outcome.add_violation(format!("a panic: {panic}"));
     }
     let (counts, before) = match flooded {
         Ok(flooded) => flooded,
         // A panic shows up as a missing response. The node's log was added to the outcome above.
         Err(error) => {
-            outcome.violation(format!("a request had no reply: {error:#}"));
+            outcome.add_violation(format!("a request had no reply: {error:#}"));
             outcome.summary = "cut short".into();
             return Ok(outcome);
         }
@@ -76,7 +77,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     outcome.require(grown < options.growth, || format!("the node grew by {grown} MiB"));
     counts.report_violations(&job.catalogue.names(), &mut outcome);
     Client::new(node.target().clone())
-        .ok("ListKeys", &json!({}))
+        .call_ok("ListKeys", &json!({}))
         .await
         .context("the node does not work any more")?;
     outcome.summary = format!(
@@ -90,7 +91,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
 struct Fuzzer {
     target: Target,
-    known: KnownResources,
+    known_resources: KnownResources,
     catalogue: OperationCatalogue,
     seed: u64,
 }
@@ -102,7 +103,9 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
         let key = client.create_key(&json!({})).await?;
         if number < KEY_COUNT {
             let alias = format!("alias/known-{number}");
-            client.ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key })).await?;
+            client
+                .call_ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key }))
+                .await?;
             known.aliases.push(alias);
             known.keys.push(key);
         } else {
@@ -114,7 +117,8 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
         known.keys.push(client.create_key(&input).await?);
     }
     for key in known.keys.iter().take(CIPHERTEXT_COUNT) {
-        let output = client.ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
+        let output =
+            client.call_ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
         let blob = output["CiphertextBlob"].as_str().context("no ciphertext")?;
         known.ciphertexts.push(blob.to_owned());
     }
@@ -134,27 +138,31 @@ const EXTRA_KEY_SPECS: [(&str, &str); 8] = [
 ];
 
 /// Sends all requests. Returns the counts, and the node's memory after the first tenth.
-async fn flood_all(node: &Node, job: &Arc<Fuzzer>, requests: usize) -> Result<(Counts, u64)> {
+async fn send_all_requests(
+    node: &Node,
+    job: &Arc<Fuzzer>,
+    requests: usize,
+) -> Result<(Counts, u64)> {
     let tenth = requests / 10;
-    let mut counts = flood(job, 0..tenth).await?;
+    let mut counts = send_requests(job, 0..tenth).await?;
     let before = node.resident_bytes()?;
-    counts.add(flood(job, tenth..requests).await?);
+    counts.merge(send_requests(job, tenth..requests).await?);
     Ok((counts, before))
 }
 
-async fn flood(job: &Arc<Fuzzer>, requests: std::ops::Range<usize>) -> Result<Counts> {
+async fn send_requests(job: &Arc<Fuzzer>, requests: std::ops::Range<usize>) -> Result<Counts> {
     let next = Arc::new(AtomicUsize::new(requests.start));
     let worker = |_| {
         let (job, next, end) = (job.clone(), next.clone(), requests.end);
-        async move { job.work(&next, end).await }
+        async move { job.run_worker(&next, end).await }
     };
     let mut counts = Counts::default();
-    run_workers(CONNECTIONS, worker).await?.into_iter().for_each(|one| counts.add(one));
+    run_workers(CONNECTIONS, worker).await?.into_iter().for_each(|one| counts.merge(one));
     Ok(counts)
 }
 
 impl Fuzzer {
-    async fn work(&self, next: &AtomicUsize, end: usize) -> Result<Counts> {
+    async fn run_worker(&self, next: &AtomicUsize, end: usize) -> Result<Counts> {
         let mut json = Client::new(self.target.clone());
         let mut grpc = grpc::Client::new(self.target.clone());
         let mut counts = Counts::default();
@@ -164,13 +172,13 @@ impl Fuzzer {
                 return Ok(counts);
             }
             // Round-robin, so that all four kinds of request and all operations get equal shares.
-            let operations = keystead_api::operations();
+            let operations = keystead_api::kms_operations();
             let operation = &operations[number / 4 % operations.len()];
             // A request depends only on the seed and its number, not on the worker that sends it.
             let mut rng = Rng::with_seed(self.seed ^ (number as u64).rotate_left(32));
             match number % 4 {
                 0 => self.send_mutated(&mut json, &mut rng, operation, &mut counts).await?,
-                1 => self.damaged(&mut rng, operation, &mut counts).await?,
+                1 => self.send_damaged(&mut rng, operation, &mut counts).await?,
                 2 => self.send_mutated_grpc(&mut grpc, &mut rng, operation, &mut counts).await?,
                 _ => self.send_damaged_grpc(&mut rng, operation, &mut counts).await?,
             }
@@ -184,15 +192,15 @@ impl Fuzzer {
         operation: &OperationShape,
         counts: &mut Counts,
     ) -> Result<()> {
-        let input = self.catalogue.input(rng, operation.name, &self.known);
+        let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let body = Bytes::from(mutate::mutate(rng, input));
         let mut headers = Vec::new();
         if rng.u8(..50) == 0 {
             let other = rng.choice(["application/json", "text/plain; charset=utf-16", "*"]);
             headers.push((CONTENT_TYPE, HeaderValue::from_static(other.unwrap_or("*"))));
         }
-        let describe = || describe(operation.name, &body);
-        let signed = || self.target.signed(operation.name, body.clone(), &headers);
+        let describe = || describe_request(operation.name, &body);
+        let signed = || self.target.signed_kms_request(operation.name, body.clone(), &headers);
         let mut reply = client.send(signed()?).await;
         for _ in 1..MAX_ATTEMPTS {
             if reply.is_err() {
@@ -200,24 +208,24 @@ impl Fuzzer {
                 reply = client.send(signed()?).await;
             }
         }
-        counts.json(operation.name, &reply.with_context(describe)?, describe);
+        counts.record_json(operation.name, &reply.with_context(describe)?, describe);
         Ok(())
     }
 
-    async fn damaged(
+    async fn send_damaged(
         &self,
         rng: &mut Rng,
         operation: &OperationShape,
         counts: &mut Counts,
     ) -> Result<()> {
-        let input = self.catalogue.input(rng, operation.name, &self.known);
+        let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let body = Bytes::from(input.to_string());
-        let request = self.target.signed(operation.name, body.clone(), &[])?;
+        let request = self.target.signed_kms_request(operation.name, body.clone(), &[])?;
         let mut bytes = damage::encode_request(&request, &body);
         damage::damage(rng, &mut bytes);
-        let describe = || describe(operation.name, &bytes);
+        let describe = || describe_request(operation.name, &bytes);
         let answer = damage::send(self.target.address, &bytes).await.with_context(describe)?;
-        counts.damaged(&answer, describe);
+        counts.record_damaged(&answer, describe);
         Ok(())
     }
 
@@ -228,9 +236,9 @@ impl Fuzzer {
         operation: &OperationShape,
         counts: &mut Counts,
     ) -> Result<()> {
-        let input = self.catalogue.input(rng, operation.name, &self.known);
-        let other = rng.choice(keystead_api::operations()).unwrap_or(operation);
-        let other_input = self.catalogue.input(rng, other.name, &self.known);
+        let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
+        let other = rng.choice(keystead_api::kms_operations()).unwrap_or(operation);
+        let other_input = self.catalogue.random_input(rng, other.name, &self.known_resources);
         let other = proto::encode((other.input)(), &other_input);
         let body = proto::mutated_body(rng, (operation.input)(), input, &other);
         let describe = || format!("{} {}", operation.name, hex::encode(truncated(&body)));
@@ -241,7 +249,7 @@ impl Fuzzer {
                 answer = client.send(call.request.clone()).await;
             }
         }
-        counts.grpc(operation.name, &call, &answer.with_context(describe)?, describe);
+        counts.record_grpc(operation.name, &call, &answer.with_context(describe)?, describe);
         Ok(())
     }
 
@@ -251,19 +259,19 @@ impl Fuzzer {
         operation: &OperationShape,
         counts: &mut Counts,
     ) -> Result<()> {
-        let input = self.catalogue.input(rng, operation.name, &self.known);
+        let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let body = proto::frame(&proto::encode((operation.input)(), &input));
         let call = calls::build_call(rng, &self.target, operation.name, body.clone())?;
-        let bytes = damage::frames::damaged(rng, &call.request, &body);
-        let describe = || describe(operation.name, &bytes);
+        let bytes = damage::frames::damaged_call(rng, &call.request, &body);
+        let describe = || describe_request(operation.name, &bytes);
         let answer =
             damage::frames::send(self.target.address, &bytes).await.with_context(describe)?;
-        counts.damaged(&answer, describe);
+        counts.record_damaged(&answer, describe);
         Ok(())
     }
 }
 
-fn describe(operation: &str, bytes: &[u8]) -> String {
+fn describe_request(operation: &str, bytes: &[u8]) -> String {
     format!("{operation}: {}", String::from_utf8_lossy(truncated(bytes)).escape_debug())
 }
 

@@ -12,18 +12,18 @@ use serde_json::{Value, json};
 
 use super::bench::median;
 use super::fairness::FixedRateLoad;
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
 /// The account that sends the heavy loads.
-const GREEDY_ACCOUNT: &str = "444455556666";
+const NOISY_ACCOUNT: &str = "444455556666";
 
 /// Arguments of `neighbour`.
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Requests per second of the measured account.
     #[arg(long, default_value_t = 200)]
     rate: u32,
@@ -62,7 +62,7 @@ fn heavy_loads(key: &str) -> [HeavyLoad; 5] {
             "denied",
             64,
             "DescribeKey",
-            json!({ "KeyId": key.replace(GREEDY_ACCOUNT, "000000000000") }),
+            json!({ "KeyId": key.replace(NOISY_ACCOUNT, "000000000000") }),
         ),
     ]
     .map(|(name, connections, operation, input)| HeavyLoad {
@@ -103,8 +103,8 @@ async fn measure(
 ) -> Result<(&'static str, f64, f64, f64)> {
     let node = Node::start_with_config(binary, "").await?;
     let modest = FixedRateLoad::prepare(node.target(), options.rate, options.seconds).await?;
-    let greedy = node.create_account(GREEDY_ACCOUNT)?;
-    let created = Client::new(greedy.clone()).ok("CreateKey", &json!({})).await?;
+    let greedy = node.create_account(NOISY_ACCOUNT)?;
+    let created = Client::new(greedy.clone()).call_ok("CreateKey", &json!({})).await?;
     let key = created["KeyMetadata"]["Arn"].as_str().context("a key without ARN")?;
     let load = heavy_loads(key).into_iter().nth(number).context("there are five kinds")?;
     modest.run().await?;

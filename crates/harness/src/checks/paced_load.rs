@@ -18,8 +18,8 @@ const CONNECTIONS: usize = 64;
 
 /// A load of `Encrypt` calls at a fixed rate.
 pub(super) struct PacedLoad {
-    idle_rx: Arc<Mutex<mpsc::Receiver<Client>>>,
-    idle_tx: mpsc::Sender<Client>,
+    idle_clients_rx: Arc<Mutex<mpsc::Receiver<Client>>>,
+    idle_clients_tx: mpsc::Sender<Client>,
     input: Value,
     rate: u32,
 }
@@ -34,7 +34,12 @@ impl PacedLoad {
             idle_tx.send(Client::new(target.clone())).await?;
         }
         let input = json!({ "KeyId": key, "Plaintext": STANDARD.encode([7; 32]) });
-        Ok(Self { idle_rx: Arc::new(Mutex::new(idle_rx)), idle_tx, input, rate })
+        Ok(Self {
+            idle_clients_rx: Arc::new(Mutex::new(idle_rx)),
+            idle_clients_tx: idle_tx,
+            input,
+            rate,
+        })
     }
 
     /// Runs the load and returns the latencies, measured from each call's scheduled time.
@@ -44,12 +49,13 @@ impl PacedLoad {
         let mut calls = JoinSet::new();
         for _ in 0..u64::from(self.rate) * seconds {
             let due = due.tick().await;
-            let (idle_rx, idle_tx) = (Arc::clone(&self.idle_rx), self.idle_tx.clone());
+            let (idle_rx, idle_tx) =
+                (Arc::clone(&self.idle_clients_rx), self.idle_clients_tx.clone());
             let input = self.input.clone();
             calls.spawn(async move {
                 let client = idle_rx.lock().await.recv().await;
                 let mut client = client.context("no connection is left")?;
-                client.ok("Encrypt", &input).await?;
+                client.call_ok("Encrypt", &input).await?;
                 let took = due.elapsed();
                 idle_tx.send(client).await?;
                 Ok(took.as_secs_f64() * 1000.0)

@@ -11,10 +11,10 @@ use fastrand::Rng;
 use http::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use super::{Common, Outcome, run_workers, worker_rng};
+use super::{CommonArgs, Outcome, run_workers, worker_rng};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
-use crate::proxy::DropFirstReply;
+use crate::proxy::ReplyDroppingProxy;
 
 const CONNECTIONS: usize = 8;
 const MAX_ATTEMPTS: usize = 5;
@@ -24,7 +24,7 @@ const PAGE_SIZE: u32 = 1000;
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of CreateKey calls.
     #[arg(long, default_value_t = 1000)]
     calls: usize,
@@ -36,7 +36,7 @@ pub struct Options {
 /// The node failed, or a call had no response in any of its attempts.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
-    let proxy = DropFirstReply::start(node.target().address, "CreateKey").await?;
+    let proxy = ReplyDroppingProxy::start(node.target().address, "CreateKey").await?;
     let target = Target { address: proxy.address(), ..node.target().clone() };
     let left = Arc::new(AtomicUsize::new(options.calls));
     let seed = options.common.seed;
@@ -51,12 +51,14 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let summary = format!(
         "{} calls, {attempts} attempts, {} replies dropped; {} keys told, {} keys there",
         options.calls,
-        proxy.dropped(),
+        proxy.dropped_count(),
         returned.len(),
         listed.len(),
     );
     let mut outcome = Outcome { summary, violations: Vec::new() };
-    outcome.require(proxy.dropped() == options.calls, || "not every first reply was lost".into());
+    outcome.require(proxy.dropped_count() == options.calls, || {
+        "not every first reply was lost".into()
+    });
     outcome.require(returned.len() == options.calls, || "two calls were told of one key".into());
     outcome.require(listed == returned, || "the keys there are not the keys told of".into());
     Ok(outcome)
@@ -88,9 +90,9 @@ async fn create_key(client: &mut Client, rng: &mut Rng) -> Result<(String, usize
             (HeaderName::from_static("amz-sdk-invocation-id"), invocation.clone()),
             (HeaderName::from_static("amz-sdk-request"), count),
         ];
-        let request = client.target().signed("CreateKey", body.clone(), &headers)?;
+        let request = client.target().signed_kms_request("CreateKey", body.clone(), &headers)?;
         let Ok(reply) = client.send(request).await else { continue };
-        let output = reply.ok()?;
+        let output = reply.output()?;
         let id = output["KeyMetadata"]["KeyId"].as_str().context("CreateKey told no id")?;
         return Ok((id.to_owned(), attempt));
     }
@@ -101,7 +103,7 @@ async fn list_keys(client: &mut Client) -> Result<BTreeSet<String>> {
     let (mut ids, mut marker) = (BTreeSet::new(), Value::Null);
     loop {
         let output =
-            client.ok("ListKeys", &json!({ "Limit": PAGE_SIZE, "Marker": marker })).await?;
+            client.call_ok("ListKeys", &json!({ "Limit": PAGE_SIZE, "Marker": marker })).await?;
         for key in output["Keys"].as_array().context("ListKeys told no keys")? {
             let id = key["KeyId"].as_str().context("a key without an id")?;
             ensure!(ids.insert(id.to_owned()), "{id} is listed twice");

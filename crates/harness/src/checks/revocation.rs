@@ -5,9 +5,9 @@
 mod clock;
 mod iam_fixture;
 mod keys;
-mod lane;
 mod leader_changes;
 mod owner;
+mod race_runner;
 mod right;
 mod session;
 mod setup;
@@ -24,18 +24,18 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use self::clock::Clock;
-use self::lane::{Lane, Results};
 use self::leader_changes::{LeaderChanges, LeaderDisruptor};
+use self::race_runner::{RaceRunner, Results};
 use self::right::KINDS;
-use super::{Common, Outcome};
-use crate::checkers::race::{Counts, Suspect};
+use super::{CommonArgs, Outcome};
+use crate::checkers::race::{Counts, SuspectMutation};
 use crate::checks::revocation::keys::TENANT;
 use crate::cluster::Cluster;
 
 /// The number of violations of each kind that are shown.
-const MAX_SHOWN: usize = 10;
+const MAX_SHOWN_VIOLATIONS: usize = 10;
 /// The longest average time between leader changes. With fewer changes, a run proves little.
-const SECONDS_PER_CHANGE: f64 = 15.0;
+const MAX_SECONDS_PER_LEADER_CHANGE: f64 = 15.0;
 /// How long a node waits for the leader's response before it resends a command, in nanoseconds.
 const RESEND_AFTER_NS: u64 = 2_000_000_000;
 
@@ -43,7 +43,7 @@ const RESEND_AFTER_NS: u64 = 2_000_000_000;
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of races.
     #[arg(long, default_value_t = 2000)]
     races: usize,
@@ -70,21 +70,25 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let left = Arc::new(AtomicUsize::new(options.races));
     let lane = |number: u16| {
         let (tenant_key, left) = (tenant_key.clone(), left.clone());
-        tokio::spawn(Lane::new(&cluster, number.into(), seed, clock, tenant_key, left).run())
+        tokio::spawn(RaceRunner::new(&cluster, number.into(), seed, clock, tenant_key, left).run())
     };
     let lanes: Vec<_> = (0..options.lanes).map(lane).collect();
     let (over, over_rx) = watch::channel(false);
     let rng = Rng::with_seed(seed ^ 0x7573_7572_7065_7200);
     let disruptor = LeaderDisruptor { cluster: &mut cluster, clock, rng };
-    let (results, changes) = tokio::join!(finish(lanes, over), disruptor.run(over_rx));
-    let end = RevocationRun { results: results?, changes, seconds: clock.seconds() };
+    let (results, changes) = tokio::join!(join_lanes(lanes, over), disruptor.run(over_rx));
+    let end = RevocationRun {
+        results: results?,
+        leader_changes: changes,
+        seconds: clock.elapsed_seconds(),
+    };
     let outcome = end.evaluate(options, &cluster.panics()?);
     drop(cluster);
-    Ok(outcome.keep_folder(folder, options.keep, "the nodes' folders"))
+    Ok(outcome.keep_dir_if_needed(folder, options.keep, "the nodes' folders"))
 }
 
 /// Waits for all lanes, then signals `over`.
-async fn finish(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> Result<Results> {
+async fn join_lanes(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> Result<Results> {
     let mut results = Results::default();
     let mut failure = None;
     for lane in lanes {
@@ -100,15 +104,15 @@ async fn finish(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> R
 /// Everything that a revocation run recorded.
 struct RevocationRun {
     results: Results,
-    changes: LeaderChanges,
+    leader_changes: LeaderChanges,
     seconds: f64,
 }
 
 impl RevocationRun {
     fn evaluate(mut self, options: &Options, panics: &[String]) -> Outcome {
-        let changes = &self.changes;
-        let explained = |suspect: &Suspect| {
-            let Suspect { invoked, returned, .. } = *suspect;
+        let changes = &self.leader_changes;
+        let explained = |suspect: &SuspectMutation| {
+            let SuspectMutation { invoked_at: invoked, returned_at: returned, .. } = *suspect;
             changes.overlaps(invoked, returned)
                 || returned.saturating_sub(invoked) >= RESEND_AFTER_NS
         };
@@ -116,12 +120,12 @@ impl RevocationRun {
         let mut outcome = Outcome { summary: self.summary(open), ..Outcome::default() };
         let caught = &self.results.findings.violations;
         if options.expect_caught {
-            let outlived = self.results.findings.counts.after_done > 0;
+            let outlived = self.results.findings.counts.succeeded_after_ack > 0;
             outcome.require(outlived, || "no right outlived its revocation".into());
             outcome.summary += &format!("; violations: {}", caught.len());
             return outcome;
         }
-        let unexpected = self.results.unexpected.iter();
+        let unexpected = self.results.unexpected_errors.iter();
         let unexpected: Vec<_> =
             unexpected.map(|(what, times)| format!("{what}, {times} times")).collect();
         for (sort, what) in [
@@ -130,13 +134,15 @@ impl RevocationRun {
             ("unexpected reply", &unexpected),
             ("panic", &panics.to_vec()),
         ] {
-            for violation in what.iter().take(MAX_SHOWN) {
-                outcome.violation(format!("{sort}: {violation}"));
+            for violation in what.iter().take(MAX_SHOWN_VIOLATIONS) {
+                outcome.add_violation(format!("{sort}: {violation}"));
             }
-            outcome.require(what.len() <= MAX_SHOWN, || format!("{sort}: {} in all", what.len()));
+            outcome.require(what.len() <= MAX_SHOWN_VIOLATIONS, || {
+                format!("{sort}: {} in all", what.len())
+            });
         }
-        if let Some(failure) = &self.changes.failure {
-            outcome.violation(format!("liveness: {failure}"));
+        if let Some(failure) = &self.leader_changes.failure {
+            outcome.add_violation(format!("liveness: {failure}"));
         }
         self.check_coverage(options.races, &mut outcome);
         outcome
@@ -144,10 +150,15 @@ impl RevocationRun {
 
     /// Checks that the run had enough races, overlaps and leader changes to prove something.
     fn check_coverage(&self, races: usize, outcome: &mut Outcome) {
-        let Counts { overlapping, after_refused, mutations_done, mutations_refused, .. } =
-            self.results.findings.counts;
+        let Counts {
+            overlapping,
+            refused_after_ack: after_refused,
+            mutations_succeeded: mutations_done,
+            mutations_refused,
+            ..
+        } = self.results.findings.counts;
         for kind in KINDS {
-            let times = self.results.races.get(&kind).copied().unwrap_or_default();
+            let times = self.results.race_counts.get(&kind).copied().unwrap_or_default();
             let least = races / KINDS.len();
             outcome.require(times >= least.max(1), || {
                 format!("coverage: {times} races of {}, not {least}", kind.name())
@@ -160,8 +171,8 @@ impl RevocationRun {
             ("mutations refused", mutations_refused, races / 4),
             (
                 "changes of leadership",
-                self.changes.count(),
-                ((self.seconds / SECONDS_PER_CHANGE) as usize).max(1),
+                self.leader_changes.forced_count(),
+                ((self.seconds / MAX_SECONDS_PER_LEADER_CHANGE) as usize).max(1),
             ),
         ] {
             outcome.require(times >= least, || format!("coverage: {times} {what}, not {least}"));
@@ -169,7 +180,9 @@ impl RevocationRun {
     }
 
     fn summary(&self, open: usize) -> String {
-        let Results { races, findings, already_deleted, .. } = &self.results;
+        let Results {
+            race_counts: races, findings, already_deleted_count: already_deleted, ..
+        } = &self.results;
         let counts = &findings.counts;
         let mut text = format!("{} races in {:.0} s", races.values().sum::<usize>(), self.seconds);
         for (at, (kind, times)) in races.iter().enumerate() {
@@ -182,21 +195,21 @@ impl RevocationRun {
              refused), {} after it: {} refused, {} without a reply that tells, {} done; mutations \
              done {}, refused {}, possibly sent to two leaders {open}; found gone by a second attempt \
              {already_deleted}; leadership taken {} times",
-            counts.before,
+            counts.before_ack,
             counts.overlapping,
             counts.overlapping_refused,
-            counts.after,
-            counts.after_refused,
-            counts.after - counts.after_refused - counts.after_done,
-            counts.after_done,
-            counts.mutations_done,
+            counts.after_ack,
+            counts.refused_after_ack,
+            counts.after_ack - counts.refused_after_ack - counts.succeeded_after_ack,
+            counts.succeeded_after_ack,
+            counts.mutations_succeeded,
             counts.mutations_refused,
-            self.changes.count(),
+            self.leader_changes.forced_count(),
         );
-        for (disruption, times) in &self.changes.by_disruption {
+        for (disruption, times) in &self.leader_changes.by_disruption {
             text += &format!(", by {disruption:?} {times}").to_lowercase();
         }
-        text += &format!("; {} elections besides", self.changes.unforced_elections);
+        text += &format!("; {} elections besides", self.leader_changes.unforced_elections);
         text
     }
 }

@@ -69,7 +69,7 @@ pub fn run(options: &Options) -> Result<Outcome> {
         }
         let again = format!("--seed {} --seeds 1 --steps {} --trace", report.seed, options.steps);
         for violation in &report.violations {
-            outcome.violation(format!(
+            outcome.add_violation(format!(
                 "seed {}: {violation}. Again: keystead-harness sim {again}",
                 report.seed
             ));

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::bench::median;
 use super::paced_load::{Latencies, PacedLoad};
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
@@ -21,7 +21,7 @@ const CREATORS: usize = 2;
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Encrypt calls per second, started whether or not earlier calls have finished.
     #[arg(long, default_value_t = 500)]
     rate: u32,
@@ -91,7 +91,7 @@ impl KeyCreators {
             tasks.spawn(async move {
                 let mut created = 0;
                 while !stop.load(Ordering::Relaxed) {
-                    client.ok("CreateKey", &input).await?;
+                    client.call_ok("CreateKey", &input).await?;
                     created += 1;
                 }
                 Ok(created)

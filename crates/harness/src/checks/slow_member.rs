@@ -5,14 +5,14 @@ use clap::Args;
 use keystead_api::Wire;
 
 use super::paced_load::PacedLoad;
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::cluster::{Cluster, NODES};
 
 /// Arguments of `slow-member`.
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Encrypt calls per second, started whether or not earlier calls have finished.
     #[arg(long, default_value_t = 200)]
     rate: u32,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, interval};
 
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::client::{Client, Target};
 use crate::cluster::{Cluster, NODES};
 use crate::node::ACCOUNT;
@@ -24,7 +24,7 @@ const ROUNDS_PER_CONNECTION: usize = 10;
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Duration in minutes. Must be well above ten, the time for which retry results are kept.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
@@ -130,6 +130,6 @@ impl PacedClient {
     async fn call(&mut self, operation: &str, input: Value) -> Result<Value> {
         self.ticker.tick().await;
         self.calls += 1;
-        self.client.ok(operation, &input).await
+        self.client.call_ok(operation, &input).await
     }
 }

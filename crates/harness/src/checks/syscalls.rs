@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::{Common, Outcome};
+use super::{CommonArgs, Outcome};
 use crate::client::{Client, Reply};
 use crate::node::{Mode, Node};
 use crate::strace::{self, Call};
@@ -22,7 +22,7 @@ const MAX_TRACED_BYTES: &str = "8192";
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Number of sequential mutations. Each is followed by one read.
     #[arg(long, default_value_t = 200)]
     count: usize,
@@ -42,12 +42,13 @@ struct AckedMutation {
 /// # Errors
 /// The node, `strace` or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    let mut node = Node::start_wrapped(&options.common.binary, Mode::Server, strace_argv).await?;
+    let mut node =
+        Node::start_with_wrapper(&options.common.binary, Mode::Server, strace_argv).await?;
     let mut client = Client::new(node.target().clone());
     let acknowledged = run_workload(&mut client, options).await?;
     node.kill()?;
-    let calls = strace::parse(&finished_trace(&node.path(TRACE_FILE)).await?);
-    let audit = node.audit().display().to_string();
+    let calls = strace::parse(&wait_for_trace(&node.path(TRACE_FILE)).await?);
+    let audit = node.audit_path().display().to_string();
 
     let mut outcome = Outcome::default();
     let (mut synced, mut unsynced) = (0, 0);
@@ -56,11 +57,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
             Ok(()) => synced += 1,
             Err(OrderViolation::Unsynced) => unsynced += 1,
             Err(OrderViolation::Other(what)) => {
-                outcome.violation(format!("request {}: {what}", mutation.request_id));
+                outcome.add_violation(format!("request {}: {what}", mutation.request_id));
             }
         }
     }
-    let syncs = calls.iter().filter(|call| is_sync(call)).count();
+    let syncs = calls.iter().filter(|call| is_log_sync(call)).count();
     outcome.summary = format!(
         "{} mutations: {synced} with log write, then sync, then reply; {unsynced} replied before \
          a sync; {} reads; {} calls traced, {syncs} syncs",
@@ -89,19 +90,19 @@ fn strace_argv(folder: &Path) -> Vec<OsString> {
 async fn run_workload(client: &mut Client, options: &Options) -> Result<Vec<AckedMutation>> {
     let mut rng = fastrand::Rng::with_seed(options.common.seed);
     let mut acknowledged = Vec::new();
-    let created = client.ok("CreateKey", &json!({})).await?;
+    let created = client.call_ok("CreateKey", &json!({})).await?;
     let key = created["KeyMetadata"]["KeyId"].clone();
     for number in 0..options.count {
         let (operation, input) = nth_mutation(number, &key);
         let reply = client.call(operation, &input).await?;
-        reply.ok().context(operation)?;
-        acknowledged.push(acknowledgement(&reply)?);
+        reply.output().context(operation)?;
+        acknowledged.push(parse_acked_mutation(&reply)?);
         let (operation, input) = match rng.u8(..3) {
             0 => ("DescribeKey", json!({ "KeyId": key })),
             1 => ("Encrypt", json!({ "KeyId": key, "Plaintext": "AAAA" })),
             _ => ("ListAliases", json!({})),
         };
-        client.ok(operation, &input).await?;
+        client.call_ok(operation, &input).await?;
     }
     Ok(acknowledged)
 }
@@ -121,15 +122,15 @@ fn nth_mutation(number: usize, key: &Value) -> (&'static str, Value) {
     }
 }
 
-fn acknowledgement(reply: &Reply) -> Result<AckedMutation> {
+fn parse_acked_mutation(reply: &Reply) -> Result<AckedMutation> {
     Ok(AckedMutation {
         request_id: reply.request_id().context("a reply without its id")?.to_owned(),
-        index: reply.index().context("a reply without its index")?,
+        index: reply.log_index().context("a reply without its index")?,
     })
 }
 
 /// Waits for the tracer to write its last line, and returns the trace.
-async fn finished_trace(path: &Path) -> Result<String> {
+async fn wait_for_trace(path: &Path) -> Result<String> {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let trace = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
@@ -174,7 +175,7 @@ fn check_order(
         .find(|call| is_log_write(call) && contains(&call.data, &row))
         .ok_or(OrderViolation::Other("its entry's write to the log is not in the trace"))?;
     let synced = calls.iter().any(|call| {
-        is_sync(call)
+        is_log_sync(call)
             && call.file == written.file
             && call.result == Some(0)
             && call.start_line > written.end_line
@@ -187,7 +188,7 @@ fn is_log_write(call: &Call) -> bool {
     call.file.ends_with(".log") && call.name.contains("write")
 }
 
-fn is_sync(call: &Call) -> bool {
+fn is_log_sync(call: &Call) -> bool {
     matches!(call.name.as_str(), "fsync" | "fdatasync") && call.file.ends_with(".log")
 }
 

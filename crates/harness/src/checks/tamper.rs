@@ -9,7 +9,7 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal;
 use keystead_lifecycle::boot::DATABASE_DIR;
 use keystead_raft::traits::Store;
-use keystead_raft::{Format, RocksStore, offline};
+use keystead_raft::{NodeMetadata, RocksStore, offline};
 use keystead_state::Command;
 use keystead_state::proto::{PutKeyPolicy, command, outcome};
 use keystead_types::KeyId;
@@ -37,9 +37,9 @@ pub struct Options {
 /// The directory cannot be opened, or the state rejects the policy.
 pub fn run(options: Options) -> Result<()> {
     let store = RocksStore::open(&options.data.join(DATABASE_DIR))?;
-    let format = Format::read(&store)?.context("the directory belongs to no cluster")?;
+    let format = NodeMetadata::read(&store)?.context("the directory belongs to no cluster")?;
     let seals = [seal::file::open(&options.seal)?];
-    let root = seal::unseal(&seals, &format.sealed_roots, format.cluster_id)?;
+    let root = seal::unseal(&seals, &format.wrapped_root_keys, format.cluster_id)?;
     let (key, policy) = (Some(options.key.into()), options.policy);
     let put = command::Operation::PutKeyPolicy(PutKeyPolicy { key, policy, lockout_check: None });
     let command = Command { authorised_at: u64::MAX, operation: Some(put), ..Command::default() };

@@ -88,8 +88,8 @@ pub fn run(options: &Options) -> Result<Outcome> {
 struct Fixture {
     material: KeyMaterial,
     blob: Vec<u8>,
-    right: CanonicalContext,
-    wrong: CanonicalContext,
+    right_context: CanonicalContext,
+    wrong_context: CanonicalContext,
 }
 
 impl Fixture {
@@ -102,7 +102,7 @@ impl Fixture {
         let (right, wrong) = (context("right")?, context("wrong")?);
         let id = material.id(&key, KeySpec::SymmetricDefault)?;
         let blob = blob::encrypt(&material, &key, &id, &right, &[7; PLAINTEXT_LEN])?;
-        Ok(Self { material, blob, right, wrong })
+        Ok(Self { material, blob, right_context: right, wrong_context: wrong })
     }
 
     /// Returns the nanoseconds taken to reject a ciphertext with this corruption. All kinds are
@@ -114,7 +114,8 @@ impl Fixture {
         let flip = 1 << rng.u32(..8);
         bytes[commitment] ^= flip * u8::from(wrong == Corruption::Commitment);
         bytes[tag] ^= flip * u8::from(wrong == Corruption::Tag);
-        let context = [&self.right, &self.wrong][usize::from(wrong == Corruption::Context)];
+        let context =
+            [&self.right_context, &self.wrong_context][usize::from(wrong == Corruption::Context)];
         let parsed = ParsedBlob::parse(&bytes)?;
         let began = Instant::now();
         let opened = black_box(blob::decrypt(&self.material, black_box(&parsed), context));

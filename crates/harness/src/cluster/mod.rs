@@ -20,7 +20,7 @@ use self::network::node_name;
 use crate::client::{AccessKey, Target};
 use crate::node::{self, ACCOUNT, REGION};
 use crate::process::Process;
-use crate::tls::{Authority, Identity, Tls};
+use crate::tls::{ClientTls, Identity, TestCa};
 
 pub use self::network::Network;
 
@@ -28,7 +28,7 @@ pub use self::network::Network;
 pub const NODES: usize = 3;
 const CLIENT_PORT: u16 = 9470;
 const PEER_PORT: u16 = 9471;
-const OPERATIONS_PORT: u16 = 9472;
+const MONITORING_PORT: u16 = 9472;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a cluster may take to form, the first start of each node included.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
@@ -40,11 +40,11 @@ pub struct Cluster {
     binary: PathBuf,
     network: Network,
     nodes: Vec<Node>,
-    clients: ClientCredentials,
+    client_credentials: ClientCredentials,
 }
 
 struct Node {
-    data: PathBuf,
+    data_dir: PathBuf,
     process: Process,
     paused: bool,
 }
@@ -52,8 +52,8 @@ struct Node {
 /// The client credentials: an access key for AWS JSON, a certificate for gRPC.
 struct ClientCredentials {
     target: Target,
-    json: Tls,
-    grpc: Tls,
+    json_tls: ClientTls,
+    grpc_tls: ClientTls,
 }
 
 /// The leader and the term that all nodes agree on.
@@ -74,21 +74,27 @@ impl Cluster {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let network = Network::new(NODES)?;
         let clients = ClientCredentials::prepare(folder)?;
-        let mut cluster = Self { binary: binary.to_owned(), network, nodes: Vec::new(), clients };
+        let mut cluster = Self {
+            binary: binary.to_owned(),
+            network,
+            nodes: Vec::new(),
+            client_credentials: clients,
+        };
         for number in 0..NODES {
             let home = folder.join(node_name(number));
             fs::create_dir(&home)?;
             let config = home.join("keystead.toml");
-            fs::write(&config, configuration(number, folder))?;
+            fs::write(&config, config_toml(number, folder))?;
             if number == 0 {
-                node::initialise(binary, &config)?.apply_to(&mut cluster.clients.target);
+                node::init_cluster(binary, &config)?
+                    .apply_to(&mut cluster.client_credentials.target);
             }
             let mut argv = Network::netns_prefix(number);
             argv.push(binary.into());
             argv.extend(["server", "--config"].map(OsString::from));
             argv.push(config.into());
             let (data, process) = (home.join("data"), Process::new(argv, &home));
-            cluster.nodes.push(Node { data, process, paused: false });
+            cluster.nodes.push(Node { data_dir: data, process, paused: false });
             cluster.start(number)?;
         }
         let deadline = Instant::now() + FORMATION_TIMEOUT;
@@ -107,11 +113,11 @@ impl Cluster {
     /// Returns the target for calling a node over `wire`.
     pub fn target(&self, number: usize, wire: Wire) -> Target {
         let tls = match wire {
-            Wire::AwsJson => &self.clients.json,
-            Wire::Proto => &self.clients.grpc,
+            Wire::AwsJson => &self.client_credentials.json_tls,
+            Wire::Proto => &self.client_credentials.grpc_tls,
         };
         let address = SocketAddr::new(Network::address(number), CLIENT_PORT);
-        Target { address, tls: Some(tls.clone()), ..self.clients.target.clone() }
+        Target { address, tls: Some(tls.clone()), ..self.client_credentials.target.clone() }
     }
 
     /// Returns a node's resident memory, in bytes.
@@ -146,10 +152,10 @@ impl Cluster {
     /// # Errors
     /// The node neither becomes ready nor exits within `limit`.
     pub async fn restart_after_damage(&mut self, number: usize, limit: Duration) -> Result<()> {
-        let (deadline, operations) = (Instant::now() + limit, operations_address(number));
+        let (deadline, operations) = (Instant::now() + limit, monitoring_address(number));
         self.start(number)?;
         while !matches!(timeout(STATUS_TIMEOUT, node::is_ready(operations)).await, Ok(Ok(true))) {
-            let Node { data, process, .. } = &mut self.nodes[number];
+            let Node { data_dir: data, process, .. } = &mut self.nodes[number];
             if !process.is_alive() {
                 process.kill()?;
                 fs::remove_dir_all(data)?;
@@ -170,8 +176,8 @@ impl Cluster {
     ///
     /// # Errors
     /// The node has no files, or the file cannot be written.
-    pub fn damage(&self, number: usize, rng: &mut Rng) -> Result<()> {
-        let folder = self.nodes[number].data.join("db");
+    pub fn damage_database(&self, number: usize, rng: &mut Rng) -> Result<()> {
+        let folder = self.nodes[number].data_dir.join("db");
         let files = fs::read_dir(&folder)?.map(|entry| Ok(entry?.path()));
         let mut files = files.collect::<Result<Vec<PathBuf>>>()?;
         files.retain(|file| fs::metadata(file).is_ok_and(|about| about.len() > 0));
@@ -244,8 +250,13 @@ impl Cluster {
     pub(crate) async fn add_account(&self, account: &str) -> Result<AccessKey> {
         let request =
             proto::CreateAccountRequest { region: REGION.into(), account: account.into() };
-        let made =
-            self.nodes[0].admin().await?.api().create_account(request).await.into_message()?;
+        let made = self.nodes[0]
+            .connect_admin()
+            .await?
+            .api()
+            .create_account(request)
+            .await
+            .into_message()?;
         Ok(AccessKey { id: made.access_key_id, secret: made.secret_access_key, token: None })
     }
 
@@ -262,7 +273,7 @@ impl Cluster {
         let request =
             proto::TransferLeadershipRequest { region: REGION.into(), node: String::new() };
         self.nodes[leader]
-            .admin()
+            .connect_admin()
             .await?
             .api()
             .transfer_leadership(request)
@@ -292,7 +303,7 @@ impl Cluster {
     async fn agreed_leader(&self) -> Option<Leadership> {
         let (mut leaders, mut views) = (Vec::new(), Vec::new());
         for (number, node) in self.nodes.iter().enumerate() {
-            let ready = timeout(STATUS_TIMEOUT, node::is_ready(operations_address(number))).await;
+            let ready = timeout(STATUS_TIMEOUT, node::is_ready(monitoring_address(number))).await;
             if !matches!(ready, Ok(Ok(true))) {
                 return None;
             }
@@ -309,7 +320,7 @@ impl Cluster {
 
     /// Returns the number of voters that `keystead cluster status` reports.
     async fn voter_count(&self) -> Result<usize> {
-        let members = node::members(&self.binary, "--data-dir", &self.nodes[0].data)?;
+        let members = node::members(&self.binary, "--data-dir", &self.nodes[0].data_dir)?;
         Ok(members.iter().filter(|member| member["Voter"] == true).count())
     }
 
@@ -324,23 +335,23 @@ impl Cluster {
 
 impl Node {
     async fn status(&self) -> Result<proto::RegionStatus> {
-        self.admin().await?.status().await?.regions.pop().context("no Region told")
+        self.connect_admin().await?.status().await?.regions.pop().context("no Region told")
     }
 
-    async fn admin(&self) -> Result<AdminClient> {
+    async fn connect_admin(&self) -> Result<AdminClient> {
         Ok(AdminClient::connect(&self.admin_socket()).await?)
     }
 
     fn admin_socket(&self) -> PathBuf {
-        self.data.join(AdminSocket::NAME)
+        self.data_dir.join(AdminSocket::NAME)
     }
 }
 
 impl ClientCredentials {
     /// Creates the server and client certificates, and writes the nodes' files to `folder`.
     fn prepare(folder: &Path) -> Result<Self> {
-        let servers = Authority::new("chaos servers")?;
-        let callers = Authority::new("chaos clients")?;
+        let servers = TestCa::new("chaos servers")?;
+        let callers = TestCa::new("chaos clients")?;
         let Identity { certificate_pem, key_pem, .. } =
             &servers.issue_server((0..NODES).map(Network::address))?;
         let caller = callers.issue_client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
@@ -350,18 +361,18 @@ impl ClientCredentials {
             fs::write(folder.join(name), text)?;
         }
         Ok(Self {
-            json: Tls::new(&servers, "http/1.1", None)?,
-            grpc: Tls::new(&servers, "h2", Some(&caller))?,
+            json_tls: ClientTls::new(&servers, "http/1.1", None)?,
+            grpc_tls: ClientTls::new(&servers, "h2", Some(&caller))?,
             target: Target::new(SocketAddr::new(Network::address(0), CLIENT_PORT), REGION, None),
         })
     }
 }
 
-fn operations_address(number: usize) -> SocketAddr {
-    SocketAddr::new(Network::address(number), OPERATIONS_PORT)
+fn monitoring_address(number: usize) -> SocketAddr {
+    SocketAddr::new(Network::address(number), MONITORING_PORT)
 }
 
-fn configuration(number: usize, folder: &Path) -> String {
+fn config_toml(number: usize, folder: &Path) -> String {
     let own = |port| SocketAddr::new(Network::address(number), port).to_string();
     let shared = |name: &str| folder.join(name).display().to_string();
     let file = |file: &str| shared(&format!("{}/{file}", node_name(number)));
@@ -377,7 +388,7 @@ fn configuration(number: usize, folder: &Path) -> String {
         file("data"),
         node_name(number),
         own(CLIENT_PORT),
-        own(OPERATIONS_PORT),
+        own(MONITORING_PORT),
         own(PEER_PORT),
         own(PEER_PORT),
         shared("join.secret"),

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 
 const BRIDGE: &str = "keystead0";
 const INTERFACE: &str = "eth0";
-const OWN_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 254);
+const HARNESS_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 254);
 /// An unused MAC address. Packets to a neighbour that is mapped to it are dropped silently, in that
 /// direction only.
 const BLACKHOLE_MAC: &str = "02:00:00:00:00:00";
@@ -22,7 +22,7 @@ const BLACKHOLE_MAC: &str = "02:00:00:00:00:00";
 pub struct Network {
     node_count: usize,
     /// The blocked directions, as `(from, to)` pairs.
-    cuts: Vec<(usize, usize)>,
+    blocked_links: Vec<(usize, usize)>,
     unplugged: Vec<usize>,
 }
 
@@ -34,25 +34,25 @@ impl Network {
     /// The harness can see the machine's network interfaces, or may not create any.
     pub fn new(node_count: usize) -> Result<Self> {
         ensure!(
-            ip(&["-oneline", "link"])?.lines().count() == 1,
+            run_ip(&["-oneline", "link"])?.lines().count() == 1,
             "this changes networks and is started by `in_own_network` of scripts/lib.sh only, as \
              scripts/chaos does"
         );
-        ip(&["link", "add", BRIDGE, "type", "bridge"])?;
-        ip(&["address", "add", &format!("{OWN_ADDRESS}/24"), "dev", BRIDGE])?;
-        ip(&["link", "set", BRIDGE, "up"])?;
+        run_ip(&["link", "add", BRIDGE, "type", "bridge"])?;
+        run_ip(&["address", "add", &format!("{HARNESS_ADDRESS}/24"), "dev", BRIDGE])?;
+        run_ip(&["link", "set", BRIDGE, "up"])?;
         for node in 0..node_count {
             let name = &node_name(node);
             let address = format!("{}/24", Self::address(node));
-            ip(&["netns", "add", name])?;
+            run_ip(&["netns", "add", name])?;
             let pair = ["type", "veth", "peer", "name", INTERFACE, "netns", name];
-            ip(&[&["link", "add", name][..], &pair].concat())?;
-            ip(&["link", "set", name, "master", BRIDGE, "up"])?;
-            ip(&["-netns", name, "link", "set", "lo", "up"])?;
-            ip(&["-netns", name, "address", "add", &address, "dev", INTERFACE])?;
-            ip(&["-netns", name, "link", "set", INTERFACE, "up"])?;
+            run_ip(&[&["link", "add", name][..], &pair].concat())?;
+            run_ip(&["link", "set", name, "master", BRIDGE, "up"])?;
+            run_ip(&["-netns", name, "link", "set", "lo", "up"])?;
+            run_ip(&["-netns", name, "address", "add", &address, "dev", INTERFACE])?;
+            run_ip(&["-netns", name, "link", "set", INTERFACE, "up"])?;
         }
-        Ok(Self { node_count, cuts: Vec::new(), unplugged: Vec::new() })
+        Ok(Self { node_count, blocked_links: Vec::new(), unplugged: Vec::new() })
     }
 
     /// Returns the address of a node.
@@ -69,18 +69,18 @@ impl Network {
     ///
     /// # Errors
     /// The `ip` command fails.
-    pub fn cut(&mut self, from: usize, to: usize) -> Result<()> {
-        self.cuts.push((from, to));
+    pub fn block_link(&mut self, from: usize, to: usize) -> Result<()> {
+        self.blocked_links.push((from, to));
         let address = Self::address(to).to_string();
         let name = node_name(from);
         let neighbour =
             ["neighbour", "replace", &address, "lladdr", BLACKHOLE_MAC, "dev", INTERFACE];
-        ip(&[&["-netns", &name][..], &neighbour, &["nud", "permanent"]].concat())?;
+        run_ip(&[&["-netns", &name][..], &neighbour, &["nud", "permanent"]].concat())?;
         Ok(())
     }
 
     /// Returns all nodes except `node`.
-    pub fn others(&self, node: usize) -> impl Iterator<Item = usize> + use<> {
+    pub fn other_nodes(&self, node: usize) -> impl Iterator<Item = usize> + use<> {
         (0..self.node_count).filter(move |other| *other != node)
     }
 
@@ -90,7 +90,7 @@ impl Network {
     /// The `ip` command fails.
     pub fn unplug(&mut self, node: usize) -> Result<()> {
         self.unplugged.push(node);
-        ip(&["link", "set", &node_name(node), "down"]).map(|_| ())
+        run_ip(&["link", "set", &node_name(node), "down"]).map(|_| ())
     }
 
     /// Undoes all cuts and reconnects unplugged nodes.
@@ -99,11 +99,11 @@ impl Network {
     /// The `ip` command fails.
     pub fn heal(&mut self) -> Result<()> {
         for node in self.unplugged.drain(..) {
-            ip(&["link", "set", &node_name(node), "up"])?;
+            run_ip(&["link", "set", &node_name(node), "up"])?;
         }
-        for (from, to) in self.cuts.drain(..) {
+        for (from, to) in self.blocked_links.drain(..) {
             let (name, address) = (node_name(from), Self::address(to).to_string());
-            ip(&["-netns", &name, "neighbour", "delete", &address, "dev", INTERFACE])?;
+            run_ip(&["-netns", &name, "neighbour", "delete", &address, "dev", INTERFACE])?;
         }
         Ok(())
     }
@@ -115,7 +115,7 @@ pub(super) fn node_name(node: usize) -> String {
 }
 
 /// Runs `ip` and returns its output.
-fn ip(arguments: &[&str]) -> Result<String> {
+fn run_ip(arguments: &[&str]) -> Result<String> {
     let output = Command::new("ip").args(arguments).output().context("run `ip` (iproute2)")?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "`ip {}` failed: {said}", arguments.join(" "));

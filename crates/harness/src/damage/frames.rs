@@ -45,7 +45,7 @@ const ERROR_NAMES: &[&str] = &[
 ];
 
 /// Returns the bytes of a connection that makes one call, damaged in a random way.
-pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<u8> {
+pub fn damaged_call(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<u8> {
     let mut frames = encode_request(request, body);
     match rng.u8(..8) {
         // Cases 0 to 5 damage whole frames.
@@ -238,14 +238,14 @@ fn split_frames(mut bytes: &[u8]) -> impl Iterator<Item = (u8, u8, &[u8])> {
 mod tests {
     use super::*;
 
-    fn call() -> (Request<Full<Bytes>>, Vec<u8>) {
+    fn sample_request() -> (Request<Full<Bytes>>, Vec<u8>) {
         let request = Request::post("http://127.0.0.1:1/a.B/C").header("long", "x".repeat(300));
         (request.body(Full::default()).unwrap(), vec![7; MAX_FRAME_SIZE + 1])
     }
 
     #[test]
     fn request_is_encoded_as_preface_and_complete_frames() {
-        let (request, body) = call();
+        let (request, body) = sample_request();
         let frames = encode_request(&request, &body);
         assert_eq!(frames[0], HTTP2_PREFACE);
         let bytes = frames[1..].concat();
@@ -259,8 +259,8 @@ mod tests {
 
     #[test]
     fn damage_is_deterministic_and_varies_by_seed() {
-        let (request, body) = call();
-        let made = |seed| damaged(&mut Rng::with_seed(seed), &request, &body);
+        let (request, body) = sample_request();
+        let made = |seed| damaged_call(&mut Rng::with_seed(seed), &request, &body);
         assert_eq!(made(3), made(3));
         let all: std::collections::HashSet<_> = (0..200).map(made).collect();
         assert!(all.len() > 150, "{}", all.len());

@@ -78,7 +78,7 @@ pub struct Field<'a> {
 }
 
 /// Returns the fields of a message, up to the first malformed one.
-pub fn fields(message: &[u8]) -> Vec<Field<'_>> {
+pub fn parse_fields(message: &[u8]) -> Vec<Field<'_>> {
     let mut found = Vec::new();
     let mut at = 0;
     while let Some(field) = field_at(message, at) {
@@ -138,7 +138,7 @@ fn put_value(message: &mut Vec<u8>, number: u64, shape: &ValueShape, value: &Val
             put_bytes(message, number, &bytes);
         }
         (Kind::Enum(texts), Value::String(text)) => {
-            let known = texts().number(text).and_then(|number| u64::try_from(number).ok());
+            let known = texts().number_of(text).and_then(|number| u64::try_from(number).ok());
             put_number(message, number, known.unwrap_or(UNKNOWN_NUMBERS[1]));
         }
         (Kind::Timestamp, Value::Number(seconds)) => {
@@ -221,7 +221,7 @@ fn corrupt_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
             put_tag(message, rng.u64(1..20), VARINT);
             message.extend(std::iter::repeat_n(0xff, rng.usize(9..40)));
         }
-        13 => *message = deeply_nested(rng),
+        13 => *message = deeply_nested_message(rng),
         14 if rng.u8(..20) == 0 => put_bytes(message, 15_000, &vec![0; OVERSIZED_LEN]),
         14 => *message = (0..rng.usize(..2000)).map(|_| rng.u8(..)).collect(),
         _ => message.clear(),
@@ -230,14 +230,14 @@ fn corrupt_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
 
 /// Joins the first fields of `message` to the last fields of `other`.
 fn splice_fields(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
-    let cut = rng.choice(fields(message)).map_or(0, |field| field.end);
-    let from = rng.choice(fields(other)).map_or(0, |field| field.start);
+    let cut = rng.choice(parse_fields(message)).map_or(0, |field| field.end);
+    let from = rng.choice(parse_fields(other)).map_or(0, |field| field.start);
     message.truncate(cut);
     message.extend_from_slice(&other[from..]);
 }
 
 fn repeat_or_drop_field(rng: &mut Rng, message: &mut Vec<u8>) {
-    let Some(field) = rng.choice(fields(message)) else { return };
+    let Some(field) = rng.choice(parse_fields(message)) else { return };
     let (start, end) = (field.start, field.end);
     if rng.bool() {
         message.drain(start..end);
@@ -260,14 +260,14 @@ fn put_unknown_field(rng: &mut Rng, message: &mut Vec<u8>) {
 
 /// Changes the wire type of a random field and keeps its value.
 fn retype_field(rng: &mut Rng, message: &mut [u8]) {
-    let start = rng.choice(fields(message)).map(|field| field.start);
+    let start = rng.choice(parse_fields(message)).map(|field| field.start);
     if let Some(tag) = start.and_then(|start| message.get_mut(start)) {
         *tag = *tag & !7 | rng.u8(..8);
     }
 }
 
 /// Returns groups or messages nested more deeply than any decoder should accept.
-fn deeply_nested(rng: &mut Rng) -> Vec<u8> {
+fn deeply_nested_message(rng: &mut Rng) -> Vec<u8> {
     let depth = rng.usize(50..=MAX_DEPTH);
     let number = rng.u64(1..12);
     let mut message = Vec::new();
@@ -300,14 +300,14 @@ mod tests {
     use std::collections::HashSet;
 
     use keystead_api::kms::{CreateKeyRequest, EncryptRequest, KeySpec};
-    use keystead_api::{Message, Wire, decode, operations};
+    use keystead_api::{Message, Wire, decode, kms_operations};
     use serde_json::json;
 
     use super::*;
     use crate::inputs::{KnownResources, OperationCatalogue};
 
     fn shape(operation: &str) -> &'static MessageShape {
-        let found = operations().iter().find(|shape| shape.name == operation).unwrap();
+        let found = kms_operations().iter().find(|shape| shape.name == operation).unwrap();
         (found.input)()
     }
 
@@ -339,11 +339,13 @@ mod tests {
     fn every_input_member_is_encoded_as_a_protobuf_field() {
         let catalogue = OperationCatalogue::new().unwrap();
         for name in catalogue.names() {
-            let input = catalogue.input(&mut Rng::with_seed(3), name, &KnownResources::default());
+            let input =
+                catalogue.random_input(&mut Rng::with_seed(3), name, &KnownResources::default());
             let message = encode(shape(name), &input);
-            let whole = fields(&message).last().map_or(0, |field| field.end);
+            let whole = parse_fields(&message).last().map_or(0, |field| field.end);
             assert_eq!(whole, message.len(), "{name}");
-            let numbers: HashSet<_> = fields(&message).iter().map(|field| field.number).collect();
+            let numbers: HashSet<_> =
+                parse_fields(&message).iter().map(|field| field.number).collect();
             // In protobuf an empty map is the same as an absent one; an empty structure is not.
             let sent = |member: &&keystead_api::MemberShape| match input.get(member.name) {
                 Some(value) => !matches!(member.value.kind, Kind::Map) || *value != json!({}),
@@ -366,9 +368,9 @@ mod tests {
         let framed = |body: &&Vec<u8>| body.len() >= 5 && frame(&body[5..]) == **body;
         let whole: Vec<_> = bodies.iter().filter(framed).collect();
         assert!(whole.len() < bodies.len() && whole.len() > bodies.len() / 2);
-        let malformed = whole
-            .iter()
-            .filter(|body| fields(&body[5..]).last().map_or(0, |field| field.end) < body.len() - 5);
+        let malformed = whole.iter().filter(|body| {
+            parse_fields(&body[5..]).last().map_or(0, |field| field.end) < body.len() - 5
+        });
         assert!((50..1000).contains(&malformed.count()));
     }
 }

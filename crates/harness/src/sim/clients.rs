@@ -28,7 +28,7 @@ pub(super) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
         tokio::spawn(run_writer(Arc::clone(world), client * ACCOUNTS_PER_WRITER, rng(client)))
     });
     let readers = (WRITERS + 1..=WRITERS + READERS)
-        .map(|client| tokio::spawn(read(Arc::clone(world), rng(client))));
+        .map(|client| tokio::spawn(run_reader(Arc::clone(world), rng(client))));
     writers.chain(readers).collect()
 }
 
@@ -39,7 +39,7 @@ async fn run_writer(world: Arc<World>, first: u64, mut rng: Rng) {
             return;
         }
         if !propose_with_retries(&world, number, &mut rng).await {
-            world.count("commands left open");
+            world.increment_counter("commands left open");
         }
     }
 }
@@ -48,12 +48,12 @@ async fn run_writer(world: Arc<World>, first: u64, mut rng: Rng) {
 async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool {
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
-            world.count("proposals repeated");
+            world.increment_counter("proposals repeated");
             sleep(Duration::from_millis(rng.u64(5..100))).await;
         }
-        let Some((host, running)) = world.random_running(rng) else { continue };
+        let Some((host, running)) = world.random_running_node(rng) else { continue };
         if propose(world, number, &running).await {
-            world.event(format!("account {number} through host {host}"));
+            world.trace_event(format!("account {number} through host {host}"));
             return true;
         }
     }
@@ -63,11 +63,11 @@ async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool
 /// Proposes a command once through this node. Returns whether it was acknowledged.
 pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
     let proposed_at = world.has_only_clock_faults().then(|| world.now());
-    let proposed = running.call(running.node.propose(create_account(number))).await;
+    let proposed = running.unless_crashed(running.node.propose(create_account(number))).await;
     let Some(Ok((outcome, index))) = proposed else { return false };
     let mut ledger = world.ledger();
     if !matches!(outcome.result, Some(outcome::Result::Done(_))) {
-        ledger.violation(format!(
+        ledger.record_violation(format!(
             "account {number}: its command gave {outcome:?} at index {index}, so it was applied \
              twice"
         ));
@@ -76,21 +76,21 @@ pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -
     true
 }
 
-async fn read(world: Arc<World>, mut rng: Rng) {
+async fn run_reader(world: Arc<World>, mut rng: Rng) {
     loop {
         sleep(Duration::from_millis(rng.u64(0..40))).await;
         if world.is_stopped() {
             return;
         }
-        let Some((host, running)) = world.random_running(&mut rng) else { continue };
+        let Some((host, running)) = world.random_running_node(&mut rng) else { continue };
         let before = world.ledger().read_floor();
         let deadline = Instant::now() + READ_TIMEOUT;
-        match running.call(running.node.barrier(deadline)).await {
+        match running.unless_crashed(running.node.barrier(deadline)).await {
             Some(Ok(view)) => {
-                world.count("reads");
-                world.ledger().read(host, before, &view);
+                world.increment_counter("reads");
+                world.ledger().check_read(host, before, &view);
             }
-            Some(Err(_)) => world.count("reads refused"),
+            Some(Err(_)) => world.increment_counter("reads refused"),
             None => {}
         }
     }

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 /// The true time at the start of the simulation.
 const START_TIME: UnixMillis = UnixMillis(1_800_000_000_000);
 
-/// Returns the true time.
 pub(super) fn true_time(sim_start: Instant) -> UnixMillis {
     let passed = sim_start.elapsed().as_millis();
     START_TIME.plus(u64::try_from(passed).unwrap_or(u64::MAX))

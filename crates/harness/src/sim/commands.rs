@@ -15,7 +15,7 @@ use keystead_types::{AccessKeyId, AccountId, ClusterId, Region};
 pub(super) fn timings() -> Timings {
     Timings {
         snapshot_every: 40,
-        snapshot_rows_per_entry: u64::MAX,
+        snapshot_row_budget_per_log_entry: u64::MAX,
         keep_entries: 10,
         ..Timings::default()
     }

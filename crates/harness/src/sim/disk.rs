@@ -31,12 +31,12 @@ impl Disk {
 
     /// Returns the contents after a power failure, which keeps a random prefix of unsynced writes.
     pub(super) fn crash(&self, rng: &mut Rng) -> SimStore {
-        self.store.crash(rng.usize(0..=self.store.unsynced_count()))
+        self.store.after_crash(rng.usize(0..=self.store.unsynced_count()))
     }
 
     /// Returns the contents after the disk has lost some of its most recently synced writes.
     pub(super) fn damage(&self, rng: &mut Rng) -> SimStore {
-        self.store.damage(rng.usize(1..MAX_LOST_BATCHES))
+        self.store.after_damage(rng.usize(1..MAX_LOST_BATCHES))
     }
 
     /// Makes the next sync fail.

@@ -7,7 +7,9 @@ use fastrand::Rng;
 use futures::FutureExt;
 use futures::future::Shared;
 use keystead_raft::traits::{Clock, Store};
-use keystead_raft::{Format, Member, Node, NodeOptions, Role, SimStore, SnapshotStore, StartError};
+use keystead_raft::{
+    Member, Node, NodeMetadata, NodeOptions, Role, SimStore, SnapshotStore, StartError,
+};
 use keystead_types::{Incarnation, NodeId};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -39,7 +41,7 @@ struct State {
     // The disk's next sync was set to fail.
     has_sync_fault: bool,
     // The disk has lost synced writes, and no node has started on it since.
-    damaged: bool,
+    disk_damaged: bool,
 }
 
 /// A node between one start and the next crash.
@@ -53,7 +55,7 @@ pub(super) struct RunningNode {
 
 impl RunningNode {
     /// Awaits `call`. Returns `None` if the node crashes first.
-    pub(super) async fn call<T>(&self, call: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn unless_crashed<T>(&self, call: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             _ = self.crashed.clone() => None,
@@ -79,8 +81,16 @@ impl Host {
         let (node_id, disk) = (NodeId(rng.u64(1..)), empty_disk(&mut rng));
         let (snapshots, running, starting) = (None, None, false);
         let (has_sync_fault, damaged) = (false, false);
-        let state =
-            State { rng, node_id, disk, snapshots, running, starting, has_sync_fault, damaged };
+        let state = State {
+            rng,
+            node_id,
+            disk,
+            snapshots,
+            running,
+            starting,
+            has_sync_fault,
+            disk_damaged: damaged,
+        };
         let (clock, state) = (HostClock::new(sim_start), Mutex::new(state));
         Self { id, clock, cluster, network, next_boot_id, state }
     }
@@ -94,7 +104,7 @@ impl Host {
     }
 
     /// Returns the node, if it is running.
-    pub(super) fn running(&self) -> Option<RunningNode> {
+    pub(super) fn running_node(&self) -> Option<RunningNode> {
         self.lock().running.as_ref().map(|(running, _)| running.clone())
     }
 
@@ -117,8 +127,8 @@ impl Host {
         let mut state = self.lock();
         state.starting = false;
         let node = Arc::new(started?);
-        state.damaged = false;
-        self.network.listen(self.id, node.inbox());
+        state.disk_damaged = false;
+        self.network.listen(self.id, node.peer_request_handler());
         let (end, crashed) = oneshot::channel();
         let running = RunningNode { node, boot_id, crashed: crashed.shared() };
         state.running = Some((running.clone(), end));
@@ -141,7 +151,7 @@ impl Host {
         let disk = Arc::clone(&state.disk);
         let rng = &mut state.rng;
         let survived = if damaged { disk.damage(rng) } else { disk.crash(rng) };
-        state.damaged |= damaged;
+        state.disk_damaged |= damaged;
         state.snapshots = Some(ended.node.snapshots_after_crash());
         state.disk = Arc::new(Disk::new(survived, state.rng.fork()));
         state.has_sync_fault = false;
@@ -163,13 +173,13 @@ impl Host {
         state.node_id = NodeId(state.rng.u64(1..));
         state.disk = empty_disk(&mut state.rng);
         state.snapshots = None;
-        state.damaged = false;
+        state.disk_damaged = false;
         true
     }
 
     /// Makes the disk's next sync fail, which must stop the node. Returns `false` and does nothing
     /// if no node is running, because the failure would hit the next node much later.
-    pub(super) fn fail_disk(&self) -> bool {
+    pub(super) fn fail_next_sync(&self) -> bool {
         let mut state = self.lock();
         if state.running.is_none() {
             return false;
@@ -185,16 +195,16 @@ impl Host {
     }
 
     /// Returns whether a node may refuse to start because its disk has lost synced writes.
-    pub(super) fn is_damaged(&self) -> bool {
-        self.lock().damaged
+    pub(super) fn is_disk_damaged(&self) -> bool {
+        self.lock().disk_damaged
     }
 
     fn options(&self, state: &State, boot_id: BootId, snapshots: SnapshotStore) -> NodeOptions {
-        let format = Format {
+        let format = NodeMetadata {
             cluster_id: self.cluster.cluster_id,
             node_id: state.node_id,
             region: self.cluster.region.clone(),
-            sealed_roots: Vec::new(),
+            wrapped_root_keys: Vec::new(),
             incarnation: Incarnation::FIRST,
         };
         let store: Arc<dyn Store> = Arc::<Disk>::clone(&state.disk);
@@ -227,5 +237,5 @@ fn empty_disk(rng: &mut Rng) -> Arc<Disk> {
 
 /// Returns the reason why a node has stopped itself, if it has.
 pub(super) fn stop_reason(running: &RunningNode) -> Option<String> {
-    running.node.stopped().now_or_never()
+    running.node.wait_for_failure().now_or_never()
 }

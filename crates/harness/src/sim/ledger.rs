@@ -27,7 +27,7 @@ pub(super) struct Ledger {
     // The index at which each account was created, according to the first View that showed it.
     creation_indexes: BTreeMap<u64, u64>,
     digests: BTreeMap<u64, Digest>,
-    snapshots: BTreeMap<u64, [u8; 32]>,
+    snapshot_digests: BTreeMap<u64, [u8; 32]>,
     // The indexes at which a host compared its state with that of another.
     comparisons: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
@@ -71,7 +71,7 @@ impl Ledger {
         &self.violations
     }
 
-    pub(super) fn violation(&mut self, text: impl Into<String>) {
+    pub(super) fn record_violation(&mut self, text: impl Into<String>) {
         self.violations.push(text.into());
     }
 
@@ -107,7 +107,9 @@ impl Ledger {
             && view.clock().plus(MAX_CLOCK_SKEW_MS) < at
         {
             let late = at.0 - view.clock().0;
-            self.violation(format!("the replicated clock is {late} ms late at index {index}"));
+            self.record_violation(format!(
+                "the replicated clock is {late} ms late at index {index}"
+            ));
         }
     }
 
@@ -117,17 +119,17 @@ impl Ledger {
     }
 
     /// Checks that a read's View includes everything that any client saw before the read began.
-    pub(super) fn read(&mut self, host: HostId, before: ReadFloor, view: &View) {
-        if view.applied() < before.highest_index {
-            let (applied, highest_index) = (view.applied(), before.highest_index);
-            self.violation(format!(
+    pub(super) fn check_read(&mut self, host: HostId, before: ReadFloor, view: &View) {
+        if view.applied_index() < before.highest_index {
+            let (applied, highest_index) = (view.applied_index(), before.highest_index);
+            self.record_violation(format!(
                 "a stale read: host {host} gave index {applied} after {highest_index} was known"
             ));
         }
         for at in before.acknowledged.saturating_sub(RECENT_ACKS)..before.acknowledged {
             self.check_ack(self.acknowledged[at], view, "a read");
         }
-        self.highest_index = self.highest_index.max(view.applied());
+        self.highest_index = self.highest_index.max(view.applied_index());
     }
 
     /// Checks a node's status and View. May be called at any time; `now` is the true time.
@@ -140,23 +142,28 @@ impl Ledger {
         now: UnixMillis,
     ) {
         self.check_leader(host, boot_id, status);
-        if let Some(comparison) = &status.comparison {
+        if let Some(comparison) = &status.last_state_comparison {
             if comparison.digests.len() > 1 {
                 self.comparisons.insert((host, comparison.index));
             }
-            if comparison.differing().next().is_some() {
-                self.violation(format!("host {host} finds that states differ: {comparison:?}"));
+            if comparison.differing_members().next().is_some() {
+                self.record_violation(format!(
+                    "host {host} finds that states differ: {comparison:?}"
+                ));
             }
         }
         if let Some((index, digest)) = status.snapshot
-            && *self.snapshots.entry(index).or_insert(digest) != digest
+            && *self.snapshot_digests.entry(index).or_insert(digest) != digest
         {
-            self.violation(format!("snapshots of index {index} differ; one is host {host}'s"));
+            self.record_violation(format!(
+                "snapshots of index {index} differ; one is host {host}'s"
+            ));
         }
-        let observation = Observation { boot_id, applied: view.applied(), clock: view.clock() };
+        let observation =
+            Observation { boot_id, applied: view.applied_index(), clock: view.clock() };
         let last =
             self.observations.insert(host, observation).filter(|last| last.boot_id == boot_id);
-        if last.as_ref().is_some_and(|last| last.applied == view.applied()) {
+        if last.as_ref().is_some_and(|last| last.applied == view.applied_index()) {
             return;
         }
         if let Some(last) = last {
@@ -164,9 +171,9 @@ impl Ledger {
         }
         if view.clock() > now.plus(MAX_CLOCK_SKEW_MS) {
             let early = view.clock().0 - now.0;
-            self.violation(format!("host {host}'s replicated clock is {early} ms early"));
+            self.record_violation(format!("host {host}'s replicated clock is {early} ms early"));
         }
-        if view.applied().is_multiple_of(DIGEST_INTERVAL) {
+        if view.applied_index().is_multiple_of(DIGEST_INTERVAL) {
             self.compare_state(host, view);
         }
     }
@@ -175,7 +182,7 @@ impl Ledger {
     pub(super) fn check_all_acks(&mut self, view: &View, whose: &str) {
         for at in 0..self.acknowledged.len() {
             let acknowledged = self.acknowledged[at];
-            if acknowledged.index <= view.applied() {
+            if acknowledged.index <= view.applied_index() {
                 self.check_ack(acknowledged, view, whose);
             }
         }
@@ -183,11 +190,11 @@ impl Ledger {
 
     /// Compares a host's state with that of other hosts at the same index.
     pub(super) fn compare_state(&mut self, host: HostId, view: &View) {
-        let (index, value) = (view.applied(), digest(view));
+        let (index, value) = (view.applied_index(), digest(view));
         let first = self.digests.entry(index).or_insert(Digest { host, value });
         if first.value != value {
             let other = first.host;
-            self.violation(format!("hosts {other} and {host} differ at index {index}"));
+            self.record_violation(format!("hosts {other} and {host} differ at index {index}"));
         }
     }
 
@@ -196,15 +203,15 @@ impl Ledger {
     fn check_ack(&mut self, acknowledged: Ack, view: &View, whose: &str) {
         let Ack { account, index } = acknowledged;
         let Some(at) = creation_index(view, account) else {
-            let applied = view.applied();
-            return self.violation(format!(
+            let applied = view.applied_index();
+            return self.record_violation(format!(
                 "lost: account {account} was acknowledged at index {index} and is not in the View \
                  of {whose} at index {applied}"
             ));
         };
         let first = *self.creation_indexes.entry(account).or_insert(at);
         if first != at || at > index {
-            self.violation(format!(
+            self.record_violation(format!(
                 "account {account}, acknowledged at index {index}, was created at {first} and at \
                  {at}; the latter says {whose}"
             ));
@@ -221,20 +228,20 @@ impl Ledger {
             && last > vote
         {
             let ((term, leader), (newer, other)) = (vote, last);
-            self.violation(format!(
+            self.record_violation(format!(
                 "host {host} follows {leader} of term {term} after {other} of term {newer}"
             ));
         }
     }
 
     fn check_progress(&mut self, host: HostId, last: &Observation, view: &View) {
-        if view.applied() < last.applied {
-            let (before, after) = (last.applied, view.applied());
-            self.violation(format!("host {host} fell back from index {before} to {after}"));
+        if view.applied_index() < last.applied {
+            let (before, after) = (last.applied, view.applied_index());
+            self.record_violation(format!("host {host} fell back from index {before} to {after}"));
         }
         if view.clock() < last.clock {
             let back = last.clock.0 - view.clock().0;
-            self.violation(format!("host {host}'s replicated clock went back by {back} ms"));
+            self.record_violation(format!("host {host}'s replicated clock went back by {back} ms"));
         }
     }
 }

@@ -21,7 +21,7 @@ mod host;
 mod ledger;
 mod network;
 #[cfg(test)]
-mod partial_cut;
+mod partial_partition;
 mod plan;
 mod run;
 mod transport;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use keystead_raft::Inbox;
-use keystead_raft::traits::Traffic;
+use keystead_raft::traits::ConnectionPurpose;
 use keystead_types::NodeId;
 
 use super::derive_seed;
@@ -30,8 +30,8 @@ struct State {
     inboxes: BTreeMap<HostId, Inbox>,
     // The number of active faults that cut each direction.
     cuts: BTreeMap<(HostId, HostId), u32>,
-    lossy_faults: u32,
-    sent_counts: BTreeMap<(HostId, HostId, Traffic), u64>,
+    active_degradations: u32,
+    sent_counts: BTreeMap<(HostId, HostId, ConnectionPurpose), u64>,
     snapshot_count: u64,
 }
 
@@ -103,29 +103,34 @@ impl Network {
 
     /// Makes messages slow and lossy until [`Network::restore_links`].
     pub(super) fn degrade_links(&self) {
-        self.lock().lossy_faults += 1;
+        self.lock().active_degradations += 1;
     }
 
     /// Ends one [`Network::degrade_links`].
     pub(super) fn restore_links(&self) {
         let mut state = self.lock();
-        state.lossy_faults = state.lossy_faults.saturating_sub(1);
+        state.active_degradations = state.active_degradations.saturating_sub(1);
     }
 
     /// Decides the delay and the loss of the next message on a link.
     ///
     /// The random choice depends only on the message's number on its link, so that the order of
     /// tasks that run at the same instant does not affect other links.
-    pub(super) fn next_delivery(&self, from: HostId, to: HostId, link: Traffic) -> Delivery {
+    pub(super) fn next_delivery(
+        &self,
+        from: HostId,
+        to: HostId,
+        link: ConnectionPurpose,
+    ) -> Delivery {
         let mut state = self.lock();
-        let quality = if state.lossy_faults > 0 { LOSSY_LINK } else { NORMAL_LINK };
+        let quality = if state.active_degradations > 0 { LOSSY_LINK } else { NORMAL_LINK };
         let number = state.sent_counts.entry((from, to, link)).or_default();
         *number += 1;
         let way = [from as u64, to as u64, link as u64, *number];
         let mut rng = Rng::with_seed(derive_seed(self.seed, &way));
         // Squaring makes most messages quick and a few slow.
         let slow = quality.max_delay.mul_f64(rng.f64().powi(2));
-        let factor = if link == Traffic::Snapshot { SNAPSHOT_DELAY_FACTOR } else { 1 };
+        let factor = if link == ConnectionPurpose::Snapshot { SNAPSHOT_DELAY_FACTOR } else { 1 };
         Delivery { delay: (MIN_DELAY + slow) * factor, lost: rng.f64() < quality.loss_rate }
     }
 

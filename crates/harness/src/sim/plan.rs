@@ -38,21 +38,21 @@ pub(super) enum Fault {
     /// No messages reach or leave a host.
     Isolate(Target),
     /// No messages reach a host, but its own messages arrive.
-    Deafen(Target),
+    CutInbound(Target),
     /// No messages leave a host, but messages to it arrive.
-    Mute(Target),
+    CutOutbound(Target),
     /// No messages get from the first host to the second.
     CutOneWay(Target, HostId),
     /// Messages on all links are slow and lossy.
-    Storm,
+    DegradeNetwork,
     /// A clock is skewed by this many milliseconds.
-    SetClock(Target, i64),
+    SkewClock(Target, i64),
     /// The leadership is transferred.
     TransferLeader(Option<HostId>),
     /// A node takes a snapshot and purges the log behind it.
     Snapshot(Target),
     /// A fourth node joins, becomes a voter, and is removed.
-    Guest,
+    AddAndRemoveMember,
 }
 
 /// One scheduled fault. `delay` counts from the start of the previous fault.
@@ -76,7 +76,7 @@ pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
 }
 
 /// Returns a random clock skew, in milliseconds.
-pub(super) fn clock_offset(rng: &mut Rng) -> i64 {
+pub(super) fn random_clock_offset(rng: &mut Rng) -> i64 {
     const SECOND: i64 = 1000;
     const HOUR: i64 = 3600 * SECOND;
     let by = [3 * SECOND, HOUR, 24 * HOUR][rng.usize(0..3)];
@@ -92,17 +92,17 @@ fn random_fault(rng: &mut Rng) -> Fault {
         30..33 => Fault::LoseDisk(target),
         33..36 => Fault::DamageDisk(target),
         36..46 => Fault::Isolate(target),
-        46..52 => Fault::Deafen(target),
-        52..58 => Fault::Mute(target),
+        46..52 => Fault::CutInbound(target),
+        52..58 => Fault::CutOutbound(target),
         58..66 => Fault::CutOneWay(target, rng.usize(0..MEMBERS)),
-        66..72 => Fault::Storm,
-        72..78 => Fault::SetClock(target, clock_offset(rng)),
+        66..72 => Fault::DegradeNetwork,
+        72..78 => Fault::SkewClock(target, random_clock_offset(rng)),
         78..88 => {
             let to = rng.usize(0..=MEMBERS);
             Fault::TransferLeader(Some(to).filter(|to| *to < MEMBERS))
         }
         88..94 => Fault::Snapshot(target),
-        _ => Fault::Guest,
+        _ => Fault::AddAndRemoveMember,
     }
 }
 

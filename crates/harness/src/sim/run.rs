@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::host::RunningNode;
 use super::network::HostId;
-use super::plan::{MEMBERS, TEMPORARY_HOST, Target, clock_offset, plan};
+use super::plan::{MEMBERS, TEMPORARY_HOST, Target, plan, random_clock_offset};
 use super::world::World;
 use super::{clients, derive_seed, faults};
 
@@ -53,7 +53,7 @@ pub fn run(seed: u64, steps: usize) -> Result<Report> {
 
 async fn simulate(seed: u64, steps: usize) -> Result<Report> {
     let world = World::new(seed, MEMBERS)?;
-    let watching = tokio::spawn(Arc::clone(&world).watch());
+    let watching = tokio::spawn(Arc::clone(&world).observe_nodes());
     world.bootstrap().await?;
     let clients = clients::start(&world);
     tokio::select! {
@@ -62,7 +62,7 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
         () = run_phases(&world, steps, clients) => {}
     }
     watching.abort();
-    Ok(report(&world))
+    Ok(build_report(&world))
 }
 
 /// Waits for the first violation. The run ends there, because later violations add little.
@@ -74,21 +74,21 @@ async fn wait_for_violation(world: &World) {
 
 async fn run_phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) {
     let fault_tasks = faults::execute_plan(world, plan(world.seed, steps)).await;
-    world.event("no more faults");
-    if timeout(DRAIN_TIMEOUT, all(fault_tasks)).await.is_err() {
+    world.trace_event("no more faults");
+    if timeout(DRAIN_TIMEOUT, wait_for_tasks(fault_tasks)).await.is_err() {
         let text = format!(
             "what was begun is not over after {DRAIN_TIMEOUT:?}: {}",
             describe_hosts(world)
         );
-        world.ledger().violation(text);
+        world.ledger().record_violation(text);
     }
     for host in 0..TEMPORARY_HOST {
-        world.start(host).await;
+        world.start_node(host).await;
     }
     check_liveness(world, 1).await;
     skew_clocks(world).await;
     world.stop();
-    all(clients).await;
+    wait_for_tasks(clients).await;
     check_convergence(world).await;
     // Cut the power of all hosts at once, to check that acknowledged commands are on disk.
     faults::power_failure(world, Duration::ZERO).await;
@@ -96,7 +96,7 @@ async fn run_phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()
     check_convergence(world).await;
 }
 
-async fn all(tasks: Vec<JoinHandle<()>>) {
+async fn wait_for_tasks(tasks: Vec<JoinHandle<()>>) {
     for task in tasks {
         // A panic has already been printed, and later checks notice the unfinished work.
         let _ = task.await;
@@ -110,34 +110,36 @@ async fn check_liveness(world: &World, round: u64) {
         if began.elapsed() > RECOVERY_TIMEOUT {
             let text =
                 format!("no leader of all within {RECOVERY_TIMEOUT:?}: {}", describe_hosts(world));
-            return world.ledger().violation(text);
+            return world.ledger().record_violation(text);
         }
         sleep(POLL_INTERVAL).await;
     }
-    world.event(format!("a leader after {:?}", began.elapsed()));
+    world.trace_event(format!("a leader after {:?}", began.elapsed()));
     for (host, running) in agreed_members(world).unwrap_or_default() {
         let number = round * 1000 + host as u64 + 1;
         let limit = Instant::now() + RECOVERY_TIMEOUT;
         let proposed = timeout(RECOVERY_TIMEOUT, clients::propose(world, number, &running)).await;
         if proposed != Ok(true) {
-            world
-                .ledger()
-                .violation(format!("host {host} takes no command within {RECOVERY_TIMEOUT:?}"));
+            world.ledger().record_violation(format!(
+                "host {host} takes no command within {RECOVERY_TIMEOUT:?}"
+            ));
         }
         let before = world.ledger().read_floor();
         match running.node.barrier(limit).await {
-            Ok(view) => world.ledger().read(host, before, &view),
-            Err(error) => world.ledger().violation(format!("host {host} answers no read: {error}")),
+            Ok(view) => world.ledger().check_read(host, before, &view),
+            Err(error) => {
+                world.ledger().record_violation(format!("host {host} answers no read: {error}"))
+            }
         }
     }
 }
 
 /// Returns the members that the leader lists, if all of them run and follow that leader.
 fn agreed_members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
-    let leader = world.hosts[world.leader()?].running()?.node.status();
+    let leader = world.hosts[world.leader()?].running_node()?.node.status();
     let member = |id| {
         let host = world.hosts.iter().find(|host| host.node_id() == id)?;
-        let running = host.running()?;
+        let running = host.running_node()?;
         let status = running.node.status();
         let agrees = status.term == leader.term && status.leader == Some(leader.node_id);
         agrees.then_some((host.id, running))
@@ -149,7 +151,7 @@ fn agreed_members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
 fn describe_hosts(world: &World) -> String {
     let is_led = world.leader().is_some();
     let said = world.hosts.iter().map(|host| {
-        let Some(running) = host.running() else { return format!("host {} is down", host.id) };
+        let Some(running) = host.running_node() else { return format!("host {} is down", host.id) };
         let status = running.node.status();
         let leader = status.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.to_string());
         let members = status.members.iter().map(|known| match known.voter {
@@ -171,11 +173,11 @@ fn describe_hosts(world: &World) -> String {
 /// Skews one clock after another while clients keep writing and there are no other faults.
 async fn skew_clocks(world: &World) {
     sleep(CLOCK_SETTLE_TIME).await;
-    world.event("only clocks go wrong");
+    world.trace_event("only clocks go wrong");
     world.set_only_clock_faults(true);
     let mut rng = Rng::with_seed(derive_seed(world.seed, &[4]));
     for target in [Target::Leader, Target::Host(rng.usize(0..TEMPORARY_HOST))] {
-        faults::skew_clock(world, target, clock_offset(&mut rng), SKEW_DURATION).await;
+        faults::skew_clock(world, target, random_clock_offset(&mut rng), SKEW_DURATION).await;
     }
     world.set_only_clock_faults(false);
 }
@@ -191,19 +193,19 @@ async fn check_convergence(world: &World) {
             break;
         }
         if began.elapsed() > RECOVERY_TIMEOUT {
-            return world.ledger().violation("the members do not come to the same index");
+            return world.ledger().record_violation("the members do not come to the same index");
         }
         sleep(POLL_INTERVAL).await;
     }
     for (host, running) in agreed_members(world).unwrap_or_default() {
         let (view, mut ledger) = (running.node.view(), world.ledger());
         let before = ledger.read_floor();
-        ledger.read(host, before, &view);
+        ledger.check_read(host, before, &view);
         ledger.compare_state(host, &view);
     }
 }
 
-fn report(world: &World) -> Report {
+fn build_report(world: &World) -> Report {
     let (mut counts, trace, digest) = world.trace_summary();
     let ledger = world.ledger();
     counts.insert("terms with a leader", ledger.term_count() as u64);

@@ -8,15 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, future, stream};
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::traits::{
-    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal, Confirmation,
+    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal,
+    ConnectionPurpose, LeaderTransferRequest, LeaderTransferResponse, LeadershipConfirmation,
     NoAnswer, Peer, PeerSnapshot, Pipeline, Proposal, RpcError, SnapshotResponse, StreamingError,
-    Traffic, TransferRequest, TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
+    Transport, Vote, VoteRequest, VoteResponse,
 };
 use keystead_raft::{
-    AckReport, Change, ChangeError, Inbox, IncomingSnapshot, MemberInfo, MembershipStatus,
-    NextRoot, NotLeader, ProposeError, SnapshotData,
+    AckReport, Inbox, IncomingSnapshot, MemberInfo, MembershipChange, MembershipChangeError,
+    MembershipStatus, NextRootKey, NotLeader, ProposeError, SnapshotData,
 };
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::NodeId;
@@ -44,7 +45,12 @@ pub(super) struct SimTransport {
 }
 
 impl Transport for SimTransport {
-    fn peer(&self, node_id: Option<NodeId>, address: &str, link: Traffic) -> Box<dyn Peer> {
+    fn peer(
+        &self,
+        node_id: Option<NodeId>,
+        address: &str,
+        link: ConnectionPurpose,
+    ) -> Box<dyn Peer> {
         let to = address.strip_prefix("host-").and_then(|number| number.parse().ok());
         Box::new(SimPeer {
             caller: self.node_id,
@@ -54,7 +60,7 @@ impl Transport for SimTransport {
                 from: self.from,
                 to: to.unwrap_or(HostId::MAX),
                 node_id,
-                link,
+                traffic: link,
             },
         })
     }
@@ -67,13 +73,13 @@ struct Route {
     from: (HostId, BootId),
     to: HostId,
     node_id: Option<NodeId>,
-    link: Traffic,
+    traffic: ConnectionPurpose,
 }
 
 impl Route {
     /// Delivers a request, and returns the receiver's inbox and boot id.
     async fn deliver_request(&self) -> Result<(Inbox, BootId), DeliveryError> {
-        let delivery = self.network.next_delivery(self.from.0, self.to, self.link);
+        let delivery = self.network.next_delivery(self.from.0, self.to, self.traffic);
         sleep(delivery.delay).await;
         if delivery.lost || !self.network.can_reach(self.from, self.to) {
             return Err(DeliveryError::Dropped);
@@ -83,7 +89,7 @@ impl Route {
 
     /// Delivers the response from the receiver's boot `boot_id`.
     async fn deliver_response(&self, boot_id: BootId) -> Result<(), DeliveryError> {
-        let delivery = self.network.next_delivery(self.to, self.from.0, self.link);
+        let delivery = self.network.next_delivery(self.to, self.from.0, self.traffic);
         sleep(delivery.delay).await;
         if !self.network.is_current_boot(self.to, boot_id) {
             return Err(DeliveryError::Refused);
@@ -97,7 +103,7 @@ impl Route {
     async fn deliver_stream_message(&self, boot_id: BootId, outbound: bool) -> bool {
         let ends = (self.from, (self.to, boot_id));
         let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
-        let delivery = self.network.next_delivery(from.0, to.0, self.link);
+        let delivery = self.network.next_delivery(from.0, to.0, self.traffic);
         sleep(if delivery.lost { delivery.delay + RESEND_AFTER } else { delivery.delay }).await;
         self.network.can_reach(from, to.0) && self.network.is_current_boot(to.0, to.1)
     }
@@ -170,7 +176,7 @@ impl Peer for SimPeer {
             .await?)
     }
 
-    async fn snapshot(
+    async fn send_snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
@@ -183,7 +189,7 @@ impl Peer for SimPeer {
         let snapshot = PeerSnapshot { snapshot: SnapshotData::from_bytes(bytes), ..snapshot };
         let sending = self
             .route
-            .call(limit, move |inbox| async move { inbox.snapshot(vote, snapshot).await });
+            .call(limit, move |inbox| async move { inbox.install_snapshot(vote, snapshot).await });
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
@@ -197,17 +203,21 @@ impl Peer for SimPeer {
 
     async fn transfer_leader(
         &self,
-        request: TransferRequest,
+        request: LeaderTransferRequest,
         limit: Duration,
-    ) -> Result<TransferResponse, RpcError> {
+    ) -> Result<LeaderTransferResponse, RpcError> {
         Ok(self
             .route
             .call(limit, |inbox| async move { inbox.transfer_leader(request).await })
             .await?)
     }
 
-    async fn confirm(&self, vote: Vote, limit: Duration) -> Result<Confirmation, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { inbox.confirm(vote).await }).await
+    async fn confirm_leadership(
+        &self,
+        vote: Vote,
+        limit: Duration,
+    ) -> Result<LeadershipConfirmation, NoAnswer> {
+        self.route.call(limit, move |inbox| async move { inbox.confirm_leader(vote).await }).await
     }
 
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
@@ -218,7 +228,11 @@ impl Peer for SimPeer {
         self.route.call(limit, move |inbox| async move { Ok(inbox.member_info()) }).await
     }
 
-    async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
+    async fn state_digest(
+        &self,
+        index: u64,
+        limit: Duration,
+    ) -> Result<Option<StateDigest>, NoAnswer> {
         self.route.call(limit, move |inbox| async move { Ok(inbox.digest(index).await) }).await
     }
 
@@ -254,12 +268,12 @@ impl Peer for SimPeer {
         self.route.call(limit, move |inbox| async move { inbox.new_receiver_keys() }).await
     }
 
-    async fn add_pending_root(
+    async fn add_pending_root_key(
         &self,
-        next: NextRoot,
+        next: NextRootKey,
         limit: Duration,
-    ) -> Result<Vec<SealedRoot>, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { inbox.add_pending_root(next) }).await
+    ) -> Result<Vec<WrappedRootKey>, NoAnswer> {
+        self.route.call(limit, move |inbox| async move { inbox.add_pending_root_key(next) }).await
     }
 
     async fn propose(
@@ -271,16 +285,16 @@ impl Peer for SimPeer {
         self.route.call(limit, call).await
     }
 
-    async fn change(
+    async fn change_membership(
         &self,
-        change: Change,
+        change: MembershipChange,
         limit: Duration,
-    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer> {
+    ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer> {
         let caller = self.caller;
         let call = move |inbox: Inbox| async move {
             // A caller that is a member has already looked for the leader itself.
             let is_member = inbox.membership_status(caller) != MembershipStatus::Absent;
-            Ok(inbox.change(change, is_member).await)
+            Ok(inbox.change_membership(change, is_member).await)
         };
         self.route.call(limit, call).await
     }
@@ -314,7 +328,7 @@ impl Pipeline for SimPeer {
         });
         let carried = carried.take_while(|request| future::ready(request.is_some()));
         let carried = carried.filter_map(future::ready);
-        let answers = inbox.append_all(carried.boxed());
+        let answers = inbox.append_stream(carried.boxed());
         let answers = stream::unfold(Some(answers), move |answers| {
             let (route, broken) = (route.clone(), Arc::clone(&broken));
             async move {

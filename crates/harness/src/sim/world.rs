@@ -84,13 +84,13 @@ impl World {
     /// Bootstraps the Region: the first host initialises it, and the others join.
     pub(super) async fn bootstrap(self: &Arc<Self>) -> Result<()> {
         let founding = async {
-            self.start(0).await;
-            let first = self.hosts[0].running();
+            self.start_node(0).await;
+            let first = self.hosts[0].running_node();
             let first = first.ok_or_else(|| anyhow::anyhow!("the first node does not run"))?;
             first.node.initialize().await?;
             first.node.propose(self.cluster.init_command()).await?;
             for host in 1..self.hosts.len() - 1 {
-                self.start(host).await;
+                self.start_node(host).await;
                 self.enrol(host, MembershipStatus::Voter).await;
             }
             Ok(())
@@ -99,18 +99,19 @@ impl World {
     }
 
     /// Starts a host's node, unless it is running.
-    pub(super) async fn start(&self, host: HostId) {
+    pub(super) async fn start_node(&self, host: HostId) {
         match self.hosts[host].start().await {
             Ok(Some(running)) => {
                 let node = running.node.status().node_id;
-                self.event(format!("host {host} runs as {node}"));
+                self.trace_event(format!("host {host} runs as {node}"));
             }
             Ok(None) => {}
-            Err(error) if self.hosts[host].is_damaged() => {
-                self.event(format!("host {host} does not start: {error}"));
+            Err(error) if self.hosts[host].is_disk_damaged() => {
+                self.trace_event(format!("host {host} does not start: {error}"));
             }
             Err(error) => {
-                self.ledger().violation(format!("host {host} cannot start any more: {error}"));
+                self.ledger()
+                    .record_violation(format!("host {host} cannot start any more: {error}"));
             }
         }
     }
@@ -127,11 +128,11 @@ impl World {
 
     fn record_crash(&self, host: HostId, ended: Option<RunningNode>) {
         let Some(ended) = ended else { return };
-        self.count("crashes");
+        self.increment_counter("crashes");
         if ended.is_leader() {
-            self.count("crashes of a leader");
+            self.increment_counter("crashes of a leader");
         }
-        self.event(format!("host {host} crashes"));
+        self.trace_event(format!("host {host} crashes"));
     }
 
     /// Adds a host's node to the cluster, retrying without limit. A temporary member that rejoins
@@ -139,15 +140,15 @@ impl World {
     pub(super) async fn enrol(&self, host: HostId, until: MembershipStatus) {
         let seeds: Vec<String> = (0..MEMBERS).filter(|id| *id != host).map(address).collect();
         while !self.is_stopped() {
-            if let Some(running) = self.hosts[host].running() {
+            if let Some(running) = self.hosts[host].running_node() {
                 let learner = until == MembershipStatus::Learner;
-                let standing = running.call(running.node.enrol(&seeds, learner)).await;
+                let standing = running.unless_crashed(running.node.enrol(&seeds, learner)).await;
                 if standing == Some(Ok(until)) || standing == Some(Ok(MembershipStatus::Voter)) {
                     return;
                 }
             }
             if self.was_removed(host) && self.hosts[host].lose_disk() {
-                self.start(host).await;
+                self.start_node(host).await;
             }
             sleep(ENROL_INTERVAL).await;
         }
@@ -157,15 +158,17 @@ impl World {
     fn was_removed(&self, host: HostId) -> bool {
         let id = self.hosts[host].node_id();
         let others = self.hosts.iter().filter(|other| other.id != host);
-        others.filter_map(Host::running).any(|other| other.node.inbox().is_removed(id))
+        others
+            .filter_map(Host::running_node)
+            .any(|other| other.node.peer_request_handler().is_removed(id))
     }
 
     /// Observes all nodes on every tick, until the task is aborted.
-    pub(super) async fn watch(self: Arc<Self>) {
+    pub(super) async fn observe_nodes(self: Arc<Self>) {
         let mut leader: Option<Vote> = None;
         for tick in 0u32.. {
             for host in &self.hosts {
-                let Some(running) = host.running() else { continue };
+                let Some(running) = host.running_node() else { continue };
                 if let Some(reason) = stop_reason(&running) {
                     self.handle_stopped_node(host, &reason);
                     continue;
@@ -180,7 +183,7 @@ impl World {
                 let vote = (status.term, status.node_id);
                 if running.is_leader() && leader.is_none_or(|last| last < vote) {
                     leader = Some(vote);
-                    self.event(format!("host {} leads term {}", host.id, status.term));
+                    self.trace_event(format!("host {} leads term {}", host.id, status.term));
                 }
             }
             sleep(TICK_INTERVAL).await;
@@ -189,16 +192,16 @@ impl World {
 
     fn handle_stopped_node(&self, host: &Host, reason: &str) {
         if host.has_sync_fault() {
-            self.count("disks failed");
+            self.increment_counter("disks failed");
         } else {
-            self.ledger().violation(format!("host {} stopped by itself: {reason}", host.id));
+            self.ledger().record_violation(format!("host {} stopped by itself: {reason}", host.id));
         }
         self.crash(host.id);
     }
 
     /// Returns a random host whose node is running.
-    pub(super) fn random_running(&self, rng: &mut Rng) -> Option<(HostId, RunningNode)> {
-        let running = |host: &Host| Some((host.id, host.running()?));
+    pub(super) fn random_running_node(&self, rng: &mut Rng) -> Option<(HostId, RunningNode)> {
+        let running = |host: &Host| Some((host.id, host.running_node()?));
         let running: Vec<_> = self.hosts.iter().filter_map(running).collect();
         rng.choice(running)
     }
@@ -206,7 +209,7 @@ impl World {
     /// Returns the leader's host. If several nodes claim to lead, the highest vote wins.
     pub(super) fn leader(&self) -> Option<HostId> {
         let leading = self.hosts.iter().filter_map(|host| {
-            let status = host.running().filter(RunningNode::is_leader)?.node.status();
+            let status = host.running_node().filter(RunningNode::is_leader)?.node.status();
             Some(((status.term, status.node_id), host.id))
         });
         leading.max().map(|(_, host)| host)
@@ -230,7 +233,7 @@ impl World {
     }
 
     /// Adds a line to the trace.
-    pub(super) fn event(&self, what: impl AsRef<str>) {
+    pub(super) fn trace_event(&self, what: impl AsRef<str>) {
         let line = format!("{:9.3} s  {}", self.sim_start.elapsed().as_secs_f64(), what.as_ref());
         let mut trace = self.trace();
         trace.hasher.write(line.as_bytes());
@@ -238,7 +241,7 @@ impl World {
     }
 
     /// Increments the counter named `what`.
-    pub(super) fn count(&self, what: &'static str) {
+    pub(super) fn increment_counter(&self, what: &'static str) {
         *self.trace().counts.entry(what).or_default() += 1;
     }
 

@@ -34,16 +34,16 @@ const NON_OPERATION_ACTIONS: [&str; 14] = [
 pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
     let users = view
         .users_of(account, None)
-        .map(|user| (Caller::user(account, &user.arn().friendly_name()), user.id.to_string()));
+        .map(|user| (Caller::user(account, &user.arn().path_and_name()), user.id.to_string()));
     let roles = view
         .roles_of(account, None)
-        .map(|role| (Caller::role(account, &role.arn().friendly_name()), role.id.to_string()));
+        .map(|role| (Caller::role(account, &role.arn().path_and_name()), role.id.to_string()));
     users.chain(roles).any(|(caller, id)| {
         let own = view.principal_policies(&id).unwrap_or_default();
-        let identity: Vec<_> = own.identity.iter().map(NamedPolicy::attached).collect();
+        let identity: Vec<_> = own.identity.iter().map(NamedPolicy::as_attached).collect();
         let policies = Policies {
             identity: &identity,
-            boundary: own.boundary.as_ref().map(NamedPolicy::attached),
+            boundary: own.boundary.as_ref().map(NamedPolicy::as_attached),
             ..Policies::default()
         };
         let query = Query {
@@ -70,7 +70,7 @@ pub(super) fn count_entities(view: &View, account: AccountId) -> usize {
 
 /// Returns a warning for each KMS, IAM or STS action that a declared policy names but that does not
 /// exist. Like AWS, Keystead still accepts such policies.
-pub(super) fn unknown_actions(desired: &DeclaredState) -> Vec<String> {
+pub(super) fn unknown_action_warnings(desired: &DeclaredState) -> Vec<String> {
     let known = known_actions();
     let mut warnings = Vec::new();
     for account in &desired.accounts {
@@ -91,7 +91,7 @@ fn known_actions() -> Vec<String> {
     let named = |service: &'static str, operations: &'static [keystead_api::OperationShape]| {
         operations.iter().map(move |operation| format!("{service}:{}", operation.name))
     };
-    named("kms", keystead_api::operations())
+    named("kms", keystead_api::kms_operations())
         .chain(named("iam", keystead_api::iam_operations()))
         .chain(named("sts", keystead_api::sts_operations()))
         .chain(unsupported::actions().map(str::to_owned))

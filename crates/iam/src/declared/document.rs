@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// Returns a document's canonical form: members are sorted, string lists are sorted and
 /// deduplicated, and a list of one item becomes that item. Invalid JSON is returned unchanged.
-pub(super) fn canonical(text: &str) -> String {
+pub(super) fn canonicalise(text: &str) -> String {
     match serde_json::from_str(text) {
         Ok(value) => normalise(value).to_string(),
         Err(_) => text.to_owned(),
@@ -44,21 +44,21 @@ mod tests {
             {"Effect": "Allow", "Action": ["kms:Encrypt", "kms:Decrypt"], "Resource": "*"}]}"#;
         let b = r#"{"Statement":{"Action":["kms:Decrypt","kms:Encrypt"],"Resource":["*"],
             "Effect":"Allow"},"Version":"2012-10-17"}"#;
-        assert_eq!(canonical(a), canonical(b));
+        assert_eq!(canonicalise(a), canonicalise(b));
     }
 
     #[test]
     fn different_policies_have_different_canonical_forms() {
         let of = |action, resource| {
-            canonical(&format!(r#"{{"Statement":{{"Action":{action},"Resource":{resource}}}}}"#))
+            canonicalise(&format!(r#"{{"Statement":{{"Action":{action},"Resource":{resource}}}}}"#))
         };
         let first = of(r#""kms:Encrypt""#, r#"["a","b"]"#);
         assert_ne!(first, of(r#""kms:Encrypt""#, r#"["a"]"#));
         assert_ne!(first, of(r#""kms:Decrypt""#, r#"["a","b"]"#));
         // The order of statements matters, because statements are identified by position.
         let statements =
-            |first, second| canonical(&format!(r#"[{{"Sid":{first}}},{{"Sid":{second}}}]"#));
+            |first, second| canonicalise(&format!(r#"[{{"Sid":{first}}},{{"Sid":{second}}}]"#));
         assert_ne!(statements(1, 2), statements(2, 1));
-        assert_eq!(canonical("{"), "{");
+        assert_eq!(canonicalise("{"), "{");
     }
 }

@@ -16,7 +16,7 @@ pub(super) fn order_steps(
     view: &View,
     mut steps: Vec<Step>,
 ) -> Result<(Vec<Step>, View), String> {
-    let mut dry_run = DryRun { region, index: view.applied(), view: view.clone() };
+    let mut dry_run = DryRun { region, index: view.applied_index(), view: view.clone() };
     let mut taken = Vec::with_capacity(steps.len());
     while !steps.is_empty() {
         let (mut left, mut problem) = (Vec::new(), None);
@@ -47,7 +47,7 @@ struct DryRun<'a> {
 impl DryRun<'_> {
     /// Applies a step, or returns why it was rejected.
     fn try_step(&mut self, step: &Step) -> Result<(), String> {
-        let operation = self.operation(step)?;
+        let operation = self.build_operation(step)?;
         self.index += 1;
         let mut request_id = [0; 32];
         request_id[..8].copy_from_slice(&self.index.to_be_bytes());
@@ -64,7 +64,7 @@ impl DryRun<'_> {
         }
     }
 
-    fn operation(&self, step: &Step) -> Result<Operation, String> {
+    fn build_operation(&self, step: &Step) -> Result<Operation, String> {
         match &step.action {
             Action::CreateAccount => {
                 let (id, _) = access_key::generate().map_err(|error| error.to_string())?;

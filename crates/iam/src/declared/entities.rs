@@ -7,16 +7,18 @@ use keystead_state::limits::{MAX_POLICY_VERSIONS, ROLE_SESSION_SECONDS};
 use keystead_state::{ManagedPolicy, Permissions, Role, User};
 use keystead_types::{GroupName, IamPath, PolicyName, RoleName, UserName};
 
-use super::planner::{AccountPlanner, format_tags, permissions};
-use super::step::{Entity, Kind, Step};
+use super::planner::{AccountPlanner, format_tags, permissions_or_empty};
+use super::step::{Entity, EntityKind, Step};
 use super::{document, requests};
 use crate::iam::documents;
 
 impl AccountPlanner<'_, '_, '_> {
     pub(super) fn plan_policy(&mut self, desired: &DeclaredPolicy) {
-        let entity = Entity::new(Kind::Policy, &desired.name);
-        let document = self.ok_or_report(&entity, documents::validate_managed(&desired.document));
-        let (name, path) = (self.name::<PolicyName>(&entity), self.path(&entity, &desired.path));
+        let entity = Entity::new(EntityKind::Policy, &desired.name);
+        let document =
+            self.ok_or_report(&entity, documents::validate_managed_policy(&desired.document));
+        let (name, path) =
+            (self.parse_name::<PolicyName>(&entity), self.parse_path(&entity, &desired.path));
         let (Some(name), Some(path), Some(document)) = (name, path, document) else { return };
         let Some(found) = self.view.managed_policy_named(self.account, &name) else {
             let request = iam::CreatePolicyRequest {
@@ -24,25 +26,25 @@ impl AccountPlanner<'_, '_, '_> {
                 path: Some(path.to_string()),
                 description: non_empty(&desired.description),
                 policy_document: Some(document),
-                tags: requests::tags(&desired.tags),
+                tags: requests::to_iam_tags(&desired.tags),
             };
             let mut details = vec![path_detail(&path), description_detail(&desired.description)];
             details.push(tags_detail(&desired.tags));
-            let step = self.create(&entity, request).with_detail(join_details(details));
-            self.push(step.after(document::canonical(&desired.document)));
+            let step = self.create_step(&entity, request).with_detail(join_details(details));
+            self.push(step.with_new_value(document::canonicalise(&desired.document)));
             return;
         };
         self.reject_case_mismatch(&entity, &found.arn());
         self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
         self.reject_change(&entity, "description", &found.description, &desired.description);
         self.plan_policy_version(&entity, found, document);
-        self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
+        self.plan_tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
     }
 
     /// Adds a policy version. At the version limit, first deletes the oldest non-default version.
     fn plan_policy_version(&mut self, entity: &Entity, found: &ManagedPolicy, desired: String) {
-        let old = document::canonical(&found.default_version().policy.text);
-        let new = document::canonical(&desired);
+        let old = document::canonicalise(&found.default_version().policy.text);
+        let new = document::canonicalise(&desired);
         if old == new {
             return;
         }
@@ -53,8 +55,9 @@ impl AccountPlanner<'_, '_, '_> {
                 let version_id = Some(format!("v{oldest}"));
                 let request =
                     iam::DeletePolicyVersionRequest { policy_arn: arn.clone(), version_id };
-                let step = self.change(entity, Box::new(request)).with_detail("oldest version");
-                self.push(step.before(format!("v{oldest}")));
+                let step =
+                    self.change_step(entity, Box::new(request)).with_detail("oldest version");
+                self.push(step.with_old_value(format!("v{oldest}")));
             }
         }
         let request = iam::CreatePolicyVersionRequest {
@@ -62,20 +65,21 @@ impl AccountPlanner<'_, '_, '_> {
             policy_document: Some(desired),
             set_as_default: Some(true),
         };
-        let step = self.change(entity, Box::new(request)).with_detail("document");
-        self.push(step.before(old).after(new));
+        let step = self.change_step(entity, Box::new(request)).with_detail("document");
+        self.push(step.with_old_value(old).with_new_value(new));
     }
 
-    pub(super) fn group(&mut self, desired: &DeclaredGroup) {
-        let entity = Entity::new(Kind::Group, &desired.name);
-        let (name, path) = (self.name::<GroupName>(&entity), self.path(&entity, &desired.path));
+    pub(super) fn plan_group(&mut self, desired: &DeclaredGroup) {
+        let entity = Entity::new(EntityKind::Group, &desired.name);
+        let (name, path) =
+            (self.parse_name::<GroupName>(&entity), self.parse_path(&entity, &desired.path));
         let (Some(name), Some(path)) = (name, path) else { return };
-        let declared = permissions(&desired.permissions);
+        let declared = permissions_or_empty(&desired.permissions);
         let Some(found) = self.view.group_named(self.account, &name) else {
             let (group_name, new_path) = (Some(desired.name.clone()), Some(path.to_string()));
             let request = iam::CreateGroupRequest { group_name, path: new_path };
-            self.push(self.create(&entity, request).with_detail(path_detail(&path)));
-            return self.permissions(&entity, &Permissions::default(), declared);
+            self.push(self.create_step(&entity, request).with_detail(path_detail(&path)));
+            return self.plan_permissions(&entity, &Permissions::default(), declared);
         };
         self.reject_case_mismatch(&entity, &found.arn());
         if found.path != path {
@@ -84,31 +88,36 @@ impl AccountPlanner<'_, '_, '_> {
                 new_path: Some(path.to_string()),
                 new_group_name: None,
             };
-            self.push(path_change(self.change(&entity, Box::new(request)), &found.path, &path));
+            self.push(with_path_change(
+                self.change_step(&entity, Box::new(request)),
+                &found.path,
+                &path,
+            ));
         }
-        self.permissions(&entity, &found.permissions, declared);
+        self.plan_permissions(&entity, &found.permissions, declared);
     }
 
     pub(super) fn plan_user(&mut self, desired: &DeclaredUser) {
-        let entity = Entity::new(Kind::User, &desired.name);
-        let (name, path) = (self.name::<UserName>(&entity), self.path(&entity, &desired.path));
+        let entity = Entity::new(EntityKind::User, &desired.name);
+        let (name, path) =
+            (self.parse_name::<UserName>(&entity), self.parse_path(&entity, &desired.path));
         let (Some(name), Some(path)) = (name, path) else { return };
-        let declared = permissions(&desired.permissions);
+        let declared = permissions_or_empty(&desired.permissions);
         let Some(found) = self.view.user_named(self.account, &name) else {
             let request = iam::CreateUserRequest {
                 path: Some(path.to_string()),
                 user_name: Some(desired.name.clone()),
                 permissions_boundary: self.boundary_arn(&entity, &desired.boundary),
-                tags: requests::tags(&desired.tags),
+                tags: requests::to_iam_tags(&desired.tags),
             };
             let details = vec![
                 path_detail(&path),
                 boundary_detail(&desired.boundary),
                 tags_detail(&desired.tags),
             ];
-            let step = self.create(&entity, request).with_detail(join_details(details));
+            let step = self.create_step(&entity, request).with_detail(join_details(details));
             self.push(step.depends_on(boundary_policy(&desired.boundary)));
-            self.permissions(&entity, &Permissions::default(), declared);
+            self.plan_permissions(&entity, &Permissions::default(), declared);
             return self.plan_memberships(&entity, None, desired);
         };
         self.reject_case_mismatch(&entity, &found.arn());
@@ -118,14 +127,18 @@ impl AccountPlanner<'_, '_, '_> {
                 new_path: Some(path.to_string()),
                 new_user_name: None,
             };
-            self.push(path_change(self.change(&entity, Box::new(request)), &found.path, &path));
+            self.push(with_path_change(
+                self.change_step(&entity, Box::new(request)),
+                &found.path,
+                &path,
+            ));
         }
-        self.tags(&entity, None, &found.tags, &desired.tags);
+        self.plan_tags(&entity, None, &found.tags, &desired.tags);
         let boundary = self.boundary_step(&entity, found.boundary, &desired.boundary);
         // The boundary is set first or removed last, so the user never has extra rights in between.
         let (first, last) = order_boundary_step(boundary, &desired.boundary);
         first.into_iter().for_each(|step| self.push(step));
-        self.permissions(&entity, &found.permissions, declared);
+        self.plan_permissions(&entity, &found.permissions, declared);
         self.plan_memberships(&entity, Some(found), desired);
         last.into_iter().for_each(|step| self.push(step));
     }
@@ -146,39 +159,43 @@ impl AccountPlanner<'_, '_, '_> {
                 let found = name.parse().ok();
                 let found = found.and_then(|name| self.view.group_named(self.account, &name));
                 let exists = found.is_some_and(|group| group.name.as_str() == name);
-                self.check_reference(entity, Kind::Group, name, exists);
+                self.check_reference(entity, EntityKind::Group, name, exists);
             }
             if !current.iter().any(|group| group.name.as_str() == name) {
                 let (group_name, user_name) = (Some(name.clone()), Some(entity.name.clone()));
                 let request = iam::AddUserToGroupRequest { group_name, user_name };
-                let step = self.change(entity, Box::new(request)).with_detail("group").after(name);
-                self.push(step.depends_on(Some(Entity::new(Kind::Group, name))));
+                let step = self
+                    .change_step(entity, Box::new(request))
+                    .with_detail("group")
+                    .with_new_value(name);
+                self.push(step.depends_on(Some(Entity::new(EntityKind::Group, name))));
             }
         }
         for group in current {
             if !desired.groups.iter().any(|name| group.name.as_str() == name) {
                 let step = self
-                    .change(entity, remove_from_group(entity, group.name.as_str()))
+                    .change_step(entity, remove_from_group(entity, group.name.as_str()))
                     .with_detail("group");
-                let other = Some(Entity::new(Kind::Group, &group.name));
-                self.push(step.before(group.name.as_str()).depends_on(other));
+                let other = Some(Entity::new(EntityKind::Group, &group.name));
+                self.push(step.with_old_value(group.name.as_str()).depends_on(other));
             }
         }
     }
 
     pub(super) fn plan_role(&mut self, desired: &DeclaredRole) {
-        let entity = Entity::new(Kind::Role, &desired.name);
-        let trust = documents::validate_trust(&desired.trust_policy);
+        let entity = Entity::new(EntityKind::Role, &desired.name);
+        let trust = documents::validate_trust_policy(&desired.trust_policy);
         if let Err(fault) = &trust {
             self.report_problem(&entity, format_args!("trust policy: {}", fault.message()));
         }
-        let seconds = self.session_seconds(&entity, desired.max_session_seconds);
-        let (name, path) = (self.name::<RoleName>(&entity), self.path(&entity, &desired.path));
+        let seconds = self.validate_session_seconds(&entity, desired.max_session_seconds);
+        let (name, path) =
+            (self.parse_name::<RoleName>(&entity), self.parse_path(&entity, &desired.path));
         let (Some(name), Some(path), Ok(trust), Some(seconds)) = (name, path, trust, seconds)
         else {
             return;
         };
-        let declared = permissions(&desired.permissions);
+        let declared = permissions_or_empty(&desired.permissions);
         let Some(found) = self.view.role_named(self.account, &name) else {
             let request = iam::CreateRoleRequest {
                 path: Some(path.to_string()),
@@ -187,23 +204,23 @@ impl AccountPlanner<'_, '_, '_> {
                 description: non_empty(&desired.description),
                 max_session_duration: Some(seconds),
                 permissions_boundary: self.boundary_arn(&entity, &desired.boundary),
-                tags: requests::tags(&desired.tags),
+                tags: requests::to_iam_tags(&desired.tags),
             };
             let mut details = vec![path_detail(&path), description_detail(&desired.description)];
             details.extend([boundary_detail(&desired.boundary), tags_detail(&desired.tags)]);
-            let step = self.create(&entity, request).with_detail(join_details(details));
-            let step = step.after(document::canonical(&desired.trust_policy));
+            let step = self.create_step(&entity, request).with_detail(join_details(details));
+            let step = step.with_new_value(document::canonicalise(&desired.trust_policy));
             self.push(step.depends_on(boundary_policy(&desired.boundary)));
-            return self.permissions(&entity, &Permissions::default(), declared);
+            return self.plan_permissions(&entity, &Permissions::default(), declared);
         };
         self.reject_case_mismatch(&entity, &found.arn());
         self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
         self.plan_role_settings(&entity, found, desired, seconds);
-        self.tags(&entity, None, &found.tags, &desired.tags);
+        self.plan_tags(&entity, None, &found.tags, &desired.tags);
         let boundary = self.boundary_step(&entity, found.boundary, &desired.boundary);
         let (first, last) = order_boundary_step(boundary, &desired.boundary);
         first.into_iter().for_each(|step| self.push(step));
-        self.permissions(&entity, &found.permissions, declared);
+        self.plan_permissions(&entity, &found.permissions, declared);
         last.into_iter().for_each(|step| self.push(step));
     }
 
@@ -225,27 +242,28 @@ impl AccountPlanner<'_, '_, '_> {
             let shown =
                 |(description, seconds)| format!("{description:?}, sessions of {seconds} s");
             let step =
-                self.change(entity, Box::new(request)).with_detail("description and sessions");
+                self.change_step(entity, Box::new(request)).with_detail("description and sessions");
             self.push(
-                step.before(shown(old)).after(shown((desired.description.as_str(), max_seconds))),
+                step.with_old_value(shown(old))
+                    .with_new_value(shown((desired.description.as_str(), max_seconds))),
             );
         }
         // Use current names: a deleted and recreated principal is not the one in the policy.
-        let old = document::canonical(&policy_text::policy_with_current_names(
+        let old = document::canonicalise(&policy_text::policy_with_current_names(
             self.view,
             &found.trust_policy,
         ));
-        let new = document::canonical(&desired.trust_policy);
+        let new = document::canonicalise(&desired.trust_policy);
         if old != new {
             let policy_document = Some(desired.trust_policy.clone());
             let request = iam::UpdateAssumeRolePolicyRequest { role_name, policy_document };
-            let step = self.change(entity, Box::new(request)).with_detail("trust policy");
-            self.push(step.before(old).after(new));
+            let step = self.change_step(entity, Box::new(request)).with_detail("trust policy");
+            self.push(step.with_old_value(old).with_new_value(new));
         }
     }
 
     /// Validates the maximum session duration. Zero means the default of one hour.
-    fn session_seconds(&mut self, entity: &Entity, desired: u32) -> Option<i32> {
+    fn validate_session_seconds(&mut self, entity: &Entity, desired: u32) -> Option<i32> {
         let (least, most) = (*ROLE_SESSION_SECONDS.start(), *ROLE_SESSION_SECONDS.end());
         let desired = if desired == 0 { least } else { desired };
         if !ROLE_SESSION_SECONDS.contains(&desired) {
@@ -258,7 +276,10 @@ impl AccountPlanner<'_, '_, '_> {
 }
 
 /// Builds the request that removes a user from a group.
-pub(super) fn remove_from_group(user: &Entity, group: &str) -> Box<dyn crate::iam::Proposal> {
+pub(super) fn remove_from_group(
+    user: &Entity,
+    group: &str,
+) -> Box<dyn crate::iam::OperatorRequest> {
     let (group_name, user_name) = (Some(group.to_owned()), Some(user.name.clone()));
     Box::new(iam::RemoveUserFromGroupRequest { group_name, user_name })
 }
@@ -267,8 +288,8 @@ fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn path_change(step: Step, from: &IamPath, to: &IamPath) -> Step {
-    step.with_detail("path").before(from.as_str()).after(to.as_str())
+fn with_path_change(step: Step, from: &IamPath, to: &IamPath) -> Step {
+    step.with_detail("path").with_old_value(from.as_str()).with_new_value(to.as_str())
 }
 
 /// Returns a boundary step as (first, last): last if it removes the boundary, otherwise first.
@@ -277,7 +298,7 @@ fn order_boundary_step(step: Option<Step>, desired: &str) -> (Option<Step>, Opti
 }
 
 fn boundary_policy(name: &str) -> Option<Entity> {
-    (!name.is_empty()).then(|| Entity::new(Kind::Policy, name))
+    (!name.is_empty()).then(|| Entity::new(EntityKind::Policy, name))
 }
 
 fn path_detail(path: &IamPath) -> String {

@@ -40,7 +40,7 @@ use prost::Message;
 use self::planner::Planner;
 use self::step::Step;
 
-pub use self::run::{Run, StepError};
+pub use self::run::{PlanRun, StepError};
 pub use keystead_admin_api::proto::DeclaredAccount;
 pub use keystead_admin_api::proto::DeclaredGroup;
 pub use keystead_admin_api::proto::DeclaredInlinePolicy;
@@ -89,7 +89,7 @@ pub struct Plan {
     /// The log index of the state that the plan was computed from.
     index: u64,
     /// The number of entities in the declared accounts before the plan is applied.
-    entities: usize,
+    entity_count: usize,
     warnings: Vec<String>,
 }
 
@@ -118,8 +118,8 @@ impl Plan {
             return Err(Problems(orphaned));
         }
         let entities = accounts.iter().map(|account| checks::count_entities(view, *account)).sum();
-        let warnings = checks::unknown_actions(desired);
-        Ok(Self { steps, index: view.applied(), entities, warnings })
+        let warnings = checks::unknown_action_warnings(desired);
+        Ok(Self { steps, index: view.applied_index(), entity_count: entities, warnings })
     }
 
     /// Converts the plan to its admin API message, with a fingerprint.
@@ -128,7 +128,7 @@ impl Plan {
         let mut shown = proto::PlanDeclaredResponse {
             steps,
             fingerprint: String::new(),
-            entities: u32::try_from(self.entities).unwrap_or(u32::MAX),
+            entities: u32::try_from(self.entity_count).unwrap_or(u32::MAX),
             warnings: self.warnings.clone(),
         };
         // The message contains no map, so equal steps always encode to equal bytes.
@@ -146,7 +146,7 @@ fn no_administrator_message(account: &AccountId) -> String {
 
 /// Why declared state was not applied.
 #[derive(Debug, thiserror::Error)]
-pub enum DeclaredError {
+pub enum DeclaredStateError {
     /// The declared state is invalid. Nothing was changed.
     #[error(transparent)]
     Problems(#[from] Problems),
@@ -155,48 +155,46 @@ pub enum DeclaredError {
     Unavailable(String),
     /// A step failed. The earlier steps remain applied.
     #[error("{0}")]
-    Step(String),
+    StepFailed(String),
 }
 
 /// Checks declared state without applying it.
-///
-/// # Errors
-/// See [`DeclaredError`].
 pub fn check<'a>(
     region: &'a RegionServer,
     desired: &'a DeclaredState,
-) -> BoxFuture<'a, Result<(), DeclaredError>> {
+) -> BoxFuture<'a, Result<(), DeclaredStateError>> {
     Box::pin(async move { plan_on_latest_view(region, desired).await.map(drop) })
 }
 
 async fn plan_on_latest_view(
     region: &RegionServer,
     desired: &DeclaredState,
-) -> Result<Plan, DeclaredError> {
+) -> Result<Plan, DeclaredStateError> {
     let newest = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
-    let view = newest.map_err(|error| DeclaredError::Unavailable(error.to_string()))?;
+    let view = newest.map_err(|error| DeclaredStateError::Unavailable(error.to_string()))?;
     Ok(Plan::new(region, &view, desired, false)?)
 }
 
 /// Applies declared state while a Region starts, with this process as the operator and without
 /// showing the plan. Returns the root access keys of the accounts that it created.
-///
-/// # Errors
-/// See [`DeclaredError`].
 pub fn apply_at_start<'a>(
     region: &'a Arc<RegionServer>,
     audit: &'a Arc<AuditTrail>,
     desired: &'a DeclaredState,
-) -> BoxFuture<'a, Result<Vec<NewAccount>, DeclaredError>> {
+) -> BoxFuture<'a, Result<Vec<NewAccount>, DeclaredStateError>> {
     Box::pin(async move {
         let plan = plan_on_latest_view(region, desired).await?;
         for warning in &plan.warnings {
             tracing::warn!(region = %region.name(), "{warning}");
         }
-        let mut run = Run::new(plan, region.clone(), audit.clone(), Operator::this_process());
+        let mut run = PlanRun::new(plan, region.clone(), audit.clone(), Operator::this_process());
         let mut created = Vec::new();
-        while let Some(taken) = run.next().await.map_err(|e| DeclaredError::Step(e.to_string()))? {
-            created.extend(taken.created);
+        while let Some(taken) = run
+            .apply_next_step()
+            .await
+            .map_err(|e| DeclaredStateError::StepFailed(e.to_string()))?
+        {
+            created.extend(taken.created_account);
         }
         Ok(created)
     })

@@ -7,7 +7,7 @@ use keystead_state::{ManagedPolicy, Permissions};
 use keystead_types::{AccountId, IamArn, PolicyId, PolicyName};
 
 use super::planner::AccountPlanner;
-use super::step::{Entity, Kind, Step};
+use super::step::{Entity, EntityKind, Step};
 use super::{document, requests};
 use crate::iam::documents;
 
@@ -22,35 +22,36 @@ fn declared_name(policy: &ManagedPolicy) -> String {
 impl AccountPlanner<'_, '_, '_> {
     /// Plans the changes to an entity's policies. Additions come before removals, because a removed
     /// policy may hold a Deny that must apply until its replacement exists.
-    pub(super) fn permissions(
+    pub(super) fn plan_permissions(
         &mut self,
         entity: &Entity,
         current: &Permissions,
         desired: &DeclaredPermissions,
     ) {
-        self.put_inline(entity, current, desired);
-        let attached = self.attach_policy(entity, current, desired);
+        self.plan_inline_policies(entity, current, desired);
+        let attached = self.plan_attachments(entity, current, desired);
         for (name, policy) in &current.inline {
             if desired.inline.iter().any(|declared| declared.name == name.as_str()) {
                 continue;
             }
             let request = requests::delete_inline(entity, name.as_str());
-            let step = self.change(entity, request).with_detail(format!("inline policy {name}"));
-            self.push(step.before(document::canonical(&policy.text)));
+            let step =
+                self.change_step(entity, request).with_detail(format!("inline policy {name}"));
+            self.push(step.with_old_value(document::canonicalise(&policy.text)));
         }
         for id in &current.attached {
             let Some(policy) = self.view.managed_policy(id) else { continue };
             let name = declared_name(policy);
             if !attached.contains(name.as_str()) {
                 let request = requests::detach_policy(entity, policy.arn().to_string());
-                let step = self.change(entity, request).with_detail("attached policy");
-                let other = Some(Entity::new(Kind::Policy, &name));
-                self.push(step.before(name).depends_on(other));
+                let step = self.change_step(entity, request).with_detail("attached policy");
+                let other = Some(Entity::new(EntityKind::Policy, &name));
+                self.push(step.with_old_value(name).depends_on(other));
             }
         }
     }
 
-    fn put_inline(
+    fn plan_inline_policies(
         &mut self,
         entity: &Entity,
         current: &Permissions,
@@ -69,30 +70,32 @@ impl AccountPlanner<'_, '_, '_> {
             if !seen.insert(name) {
                 self.report_problem(entity, format_args!("inline policy {name} is declared twice"));
             }
-            if let Err(fault) = documents::validate_identity(&policy.document) {
+            if let Err(fault) = documents::validate_identity_policy(&policy.document) {
                 self.report_problem(
                     entity,
                     format_args!("inline policy {name}: {}", fault.message()),
                 );
                 continue;
             }
-            let old = current.inline.get(&parsed).map(|policy| document::canonical(&policy.text));
-            let new = document::canonical(&policy.document);
+            let old =
+                current.inline.get(&parsed).map(|policy| document::canonicalise(&policy.text));
+            let new = document::canonicalise(&policy.document);
             if old.as_ref() == Some(&new) {
                 continue;
             }
             let request = requests::put_inline(entity, name, &policy.document);
-            let step = self.change(entity, request).with_detail(format!("inline policy {name}"));
-            let step = step.after(new);
+            let step =
+                self.change_step(entity, request).with_detail(format!("inline policy {name}"));
+            let step = step.with_new_value(new);
             self.push(match old {
-                Some(old) => step.before(old),
+                Some(old) => step.with_old_value(old),
                 None => step,
             });
         }
     }
 
     /// Attaches the missing policies. Returns the names of all policies declared as attached.
-    fn attach_policy<'w>(
+    fn plan_attachments<'w>(
         &mut self,
         entity: &Entity,
         current: &Permissions,
@@ -111,9 +114,11 @@ impl AccountPlanner<'_, '_, '_> {
             }
             let Some(arn) = self.policy_arn(entity, name) else { continue };
             if !held.contains(name) {
-                let step = self.change(entity, requests::attach_policy(entity, arn));
-                let other = Some(Entity::new(Kind::Policy, name));
-                self.push(step.with_detail("attached policy").after(name).depends_on(other));
+                let step = self.change_step(entity, requests::attach_policy(entity, arn));
+                let other = Some(Entity::new(EntityKind::Policy, name));
+                self.push(
+                    step.with_detail("attached policy").with_new_value(name).depends_on(other),
+                );
             }
         }
         seen
@@ -139,20 +144,20 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let step = match arn {
             Some(arn) => self
-                .change(entity, requests::put_boundary(entity, arn))
-                .after(desired)
-                .depends_on(Some(Entity::new(Kind::Policy, desired))),
+                .change_step(entity, requests::put_boundary(entity, arn))
+                .with_new_value(desired)
+                .depends_on(Some(Entity::new(EntityKind::Policy, desired))),
             // `boundary_arn` has already reported the invalid name.
             None if !desired.is_empty() => return None,
-            None => self.change(entity, requests::delete_boundary(entity)),
+            None => self.change_step(entity, requests::delete_boundary(entity)),
         };
         let step = step.with_detail("boundary");
-        Some(if old.is_empty() { step } else { step.before(old) })
+        Some(if old.is_empty() { step } else { step.with_old_value(old) })
     }
 
     /// Reports a declared name that differs only in case from the existing entity's name.
     pub(super) fn reject_case_mismatch(&mut self, entity: &Entity, arn: &IamArn) {
-        let friendly = arn.friendly_name();
+        let friendly = arn.path_and_name();
         let name = friendly.rsplit('/').next().unwrap_or_default();
         if name != entity.name {
             self.report_problem(

@@ -10,8 +10,8 @@ use keystead_state::View;
 use keystead_types::{AccountId, IamArn, IamPath, IamResource, PolicyName};
 
 use super::requests;
-use super::step::{Entity, Kind, Step};
-use crate::iam::Proposal;
+use super::step::{Entity, EntityKind, Step};
+use crate::iam::OperatorRequest;
 
 /// Collects steps and problems, one account after the other.
 pub(super) struct Planner<'v> {
@@ -48,7 +48,7 @@ impl<'v> Planner<'v> {
                 continue;
             }
             match self.view.account(account) {
-                None => self.steps.push(Step::account(account)),
+                None => self.steps.push(Step::create_account(account)),
                 Some(known) => {
                     if let Some(service) = &known.service {
                         let problem = format!("account {account}: it is that of {service}");
@@ -67,15 +67,18 @@ impl<'v> Planner<'v> {
 impl AccountPlanner<'_, '_, '_> {
     fn plan(&mut self) {
         let desired = self.desired;
-        self.reject_duplicates(Kind::Policy, desired.policies.iter().map(|policy| &policy.name));
-        self.reject_duplicates(Kind::Group, desired.groups.iter().map(|group| &group.name));
-        self.reject_duplicates(Kind::User, desired.users.iter().map(|user| &user.name));
-        self.reject_duplicates(Kind::Role, desired.roles.iter().map(|role| &role.name));
+        self.reject_duplicates(
+            EntityKind::Policy,
+            desired.policies.iter().map(|policy| &policy.name),
+        );
+        self.reject_duplicates(EntityKind::Group, desired.groups.iter().map(|group| &group.name));
+        self.reject_duplicates(EntityKind::User, desired.users.iter().map(|user| &user.name));
+        self.reject_duplicates(EntityKind::Role, desired.roles.iter().map(|role| &role.name));
         let urls = desired.providers.iter().map(|provider| &provider.url);
-        self.reject_duplicates(Kind::Provider, urls);
+        self.reject_duplicates(EntityKind::OidcProvider, urls);
         desired.providers.iter().for_each(|provider| self.plan_provider(provider));
         desired.policies.iter().for_each(|policy| self.plan_policy(policy));
-        desired.groups.iter().for_each(|group| self.group(group));
+        desired.groups.iter().for_each(|group| self.plan_group(group));
         desired.users.iter().for_each(|user| self.plan_user(user));
         desired.roles.iter().for_each(|role| self.plan_role(role));
         if self.planner.prune {
@@ -83,7 +86,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    fn reject_duplicates<'n>(&mut self, kind: Kind, names: impl Iterator<Item = &'n String>) {
+    fn reject_duplicates<'n>(&mut self, kind: EntityKind, names: impl Iterator<Item = &'n String>) {
         let mut seen = BTreeSet::new();
         for name in names {
             if !seen.insert(name.to_ascii_lowercase()) {
@@ -107,7 +110,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Parses the entity's name, and records a problem if the name is invalid.
-    pub(super) fn name<T: FromStr>(&mut self, entity: &Entity) -> Option<T> {
+    pub(super) fn parse_name<T: FromStr>(&mut self, entity: &Entity) -> Option<T> {
         let name = entity.name.parse().ok();
         if name.is_none() {
             self.report_problem(entity, format_args!("it cannot be the name of a {}", entity.kind));
@@ -116,7 +119,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Parses a declared path. An empty path means `/`.
-    pub(super) fn path(&mut self, entity: &Entity, path: &str) -> Option<IamPath> {
+    pub(super) fn parse_path(&mut self, entity: &Entity, path: &str) -> Option<IamPath> {
         if path.is_empty() {
             return Some(IamPath::default());
         }
@@ -150,17 +153,21 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Returns a step that creates an entity.
-    pub(super) fn create(&self, entity: &Entity, request: impl Proposal + 'static) -> Step {
+    pub(super) fn create_step(
+        &self,
+        entity: &Entity,
+        request: impl OperatorRequest + 'static,
+    ) -> Step {
         Step::new(StepKind::Create, self.account, entity, Box::new(request))
     }
 
     /// Returns a step that changes an entity.
-    pub(super) fn change(&self, entity: &Entity, request: Box<dyn Proposal>) -> Step {
+    pub(super) fn change_step(&self, entity: &Entity, request: Box<dyn OperatorRequest>) -> Step {
         Step::new(StepKind::Change, self.account, entity, request)
     }
 
     /// Returns a step that deletes an entity, or something that blocks its deletion.
-    pub(super) fn delete(&self, entity: &Entity, request: Box<dyn Proposal>) -> Step {
+    pub(super) fn delete_step(&self, entity: &Entity, request: Box<dyn OperatorRequest>) -> Step {
         Step::new(StepKind::Delete, self.account, entity, request)
     }
 
@@ -189,7 +196,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let found = self.view.managed_policy_named(self.account, &parsed);
         let arn = found.filter(|policy| policy.name == parsed).map(|policy| policy.arn());
-        self.check_reference(entity, Kind::Policy, name, arn.is_some());
+        self.check_reference(entity, EntityKind::Policy, name, arn.is_some());
         arn.map(|arn| arn.to_string())
     }
 
@@ -197,7 +204,7 @@ impl AccountPlanner<'_, '_, '_> {
     pub(super) fn check_reference(
         &mut self,
         entity: &Entity,
-        kind: Kind,
+        kind: EntityKind,
         name: &str,
         exists: bool,
     ) {
@@ -213,7 +220,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Plans the changes to an entity's tags. `arn` identifies a managed policy or a provider.
-    pub(super) fn tags(
+    pub(super) fn plan_tags(
         &mut self,
         entity: &Entity,
         arn: Option<&str>,
@@ -225,7 +232,7 @@ impl AccountPlanner<'_, '_, '_> {
         if !gone.is_empty() {
             let shown = format_tags(current.iter().filter(|(name, _)| gone.contains(name)));
             let request = requests::untag(entity, arn.map(str::to_owned), gone);
-            self.push(self.change(entity, request).with_detail("tags").before(shown));
+            self.push(self.change_step(entity, request).with_detail("tags").with_old_value(shown));
         }
         let differs = |(name, value): &(&String, &String)| current.get(*name) != Some(value);
         let new: Vec<_> = desired.iter().filter(differs).collect();
@@ -237,8 +244,9 @@ impl AccountPlanner<'_, '_, '_> {
         let shown = format_tags(new.iter().copied());
         let new = new.into_iter().map(|(name, value)| (name.clone(), value.clone())).collect();
         let request = requests::tag(entity, arn.map(str::to_owned), &new);
-        let step = self.change(entity, request).with_detail("tags").after(shown);
-        let step = if old.is_empty() { step } else { step.before(format_tags(old.into_iter())) };
+        let step = self.change_step(entity, request).with_detail("tags").with_new_value(shown);
+        let step =
+            if old.is_empty() { step } else { step.with_old_value(format_tags(old.into_iter())) };
         self.push(step);
     }
 }
@@ -249,7 +257,7 @@ pub(super) fn format_tags<'t>(tags: impl Iterator<Item = (&'t String, &'t String
 }
 
 /// Returns the declared permissions, or empty permissions if none are declared.
-pub(super) fn permissions(
+pub(super) fn permissions_or_empty(
     declared: &Option<proto::DeclaredPermissions>,
 ) -> &proto::DeclaredPermissions {
     static NONE: proto::DeclaredPermissions =

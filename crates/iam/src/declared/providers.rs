@@ -9,11 +9,11 @@ use keystead_types::{Issuer, OidcProviderArn};
 
 use super::planner::{AccountPlanner, format_tags};
 use super::requests;
-use super::step::{Entity, Kind};
+use super::step::{Entity, EntityKind};
 
 impl AccountPlanner<'_, '_, '_> {
     pub(super) fn plan_provider(&mut self, desired: &DeclaredProvider) {
-        let entity = Entity::new(Kind::Provider, &desired.url);
+        let entity = Entity::new(EntityKind::OidcProvider, &desired.url);
         let Ok(issuer) = Issuer::from_url(&desired.url) else {
             return self.report_problem(
                 &entity,
@@ -24,15 +24,16 @@ impl AccountPlanner<'_, '_, '_> {
         if ids.len() < desired.client_ids.len() {
             self.report_problem(&entity, "a client id is named twice");
         }
-        let Some(found) = self.view.oidc_provider_of(self.account, &issuer).cloned() else {
+        let Some(found) = self.view.oidc_provider_by_issuer(self.account, &issuer).cloned() else {
             let request = iam::CreateOpenIdConnectProviderRequest {
                 url: Some(desired.url.clone()),
                 client_id_list: desired.client_ids.clone(),
                 thumbprint_list: desired.thumbprints.clone(),
-                tags: requests::tags(&desired.tags),
+                tags: requests::to_iam_tags(&desired.tags),
             };
-            let step = self.create(&entity, request).with_detail(format_tags(desired.tags.iter()));
-            return self.push(step.after(desired.client_ids.join(", ")));
+            let step =
+                self.create_step(&entity, request).with_detail(format_tags(desired.tags.iter()));
+            return self.push(step.with_new_value(desired.client_ids.join(", ")));
         };
         self.plan_client_ids(&entity, &found, desired);
         if found.thumbprints != desired.thumbprints {
@@ -40,11 +41,11 @@ impl AccountPlanner<'_, '_, '_> {
                 open_id_connect_provider_arn: Some(found.arn().to_string()),
                 thumbprint_list: desired.thumbprints.clone(),
             };
-            let step = self.change(&entity, Box::new(request)).with_detail("thumbprints");
+            let step = self.change_step(&entity, Box::new(request)).with_detail("thumbprints");
             let (before, after) = (found.thumbprints.join(", "), desired.thumbprints.join(", "));
-            self.push(step.before(before).after(after));
+            self.push(step.with_old_value(before).with_new_value(after));
         }
-        self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
+        self.plan_tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
     }
 
     fn plan_client_ids(
@@ -59,16 +60,16 @@ impl AccountPlanner<'_, '_, '_> {
                 open_id_connect_provider_arn: open_id_connect_provider_arn.clone(),
                 client_id: Some(id.clone()),
             };
-            let step = self.change(entity, Box::new(request)).with_detail("client id");
-            self.push(step.after(id));
+            let step = self.change_step(entity, Box::new(request)).with_detail("client id");
+            self.push(step.with_new_value(id));
         }
         for id in found.client_ids.iter().filter(|id| !desired.client_ids.contains(id)) {
             let request = iam::RemoveClientIdFromOpenIdConnectProviderRequest {
                 open_id_connect_provider_arn: open_id_connect_provider_arn.clone(),
                 client_id: Some(id.clone()),
             };
-            let step = self.change(entity, Box::new(request)).with_detail("client id");
-            self.push(step.before(id));
+            let step = self.change_step(entity, Box::new(request)).with_detail("client id");
+            self.push(step.with_old_value(id));
         }
     }
 
@@ -86,8 +87,8 @@ impl AccountPlanner<'_, '_, '_> {
             let arn = OidcProviderArn { account, issuer }.to_string();
             let request =
                 iam::DeleteOpenIdConnectProviderRequest { open_id_connect_provider_arn: Some(arn) };
-            let entity = Entity::new(Kind::Provider, url);
-            self.push(self.delete(&entity, Box::new(request)));
+            let entity = Entity::new(EntityKind::OidcProvider, url);
+            self.push(self.delete_step(&entity, Box::new(request)));
         }
     }
 }

@@ -6,7 +6,7 @@ use keystead_state::{Permissions, User};
 use super::entities::remove_from_group;
 use super::planner::AccountPlanner;
 use super::requests;
-use super::step::{Entity, Kind};
+use super::step::{Entity, EntityKind};
 
 impl AccountPlanner<'_, '_, '_> {
     /// Deletes every undeclared entity. Its policies, memberships and access keys are removed
@@ -20,16 +20,16 @@ impl AccountPlanner<'_, '_, '_> {
         }
         for role in view.roles_of(account, None) {
             if !is_declared(desired.roles.iter().map(|role| &role.name), role.name.as_str()) {
-                let entity = Entity::new(Kind::Role, &role.name);
+                let entity = Entity::new(EntityKind::Role, &role.name);
                 self.prune_permissions(&entity, &role.permissions);
-                self.push(self.delete(&entity, requests::delete(&entity)));
+                self.push(self.delete_step(&entity, requests::delete(&entity)));
             }
         }
         for group in view.groups_of(account, None) {
             if !is_declared(desired.groups.iter().map(|group| &group.name), group.name.as_str()) {
-                let entity = Entity::new(Kind::Group, &group.name);
+                let entity = Entity::new(EntityKind::Group, &group.name);
                 self.prune_permissions(&entity, &group.permissions);
-                self.push(self.delete(&entity, requests::delete(&entity)));
+                self.push(self.delete_step(&entity, requests::delete(&entity)));
             }
         }
         self.prune_providers();
@@ -38,50 +38,52 @@ impl AccountPlanner<'_, '_, '_> {
             {
                 continue;
             }
-            let entity = Entity::new(Kind::Policy, &policy.name);
+            let entity = Entity::new(EntityKind::Policy, &policy.name);
             let policy_arn = Some(policy.arn().to_string());
             for version in policy.versions.iter().filter(|v| v.number != policy.default_version) {
                 let version_id = Some(format!("v{}", version.number));
                 let request =
                     iam::DeletePolicyVersionRequest { policy_arn: policy_arn.clone(), version_id };
-                let step = self.delete(&entity, Box::new(request)).with_detail("version");
-                self.push(step.before(format!("v{}", version.number)));
+                let step = self.delete_step(&entity, Box::new(request)).with_detail("version");
+                self.push(step.with_old_value(format!("v{}", version.number)));
             }
-            self.push(self.delete(&entity, Box::new(iam::DeletePolicyRequest { policy_arn })));
+            self.push(self.delete_step(&entity, Box::new(iam::DeletePolicyRequest { policy_arn })));
         }
     }
 
     fn prune_user(&mut self, user: &User) {
-        let entity = Entity::new(Kind::User, &user.name);
+        let entity = Entity::new(EntityKind::User, &user.name);
         for key in self.view.access_keys_of(self.account, Some(&user.id)) {
             let request = iam::DeleteAccessKeyRequest {
                 user_name: Some(entity.name.clone()),
                 access_key_id: Some(key.id.to_string()),
             };
-            let step = self.delete(&entity, Box::new(request)).with_detail("access key");
-            self.push(step.before(key.id.to_string()));
+            let step = self.delete_step(&entity, Box::new(request)).with_detail("access key");
+            self.push(step.with_old_value(key.id.to_string()));
         }
         for group in user.groups.iter().filter_map(|id| self.view.group(id)) {
             let step = self
-                .delete(&entity, remove_from_group(&entity, group.name.as_str()))
+                .delete_step(&entity, remove_from_group(&entity, group.name.as_str()))
                 .with_detail("group");
-            let other = Some(Entity::new(Kind::Group, &group.name));
-            self.push(step.before(group.name.as_str()).depends_on(other));
+            let other = Some(Entity::new(EntityKind::Group, &group.name));
+            self.push(step.with_old_value(group.name.as_str()).depends_on(other));
         }
         self.prune_permissions(&entity, &user.permissions);
-        self.push(self.delete(&entity, requests::delete(&entity)));
+        self.push(self.delete_step(&entity, requests::delete(&entity)));
     }
 
     fn prune_permissions(&mut self, entity: &Entity, held: &Permissions) {
         for name in held.inline.keys() {
             let request = requests::delete_inline(entity, name.as_str());
-            self.push(self.delete(entity, request).with_detail(format!("inline policy {name}")));
+            self.push(
+                self.delete_step(entity, request).with_detail(format!("inline policy {name}")),
+            );
         }
         for policy in held.attached.iter().filter_map(|id| self.view.managed_policy(id)) {
             let request = requests::detach_policy(entity, policy.arn().to_string());
-            let step = self.delete(entity, request).with_detail("attached policy");
-            let other = Some(Entity::new(Kind::Policy, &policy.name));
-            self.push(step.before(policy.name.as_str()).depends_on(other));
+            let step = self.delete_step(entity, request).with_detail("attached policy");
+            let other = Some(Entity::new(EntityKind::Policy, &policy.name));
+            self.push(step.with_old_value(policy.name.as_str()).depends_on(other));
         }
     }
 }

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use keystead_api::iam;
 
-use super::step::{Entity, Kind};
-use crate::iam::Proposal;
+use super::step::{Entity, EntityKind};
+use crate::iam::OperatorRequest;
 
-type Request = Box<dyn Proposal>;
+type Request = Box<dyn OperatorRequest>;
 
 /// Builds the user, group or role variant of a request. Other kinds get the user variant.
 macro_rules! entity_request {
     ($entity:expr; $user:ident $group:ident $role:ident { $($member:ident: $value:expr),* }) => {{
         let name = Some($entity.name.clone());
         match $entity.kind {
-            Kind::Group => Box::new(iam::$group { group_name: name, $($member: $value),* }),
-            Kind::Role => Box::new(iam::$role { role_name: name, $($member: $value),* }),
-            Kind::User | Kind::Policy | Kind::Provider | Kind::Account => {
+            EntityKind::Group => Box::new(iam::$group { group_name: name, $($member: $value),* }),
+            EntityKind::Role => Box::new(iam::$role { role_name: name, $($member: $value),* }),
+            EntityKind::User | EntityKind::Policy | EntityKind::OidcProvider | EntityKind::Account => {
                 Box::new(iam::$user { user_name: name, $($member: $value),* }) as Request
             }
         }
@@ -24,11 +24,11 @@ macro_rules! entity_request {
 }
 
 /// Builds the user or role variant of a request.
-macro_rules! user_or_role {
+macro_rules! user_or_role_request {
     ($entity:expr; $user:ident $role:ident { $($member:ident: $value:expr),* }) => {{
         let name = Some($entity.name.clone());
         match $entity.kind {
-            Kind::Role => Box::new(iam::$role { role_name: name, $($member: $value),* }),
+            EntityKind::Role => Box::new(iam::$role { role_name: name, $($member: $value),* }),
             _ => Box::new(iam::$user { user_name: name, $($member: $value),* }) as Request,
         }
     }};
@@ -60,39 +60,41 @@ pub(super) fn detach_policy(from: &Entity, policy_arn: String) -> Request {
 }
 
 pub(super) fn put_boundary(of: &Entity, policy_arn: String) -> Request {
-    user_or_role!(of; PutUserPermissionsBoundaryRequest PutRolePermissionsBoundaryRequest {
+    user_or_role_request!(of; PutUserPermissionsBoundaryRequest PutRolePermissionsBoundaryRequest {
         permissions_boundary: Some(policy_arn)
     })
 }
 
 pub(super) fn delete_boundary(of: &Entity) -> Request {
-    user_or_role!(of; DeleteUserPermissionsBoundaryRequest DeleteRolePermissionsBoundaryRequest {})
+    user_or_role_request!(of; DeleteUserPermissionsBoundaryRequest DeleteRolePermissionsBoundaryRequest {})
 }
 
 /// Builds the request that tags a user, a role or, by ARN, a managed policy or a provider.
 pub(super) fn tag(entity: &Entity, arn: Option<String>, set: &BTreeMap<String, String>) -> Request {
-    let tags = tags(set);
+    let tags = to_iam_tags(set);
     match arn {
-        Some(_) if entity.kind == Kind::Provider => {
+        Some(_) if entity.kind == EntityKind::OidcProvider => {
             let open_id_connect_provider_arn = arn;
             Box::new(iam::TagOpenIdConnectProviderRequest { open_id_connect_provider_arn, tags })
         }
         Some(_) => Box::new(iam::TagPolicyRequest { policy_arn: arn, tags }),
-        None => user_or_role!(entity; TagUserRequest TagRoleRequest { tags: tags }),
+        None => user_or_role_request!(entity; TagUserRequest TagRoleRequest { tags: tags }),
     }
 }
 
 /// Builds the request that removes tags. `arn` identifies a managed policy or a provider.
 pub(super) fn untag(entity: &Entity, arn: Option<String>, tag_keys: Vec<String>) -> Request {
     match arn {
-        Some(_) if entity.kind == Kind::Provider => {
+        Some(_) if entity.kind == EntityKind::OidcProvider => {
             let open_id_connect_provider_arn = arn;
             let request =
                 iam::UntagOpenIdConnectProviderRequest { open_id_connect_provider_arn, tag_keys };
             Box::new(request)
         }
         Some(_) => Box::new(iam::UntagPolicyRequest { policy_arn: arn, tag_keys }),
-        None => user_or_role!(entity; UntagUserRequest UntagRoleRequest { tag_keys: tag_keys }),
+        None => {
+            user_or_role_request!(entity; UntagUserRequest UntagRoleRequest { tag_keys: tag_keys })
+        }
     }
 }
 
@@ -101,7 +103,7 @@ pub(super) fn delete(entity: &Entity) -> Request {
 }
 
 /// Converts tags to their form in requests.
-pub(super) fn tags(set: &BTreeMap<String, String>) -> Vec<iam::Tag> {
+pub(super) fn to_iam_tags(set: &BTreeMap<String, String>) -> Vec<iam::Tag> {
     let tag = |(key, value): (&String, &String)| iam::Tag {
         key: Some(key.clone()),
         value: Some(value.clone()),

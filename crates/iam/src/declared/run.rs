@@ -14,17 +14,17 @@ use keystead_types::AccountId;
 use super::Plan;
 use super::dry_run::rejection_message;
 use super::step::{Action, Entity, Step};
-use crate::iam::Proposal;
+use crate::iam::OperatorRequest;
 
 /// Why a step failed. The earlier steps remain applied.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
     /// The step could not be written to the audit trail.
     #[error("{0}: not done: the audit trail cannot be written")]
-    Audit(String),
+    AuditFailed(String),
     /// An entity of the step has changed since the plan was made.
     #[error("{0}: not done: it has changed meanwhile; apply again to go on")]
-    Changed(String),
+    EntityChanged(String),
     /// The step could not be built or was rejected, although it passed the dry run. Also covers
     /// every failure to create an account.
     #[error("{0}: not done: {1}; apply again to go on")]
@@ -38,11 +38,11 @@ pub struct AppliedStep {
     /// The step's position in the plan, starting at 1.
     pub number: u32,
     /// The account that the step created.
-    pub created: Option<NewAccount>,
+    pub created_account: Option<NewAccount>,
 }
 
 /// A plan that is being applied.
-pub struct Run {
+pub struct PlanRun {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
     operator: Operator,
@@ -52,7 +52,7 @@ pub struct Run {
     changed_at: HashMap<(AccountId, Entity), u64>,
 }
 
-impl Run {
+impl PlanRun {
     pub fn new(
         plan: Plan,
         region: Arc<RegionServer>,
@@ -63,10 +63,7 @@ impl Run {
     }
 
     /// Applies the next step, if there is one.
-    ///
-    /// # Errors
-    /// See [`StepError`].
-    pub async fn next(&mut self) -> Result<Option<AppliedStep>, StepError> {
+    pub async fn apply_next_step(&mut self) -> Result<Option<AppliedStep>, StepError> {
         let Some(step) = self.plan.steps.get(self.next_step) else { return Ok(None) };
         self.audit_step(step)?;
         let (created, index) = match &step.action {
@@ -80,7 +77,7 @@ impl Run {
         }
         self.next_step += 1;
         let number = u32::try_from(self.next_step).unwrap_or(u32::MAX);
-        Ok(Some(AppliedStep { number, created }))
+        Ok(Some(AppliedStep { number, created_account: created }))
     }
 
     /// Audits a step before it is applied, like every other call of an operator.
@@ -89,7 +86,7 @@ impl Run {
         let event = self.operator.change_event(step.operation(), clock::now(), account, parameters);
         event.and_then(|event| self.audit.append(&event)).map_err(|error| {
             tracing::error!(%error, operation = step.operation(), "a step could not be audited");
-            StepError::Audit(step.to_string())
+            StepError::AuditFailed(step.to_string())
         })
     }
 
@@ -103,7 +100,11 @@ impl Run {
     }
 
     /// Proposes a request and returns the log index at which it was applied.
-    async fn propose_request(&self, step: &Step, request: &dyn Proposal) -> Result<u64, StepError> {
+    async fn propose_request(
+        &self,
+        step: &Step,
+        request: &dyn OperatorRequest,
+    ) -> Result<u64, StepError> {
         let refusal = |why: String| StepError::Refused(step.to_string(), why);
         let view = self.region.view();
         let operation = request
@@ -117,7 +118,7 @@ impl Run {
         let applied = applied
             .map_err(|error| StepError::Unacknowledged(step.to_string(), error.to_string()))?;
         match applied.outcome.result {
-            Some(outcome::Result::Stale(_)) => Err(StepError::Changed(step.to_string())),
+            Some(outcome::Result::Stale(_)) => Err(StepError::EntityChanged(step.to_string())),
             Some(outcome::Result::Rejected(no)) => {
                 Err(refusal(rejection_message(step, no.reason())))
             }

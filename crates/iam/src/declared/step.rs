@@ -6,20 +6,20 @@ use keystead_admin_api::proto::{self, StepKind};
 use keystead_audit::Parameters;
 use keystead_types::AccountId;
 
-use crate::iam::Proposal;
+use crate::iam::OperatorRequest;
 
 /// The kinds of entity that can be declared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Kind {
+pub(super) enum EntityKind {
     Account,
     Policy,
     Group,
     User,
     Role,
-    Provider,
+    OidcProvider,
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for EntityKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Account => "account",
@@ -27,7 +27,7 @@ impl fmt::Display for Kind {
             Self::Group => "group",
             Self::User => "user",
             Self::Role => "role",
-            Self::Provider => "provider",
+            Self::OidcProvider => "provider",
         })
     }
 }
@@ -35,12 +35,12 @@ impl fmt::Display for Kind {
 /// An entity of an account, or the account itself.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Entity {
-    pub(super) kind: Kind,
+    pub(super) kind: EntityKind,
     pub(super) name: String,
 }
 
 impl Entity {
-    pub(super) fn new(kind: Kind, name: impl fmt::Display) -> Self {
+    pub(super) fn new(kind: EntityKind, name: impl fmt::Display) -> Self {
         Self { kind, name: name.to_string() }
     }
 }
@@ -53,7 +53,7 @@ impl fmt::Display for Entity {
 
 pub(super) enum Action {
     CreateAccount,
-    Request(Box<dyn Proposal>),
+    Request(Box<dyn OperatorRequest>),
 }
 
 /// One step of a plan: its action and the description that operators see.
@@ -64,14 +64,14 @@ pub(super) struct Step {
     /// Another entity of the same account that the step depends on.
     pub(super) dependency: Option<Entity>,
     pub(super) action: Action,
-    what: String,
-    before: Option<String>,
-    after: Option<String>,
+    detail: String,
+    old_value: Option<String>,
+    new_value: Option<String>,
 }
 
 impl Step {
-    pub(super) fn account(account: AccountId) -> Self {
-        let entity = Entity::new(Kind::Account, account);
+    pub(super) fn create_account(account: AccountId) -> Self {
+        let entity = Entity::new(EntityKind::Account, account);
         Self::with_action(StepKind::Create, account, entity, Action::CreateAccount)
     }
 
@@ -79,19 +79,28 @@ impl Step {
         kind: StepKind,
         account: AccountId,
         entity: &Entity,
-        request: Box<dyn Proposal>,
+        request: Box<dyn OperatorRequest>,
     ) -> Self {
         Self::with_action(kind, account, entity.clone(), Action::Request(request))
     }
 
     fn with_action(kind: StepKind, account: AccountId, entity: Entity, action: Action) -> Self {
         let (dependency, what, before, after) = (None, String::new(), None, None);
-        Self { kind, account, entity, dependency, action, what, before, after }
+        Self {
+            kind,
+            account,
+            entity,
+            dependency,
+            action,
+            detail: what,
+            old_value: before,
+            new_value: after,
+        }
     }
 
     /// Sets which part of the entity the step affects.
     pub(super) fn with_detail(self, what: impl Into<String>) -> Self {
-        Self { what: what.into(), ..self }
+        Self { detail: what.into(), ..self }
     }
 
     /// Sets another entity that the step depends on.
@@ -100,13 +109,13 @@ impl Step {
     }
 
     /// Sets the old value, which the step replaces or removes.
-    pub(super) fn before(self, before: impl Into<String>) -> Self {
-        Self { before: Some(before.into()), ..self }
+    pub(super) fn with_old_value(self, before: impl Into<String>) -> Self {
+        Self { old_value: Some(before.into()), ..self }
     }
 
     /// Sets the new value.
-    pub(super) fn after(self, after: impl Into<String>) -> Self {
-        Self { after: Some(after.into()), ..self }
+    pub(super) fn with_new_value(self, after: impl Into<String>) -> Self {
+        Self { new_value: Some(after.into()), ..self }
     }
 
     /// Returns the operation's name for the audit trail.
@@ -120,8 +129,8 @@ impl Step {
     /// Returns the request parameters for the audit trail.
     pub(super) fn parameters(&self) -> Parameters {
         match &self.action {
-            Action::CreateAccount => Parameters::none(),
-            Action::Request(request) => request.parameters(),
+            Action::CreateAccount => Parameters::new(),
+            Action::Request(request) => request.audit_parameters(),
         }
     }
 
@@ -132,9 +141,9 @@ impl Step {
             account: self.account.to_string(),
             entity: self.entity.to_string(),
             operation: self.operation().to_owned(),
-            what: self.what.clone(),
-            before: self.before.clone(),
-            after: self.after.clone(),
+            what: self.detail.clone(),
+            before: self.old_value.clone(),
+            after: self.new_value.clone(),
         }
     }
 }
@@ -142,7 +151,7 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.entity.kind {
-            Kind::Account => write!(f, "{}", self.entity),
+            EntityKind::Account => write!(f, "{}", self.entity),
             _ => write!(f, "account {}, {}", self.account, self.entity),
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::seal::Seal;
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::region::RegionServer;
 use keystead_state::proto as state;
 use keystead_state::proto::command::Operation;
@@ -13,7 +13,7 @@ use keystead_types::AccountId;
 
 use super::{
     DeclaredAccount, DeclaredInlinePolicy, DeclaredPermissions, DeclaredState, DeclaredUser, Plan,
-    Run, StepError, apply_at_start,
+    PlanRun, StepError, apply_at_start,
 };
 
 const ACCOUNT: &str = "111122223333";
@@ -36,28 +36,28 @@ fn declared_state(action: &str) -> DeclaredState {
 struct Fixture {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Fixture {
     async fn new() -> Self {
         let (name, seals) = ("us-east-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-        let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
+        let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
         let region = Arc::new(setup.open_or_initialise().await.unwrap());
         let folder = tempfile::tempdir().unwrap();
-        let audit = Arc::new(AuditTrail::file(&folder.path().join("audit.json")).unwrap());
+        let audit = Arc::new(AuditTrail::open_file(&folder.path().join("audit.json")).unwrap());
         let created =
             apply_at_start(&region, &audit, &declared_state("kms:Encrypt")).await.unwrap();
         assert_eq!(created.len(), 1);
-        Self { region, audit, _folder: folder }
+        Self { region, audit, _dir: folder }
     }
 
     fn plan(&self, action: &str) -> Plan {
         Plan::new(&self.region, &self.region.view(), &declared_state(action), false).unwrap()
     }
 
-    fn run(&self, plan: Plan) -> Run {
-        Run::new(plan, self.region.clone(), self.audit.clone(), Operator::this_process())
+    fn start_run(&self, plan: Plan) -> PlanRun {
+        PlanRun::new(plan, self.region.clone(), self.audit.clone(), Operator::this_process())
     }
 
     /// Tags a user, as a concurrent change outside the plan.
@@ -79,18 +79,18 @@ async fn plan_is_empty_after_apply() {
 #[tokio::test]
 async fn concurrent_change_fails_the_step_and_a_new_plan_completes() {
     let fixture = Fixture::new().await;
-    let mut run = fixture.run(fixture.plan("kms:Decrypt"));
+    let mut run = fixture.start_run(fixture.plan("kms:Decrypt"));
     fixture.tag_user("bob").await;
-    assert_eq!(run.next().await.unwrap().unwrap().number, 1);
-    let failed = run.next().await.map(drop).unwrap_err();
-    assert!(matches!(failed, StepError::Changed(_)), "{failed}");
+    assert_eq!(run.apply_next_step().await.unwrap().unwrap().number, 1);
+    let failed = run.apply_next_step().await.map(drop).unwrap_err();
+    assert!(matches!(failed, StepError::EntityChanged(_)), "{failed}");
     assert!(failed.to_string().contains("user bob"), "{failed}");
 
     // Two steps remain: update bob's policy and remove the undeclared tag.
     let plan = fixture.plan("kms:Decrypt");
     assert_eq!(plan.steps.len(), 2);
-    let mut run = fixture.run(plan);
-    while run.next().await.unwrap().is_some() {}
+    let mut run = fixture.start_run(plan);
+    while run.apply_next_step().await.unwrap().is_some() {}
     assert!(fixture.plan("kms:Decrypt").steps.is_empty());
 }
 

@@ -9,7 +9,7 @@ use keystead_state::{Credential, User};
 use keystead_types::AccessKeyId;
 
 use super::call::Call;
-use super::entities::timestamp;
+use super::entities::to_timestamp;
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, operation};
 
@@ -32,8 +32,8 @@ impl Change for iam::CreateAccessKeyRequest {
         let (id, secret) = access_key::generate().map_err(|_| messages::internal())?;
         Ok(proto::CreateAccessKey {
             account: call.account().number(),
-            user: call.key_owner_name(self.user_name.as_deref())?,
-            sealed_secret: call.region.seal_secret(id.as_str(), &secret)?,
+            user: call.access_key_owner_name(self.user_name.as_deref())?,
+            sealed_secret: call.region.encrypt_secret(id.as_str(), &secret)?,
             access_key_id: id.to_string(),
         }
         .into())
@@ -47,14 +47,14 @@ impl Change for iam::CreateAccessKeyRequest {
         let gone = || messages::access_key_not_found(&created.access_key_id);
         let id: AccessKeyId = created.access_key_id.parse().map_err(|_| messages::internal())?;
         let credential = call.view.credential(&id).ok_or_else(gone)?;
-        let secret = call.region.secret(credential)?;
+        let secret = call.region.decrypt_secret(credential)?;
         let secret = std::str::from_utf8(&secret).map_err(|_| messages::internal())?;
         let access_key = iam::AccessKey {
             user_name: owner(call, credential).map(|user| user.name.to_string()),
             access_key_id: Some(credential.id.to_string()),
             status: Some(status(credential).into()),
             secret_access_key: Some(secret.to_owned()),
-            create_date: timestamp(credential.created),
+            create_date: to_timestamp(credential.created),
         };
         Ok(Self::Output { access_key: Some(access_key) })
     }
@@ -81,7 +81,7 @@ impl Query for iam::ListAccessKeysRequest {
             user_name: user.map(|user| user.name.to_string()),
             access_key_id: Some(key.id.to_string()),
             status: Some(status(key).into()),
-            create_date: timestamp(key.created),
+            create_date: to_timestamp(key.created),
         };
         Ok(paged!(listing.sorted_page(keys, |key| key.id.to_string(), show)?, access_key_metadata))
     }
@@ -94,14 +94,16 @@ impl Change for iam::UpdateAccessKeyRequest {
             iam::StatusType::Inactive => false,
             _ => return Err(messages::invalid_status(self.status().as_text())),
         };
-        let (account, user, access_key_id) = key_ref(call, &self.user_name, self.access_key_id())?;
+        let (account, user, access_key_id) =
+            access_key_ref(call, &self.user_name, self.access_key_id())?;
         Ok(proto::UpdateAccessKey { account, user, access_key_id, active }.into())
     }
 }
 
 impl Change for iam::DeleteAccessKeyRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
-        let (account, user, access_key_id) = key_ref(call, &self.user_name, self.access_key_id())?;
+        let (account, user, access_key_id) =
+            access_key_ref(call, &self.user_name, self.access_key_id())?;
         Ok(proto::DeleteAccessKey { account, user, access_key_id }.into())
     }
 }
@@ -119,7 +121,7 @@ impl Query for iam::GetAccessKeyLastUsedRequest {
         Ok(Self::Output {
             user_name: owner(call, credential).map(|user| user.name.to_string()),
             access_key_last_used: Some(iam::AccessKeyLastUsed {
-                last_used_date: last.as_ref().and_then(|last| timestamp(last.at)),
+                last_used_date: last.as_ref().and_then(|last| to_timestamp(last.at)),
                 service_name: Some(last.map_or_else(never, |last| last.service.to_string())),
                 region: Some(region),
             }),
@@ -136,11 +138,11 @@ fn status(credential: &Credential) -> iam::StatusType {
 }
 
 /// Returns the account, user name and key id that identify an access key in a command.
-fn key_ref(
+fn access_key_ref(
     call: Call<'_>,
     user: &Option<String>,
     id: &str,
 ) -> Result<(u64, String, String), Fault> {
     let id: AccessKeyId = id.parse().map_err(|_| messages::access_key_not_found(id))?;
-    Ok((call.account().number(), call.key_owner_name(user.as_deref())?, id.to_string()))
+    Ok((call.account().number(), call.access_key_owner_name(user.as_deref())?, id.to_string()))
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use keystead_api::iam::{self, EntityType};
 use keystead_api::query::{Fault, FaultCode, encode_document};
-use keystead_region::paging::PageSize;
+use keystead_region::paging::PageByteCounter;
 use keystead_region::policy_text;
 use keystead_state::{Group, ManagedPolicy, Permissions, Role, User, limits};
 use serde::Serialize;
 
 use super::call::Call;
-use super::entities::{self, timestamp};
+use super::entities::{self, to_timestamp};
 use super::listing::Listing;
 use super::{Operation, Query, operation, tags};
 
@@ -23,7 +23,7 @@ operation!(
 );
 
 /// Counts and quotas of unsupported features, which are always zero.
-const ZERO_SUMMARY_KEYS: [&str; 14] = [
+const ALWAYS_ZERO_SUMMARY_ENTRIES: [&str; 14] = [
     "AccountMFAEnabled",
     "AccountPasswordPresent",
     "AccountSigningCertificatesPresent",
@@ -73,7 +73,7 @@ impl Query for iam::GetAccountSummaryRequest {
             ("Providers", view.oidc_providers_of(account).count()),
             ("GlobalEndpointTokenVersion", 2),
         ];
-        let none = ZERO_SUMMARY_KEYS.iter().map(|name| (*name, 0));
+        let none = ALWAYS_ZERO_SUMMARY_ENTRIES.iter().map(|name| (*name, 0));
         let all = numbers.into_iter().chain(none);
         let summary_map = all.map(|(name, number)| (name.to_owned(), number.to_string())).collect();
         Ok(Self::Output { summary_map })
@@ -81,7 +81,7 @@ impl Query for iam::GetAccountSummaryRequest {
 }
 
 /// An entity in the response of GetAccountAuthorizationDetails.
-enum Detail<'v> {
+enum ListedEntity<'v> {
     User(&'v Arc<User>),
     Group(&'v Arc<Group>),
     Role(&'v Arc<Role>),
@@ -118,7 +118,7 @@ impl PageCursor {
 /// space, so a role's inline policies can exceed 20 MiB.
 const MAX_INLINE_BYTES: usize = 4 * 1024 * 1024;
 
-impl Detail<'_> {
+impl ListedEntity<'_> {
     /// Rejects an entity whose inline policies are too large, because it cannot span pages.
     fn check_size(&self) -> Result<(), Fault> {
         let (arn, permissions) = match self {
@@ -152,7 +152,7 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<PageCursor> = listing.after()?;
+        let after: Option<PageCursor> = listing.previous_last_id()?;
         let after = after.as_ref();
         let wanted =
             |kind: EntityType| self.filter.is_empty() || self.filter.contains(&i32::from(kind));
@@ -173,27 +173,36 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
                 && wanted(EntityType::AwsManagedPolicy)
                 && view.policy_uses_in_account(account, &policy.id).next().is_some()
         };
-        let all = users.map(Detail::User).chain(groups.map(Detail::Group));
-        let all = all.chain(roles.map(Detail::Role)).chain(policies.map(Detail::Policy));
+        let all = users.map(ListedEntity::User).chain(groups.map(ListedEntity::Group));
+        let all =
+            all.chain(roles.map(ListedEntity::Role)).chain(policies.map(ListedEntity::Policy));
         let aws = view.aws_policies().iter().filter(is_used);
         let policies = aws.map(|policy| policy_detail(call, policy)).collect();
         let mut output = Self::Output { policies, ..Default::default() };
-        let mut size = PageSize::default();
-        let page = listing.page_until(all, Detail::cursor, |detail| {
+        let mut size = PageByteCounter::default();
+        let page = listing.page_until_full(all, ListedEntity::cursor, |detail| {
             detail.check_size()?;
             let is_full = match detail {
-                Detail::User(user) => {
-                    push(&mut output.user_detail_list, user_detail(call, user), &mut size)
-                }
-                Detail::Group(group) => {
-                    push(&mut output.group_detail_list, group_detail(call, group), &mut size)
-                }
-                Detail::Role(role) => {
-                    push(&mut output.role_detail_list, role_detail(call, role), &mut size)
-                }
-                Detail::Policy(policy) => {
-                    push(&mut output.policies, policy_detail(call, policy), &mut size)
-                }
+                ListedEntity::User(user) => push_and_check_full(
+                    &mut output.user_detail_list,
+                    user_detail(call, user),
+                    &mut size,
+                ),
+                ListedEntity::Group(group) => push_and_check_full(
+                    &mut output.group_detail_list,
+                    group_detail(call, group),
+                    &mut size,
+                ),
+                ListedEntity::Role(role) => push_and_check_full(
+                    &mut output.role_detail_list,
+                    role_detail(call, role),
+                    &mut size,
+                ),
+                ListedEntity::Policy(policy) => push_and_check_full(
+                    &mut output.policies,
+                    policy_detail(call, policy),
+                    &mut size,
+                ),
             };
             Ok(((), is_full))
         })?;
@@ -204,8 +213,12 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
 }
 
 /// Adds an item to one of a page's lists, and returns whether the page is full.
-fn push<T: Serialize>(list: &mut Vec<T>, item: T, size: &mut PageSize) -> bool {
-    let is_full = size.add(&item);
+fn push_and_check_full<T: Serialize>(
+    list: &mut Vec<T>,
+    item: T,
+    size: &mut PageByteCounter,
+) -> bool {
+    let is_full = size.add_and_check_full(&item);
     list.push(item);
     is_full
 }
@@ -218,9 +231,9 @@ fn inline_policies(permissions: &Permissions) -> Vec<iam::PolicyDetail> {
     shown.collect()
 }
 
-fn attached(call: Call<'_>, permissions: &Permissions) -> Vec<iam::AttachedPolicy> {
+fn attached_policies(call: Call<'_>, permissions: &Permissions) -> Vec<iam::AttachedPolicy> {
     let policies = permissions.attached.iter().filter_map(|id| call.view.managed_policy(id));
-    policies.map(|policy| entities::attached(policy)).collect()
+    policies.map(|policy| entities::to_attached_policy(policy)).collect()
 }
 
 fn user_detail(call: Call<'_>, user: &User) -> iam::UserDetail {
@@ -230,11 +243,11 @@ fn user_detail(call: Call<'_>, user: &User) -> iam::UserDetail {
         user_name: Some(user.name.to_string()),
         user_id: Some(user.id.to_string()),
         arn: Some(user.arn().to_string()),
-        create_date: timestamp(user.created),
+        create_date: to_timestamp(user.created),
         user_policy_list: inline_policies(&user.permissions),
         group_list: groups.map(|group| group.name.to_string()).collect(),
-        attached_managed_policies: attached(call, &user.permissions),
-        permissions_boundary: entities::boundary(call.view, user.boundary),
+        attached_managed_policies: attached_policies(call, &user.permissions),
+        permissions_boundary: entities::to_attached_boundary(call.view, user.boundary),
         tags: tags::to_list(&user.tags),
     }
 }
@@ -245,9 +258,9 @@ fn group_detail(call: Call<'_>, group: &Group) -> iam::GroupDetail {
         group_name: Some(group.name.to_string()),
         group_id: Some(group.id.to_string()),
         arn: Some(group.arn().to_string()),
-        create_date: timestamp(group.created),
+        create_date: to_timestamp(group.created),
         group_policy_list: inline_policies(&group.permissions),
-        attached_managed_policies: attached(call, &group.permissions),
+        attached_managed_policies: attached_policies(call, &group.permissions),
     }
 }
 
@@ -258,14 +271,14 @@ fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
         role_name: Some(role.name.to_string()),
         role_id: Some(role.id.to_string()),
         arn: Some(role.arn().to_string()),
-        create_date: timestamp(role.created),
+        create_date: to_timestamp(role.created),
         assume_role_policy_document: Some(encode_document(&trust)),
         instance_profile_list: Vec::new(),
         role_policy_list: inline_policies(&role.permissions),
-        attached_managed_policies: attached(call, &role.permissions),
-        permissions_boundary: entities::boundary(call.view, role.boundary),
+        attached_managed_policies: attached_policies(call, &role.permissions),
+        permissions_boundary: entities::to_attached_boundary(call.view, role.boundary),
         tags: tags::to_list(&role.tags),
-        role_last_used: Some(entities::last_used(call, role)),
+        role_last_used: Some(entities::role_last_used(call, role)),
     }
 }
 
@@ -273,7 +286,7 @@ fn policy_detail(call: Call<'_>, policy: &ManagedPolicy) -> iam::ManagedPolicyDe
     let shown = entities::detailed_policy(call, policy);
     let versions = policy.versions.iter().map(|version| iam::PolicyVersion {
         document: Some(encode_document(&version.policy.text)),
-        ..entities::version(policy, version)
+        ..entities::version_summary(policy, version)
     });
     iam::ManagedPolicyDetail {
         policy_name: shown.policy_name,

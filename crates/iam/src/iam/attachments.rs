@@ -55,14 +55,14 @@ operation!(
 );
 
 /// Implements the attach, detach and list operations for one kind of entity.
-macro_rules! attachments {
+macro_rules! impl_attachment_operations {
     ($name:ident, $reference:ident, $find:ident; $attach:ident $detach:ident $list:ident) => {
         impl Change for iam::$attach {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
                 let arn = self.policy_arn();
                 call.policy_resource(arn)?;
                 let entity = Some(call.$reference(self.$name())?);
-                let policy = call.attachable_name(arn);
+                let policy = call.attachable_policy_name(arn);
                 let policy = policy.ok_or_else(|| messages::policy_not_attachable(arn))?;
                 Ok(proto::AttachPolicy { entity, policy }.into())
             }
@@ -73,7 +73,7 @@ macro_rules! attachments {
                 call.policy_resource(self.policy_arn())?;
                 let entity = Some(call.$reference(self.$name())?);
                 let arn = self.policy_arn();
-                let policy = call.attachable_name(arn);
+                let policy = call.attachable_policy_name(arn);
                 let policy = policy.ok_or_else(|| messages::policy_not_found(arn))?;
                 Ok(proto::DetachPolicy { entity, policy }.into())
             }
@@ -84,12 +84,12 @@ macro_rules! attachments {
                 let entity = call.$find(self.$name())?;
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);
-                let policies = attached(call, &entity.permissions)
+                let policies = attached_policies(call, &entity.permissions)
                     .filter(|policy| policy.path.as_str().starts_with(self.path_prefix()));
                 let page = listing.sorted_page(
                     policies,
                     |policy| marker_key(policy),
-                    |policy| entities::attached(policy),
+                    |policy| entities::to_attached_policy(policy),
                 )?;
                 Ok(paged!(page, attached_policies))
             }
@@ -97,22 +97,22 @@ macro_rules! attachments {
     };
 }
 
-attachments! {
+impl_attachment_operations! {
     user_name, user_ref, user;
     AttachUserPolicyRequest DetachUserPolicyRequest ListAttachedUserPoliciesRequest
 }
 
-attachments! {
+impl_attachment_operations! {
     group_name, group_ref, group;
     AttachGroupPolicyRequest DetachGroupPolicyRequest ListAttachedGroupPoliciesRequest
 }
 
-attachments! {
+impl_attachment_operations! {
     role_name, role_ref, role;
     AttachRolePolicyRequest DetachRolePolicyRequest ListAttachedRolePoliciesRequest
 }
 
-fn attached<'v>(
+fn attached_policies<'v>(
     call: Call<'v>,
     permissions: &'v Permissions,
 ) -> impl Iterator<Item = &'v Arc<ManagedPolicy>> {

@@ -51,9 +51,9 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the name of the access keys' owner: the named user or the caller. Empty for a root.
-    pub(super) fn key_owner_name(&self, name: Option<&str>) -> Result<String, Fault> {
+    pub(super) fn access_key_owner_name(&self, name: Option<&str>) -> Result<String, Fault> {
         match name {
-            Some(name) => user_name(name),
+            Some(name) => validate_user_name(name),
             None => {
                 self.reject_role_session()?;
                 Ok(self.calling_user().map(|user| user.name.to_string()).unwrap_or_default())
@@ -114,7 +114,7 @@ impl<'a> Call<'a> {
     }
 
     /// Like `policy_name`, but also accepts AWS managed policies, which commands name by ARN.
-    pub(super) fn attachable_name(&self, arn: &str) -> Option<String> {
+    pub(super) fn attachable_policy_name(&self, arn: &str) -> Option<String> {
         match self.find_policy(arn).filter(|policy| policy.account == AccountId::AWS) {
             Some(policy) => Some(policy.arn().to_string()),
             None => self.policy_name(arn),
@@ -127,21 +127,21 @@ impl<'a> Call<'a> {
             return Err(messages::aws_policy_unmodifiable(arn));
         }
         let name = self.policy_name(arn).ok_or_else(|| messages::policy_not_found(arn))?;
-        Ok(self.entity(EntityKind::ManagedPolicy, name))
+        Ok(self.entity_ref(EntityKind::ManagedPolicy, name))
     }
 
     pub(super) fn user_ref(&self, name: &str) -> Result<EntityRef, Fault> {
-        Ok(self.entity(EntityKind::User, user_name(name)?))
+        Ok(self.entity_ref(EntityKind::User, validate_user_name(name)?))
     }
 
     pub(super) fn group_ref(&self, name: &str) -> Result<EntityRef, Fault> {
         let parsed: GroupName = name.parse().map_err(|_| messages::group_not_found(name))?;
-        Ok(self.entity(EntityKind::Group, parsed.to_string()))
+        Ok(self.entity_ref(EntityKind::Group, parsed.to_string()))
     }
 
     pub(super) fn role_ref(&self, name: &str) -> Result<EntityRef, Fault> {
         let parsed: RoleName = name.parse().map_err(|_| messages::role_not_found(name))?;
-        Ok(self.entity(EntityKind::Role, parsed.to_string()))
+        Ok(self.entity_ref(EntityKind::Role, parsed.to_string()))
     }
 
     pub(super) fn oidc_provider_ref(&self, arn: &str) -> Result<EntityRef, Fault> {
@@ -149,16 +149,16 @@ impl<'a> Call<'a> {
         if parsed.account != self.account() {
             return Err(messages::oidc_provider_not_found(arn));
         }
-        Ok(self.entity(EntityKind::OidcProvider, parsed.issuer.to_string()))
+        Ok(self.entity_ref(EntityKind::OidcProvider, parsed.issuer.to_string()))
     }
 
     /// Returns the name of a policy for a command that makes it a permissions boundary.
     pub(super) fn boundary_name(&self, arn: &str) -> Result<String, Fault> {
         self.policy_resource(arn)?;
-        self.attachable_name(arn).ok_or_else(|| messages::policy_not_attachable(arn))
+        self.attachable_policy_name(arn).ok_or_else(|| messages::policy_not_attachable(arn))
     }
 
-    fn entity(&self, kind: EntityKind, name: String) -> EntityRef {
+    fn entity_ref(&self, kind: EntityKind, name: String) -> EntityRef {
         EntityRef { kind: kind.into(), account: self.account().number(), name }
     }
 }
@@ -174,7 +174,7 @@ impl<'a> Call<'a> {
 
     /// Returns a user as a resource, with its permissions boundary as a condition key.
     pub(super) fn user_resource_with_boundary(&self, name: &str) -> Resource<'a> {
-        self.add_boundary_key(
+        self.add_boundary_condition_key(
             self.user_resource(name),
             self.find_user(name).and_then(|user| user.boundary),
         )
@@ -189,19 +189,19 @@ impl<'a> Call<'a> {
 
     /// Returns a role as a resource, with its permissions boundary as a condition key.
     pub(super) fn role_resource_with_boundary(&self, name: &str) -> Resource<'a> {
-        self.add_boundary_key(
+        self.add_boundary_condition_key(
             self.role_resource(name),
             self.find_role(name).and_then(|role| role.boundary),
         )
     }
 
-    fn add_boundary_key(
+    fn add_boundary_condition_key(
         &self,
         mut resource: Resource<'a>,
         boundary: Option<PolicyId>,
     ) -> Resource<'a> {
         if let Some(policy) = boundary.and_then(|id| self.view.managed_policy(&id))
-            && let ResolvedTarget::IamEntity(named) = &mut resource.resolved
+            && let ResolvedTarget::IamEntity(named) = &mut resource.resolved_target
         {
             named
                 .condition_values
@@ -285,7 +285,6 @@ impl<'a> Call<'a> {
         self.new_resource(kind, path.unwrap_or(old_path), name)
     }
 
-    /// Returns the resource `*`.
     pub(super) fn wildcard_resource(&self) -> Resource<'a> {
         self.resource("*".to_owned(), None, Vec::new())
     }
@@ -312,9 +311,9 @@ impl<'a> Call<'a> {
             condition_values: ConditionValues::default(),
             authorising_grant: None,
             unused_days: None,
-            requested: RequestedName::IamEntity(shown),
+            requested_name: RequestedName::IamEntity(shown),
             owner: Some(self.account()),
-            resolved: ResolvedTarget::IamEntity(IamEntity { arn, condition_values }),
+            resolved_target: ResolvedTarget::IamEntity(IamEntity { arn, condition_values }),
         }
     }
 }
@@ -324,9 +323,9 @@ pub(super) trait ResourceExt<'a>: Sized {
     /// Adds a value for a condition key. An empty value is ignored.
     fn with_condition_key(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
     /// Adds the tags that the request sets.
-    fn request_tags(self, tags: &'a [Tag]) -> Self;
+    fn with_request_tags(self, tags: &'a [Tag]) -> Self;
     /// Adds the tag keys that the request removes.
-    fn tag_keys(self, keys: &'a [String]) -> Self;
+    fn with_tag_keys(self, keys: &'a [String]) -> Self;
     /// Authorises this resource with `action` instead of the operation's action.
     fn with_action(self, action: &'static str) -> Self;
 }
@@ -337,12 +336,12 @@ impl<'a> ResourceExt<'a> for Resource<'a> {
         self
     }
 
-    fn request_tags(mut self, tags: &'a [Tag]) -> Self {
+    fn with_request_tags(mut self, tags: &'a [Tag]) -> Self {
         self.condition_values.set_tags(tags.iter().map(|tag| (tag.key(), tag.value())));
         self
     }
 
-    fn tag_keys(mut self, keys: &'a [String]) -> Self {
+    fn with_tag_keys(mut self, keys: &'a [String]) -> Self {
         self.condition_values.set_tag_keys(keys);
         self
     }
@@ -353,7 +352,7 @@ impl<'a> ResourceExt<'a> for Resource<'a> {
 }
 
 /// Validates a user name. An invalid name is reported as not found.
-fn user_name(name: &str) -> Result<String, Fault> {
+fn validate_user_name(name: &str) -> Result<String, Fault> {
     let parsed: UserName = name.parse().map_err(|_| messages::user_not_found(name))?;
     Ok(parsed.to_string())
 }

@@ -9,7 +9,7 @@ use keystead_state::policy_size;
 ///
 /// # Errors
 /// `MalformedPolicyDocument`, with the location of the error.
-pub fn validate_identity(text: &str) -> Result<String, Fault> {
+pub fn validate_identity_policy(text: &str) -> Result<String, Fault> {
     validate(Kind::Identity, text)
 }
 
@@ -17,7 +17,7 @@ pub fn validate_identity(text: &str) -> Result<String, Fault> {
 ///
 /// # Errors
 /// `MalformedPolicyDocument`, with the location of the error, or `LimitExceeded`.
-pub fn validate_trust(text: &str) -> Result<String, Fault> {
+pub fn validate_trust_policy(text: &str) -> Result<String, Fault> {
     if policy_size(text) > MAX_TRUST_POLICY_BYTES {
         return Err(messages::quota_exceeded("ACLSizePerRole", MAX_TRUST_POLICY_BYTES));
     }
@@ -35,9 +35,9 @@ fn validate(kind: Kind, text: &str) -> Result<String, Fault> {
 ///
 /// # Errors
 /// `MalformedPolicyDocument` or `LimitExceeded`.
-pub fn validate_managed(text: &str) -> Result<String, Fault> {
+pub fn validate_managed_policy(text: &str) -> Result<String, Fault> {
     if policy_size(text) > MAX_MANAGED_POLICY_CHARS {
         return Err(messages::quota_exceeded("PolicySize", MAX_MANAGED_POLICY_CHARS));
     }
-    validate_identity(text)
+    validate_identity_policy(text)
 }

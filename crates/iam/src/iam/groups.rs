@@ -12,7 +12,7 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, entities, names, operation};
 
 operation!(CreateGroup: CreateGroupRequest => CreateGroupResponse, |this, call| {
-    call.new_resource("group", names::path(this.path.as_deref())?.as_str(), this.group_name())
+    call.new_resource("group", names::parse_path(this.path.as_deref())?.as_str(), this.group_name())
 });
 
 operation!(
@@ -49,19 +49,19 @@ impl Change for iam::CreateGroupRequest {
         Ok(proto::CreateGroup {
             group_id: id.to_string(),
             account: call.account().number(),
-            path: names::path(self.path.as_deref())?.to_string(),
-            name: names::name::<GroupName>(self.group_name(), "groupName")?,
+            path: names::parse_path(self.path.as_deref())?.to_string(),
+            name: names::validate_name::<GroupName>(self.group_name(), "groupName")?,
         }
         .into())
     }
 
     fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let group = call.group(self.group_name())?;
-        Ok(Self::Output { group: Some(entities::group(group)) })
+        Ok(Self::Output { group: Some(entities::group_summary(group)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
-        Parameters::of(output)
+        Parameters::from_message(output)
     }
 }
 
@@ -70,14 +70,14 @@ impl Query for iam::GetGroupRequest {
         let group = call.group(self.group_name())?;
         let listing =
             Listing::new(call, Self::OPERATION, group.id, self.marker.as_deref(), self.max_items);
-        let members = call.view.members_of(&group.id);
+        let members = call.view.group_members(&group.id);
         let page = listing.sorted_page(
             members,
             |user| user.name.case_folded().to_string(),
-            |user| entities::user(user),
+            |user| entities::user_summary(user),
         )?;
         Ok(Self::Output {
-            group: Some(entities::group(group)),
+            group: Some(entities::group_summary(group)),
             users: page.items,
             is_truncated: Some(page.next_marker.is_some()),
             marker: page.next_marker,
@@ -89,13 +89,17 @@ impl Query for iam::ListGroupsRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<GroupName> = listing.after()?;
+        let after: Option<GroupName> = listing.previous_last_id()?;
         let groups = call
             .view
             .groups_of(call.account(), after.as_ref())
             .filter(|group| group.path.as_str().starts_with(self.path_prefix()));
         Ok(paged!(
-            listing.page(groups, |group| group.name.to_string(), |group| entities::group(group))?,
+            listing.page(
+                groups,
+                |group| group.name.to_string(),
+                |group| entities::group_summary(group)
+            )?,
             groups
         ))
     }
@@ -110,7 +114,7 @@ impl Query for iam::ListGroupsForUserRequest {
         let page = listing.sorted_page(
             groups,
             |group| group.name.case_folded().to_string(),
-            |group| entities::group(group),
+            |group| entities::group_summary(group),
         )?;
         Ok(paged!(page, groups))
     }

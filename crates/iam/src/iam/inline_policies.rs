@@ -50,8 +50,8 @@ macro_rules! inline_policies {
         impl Change for iam::$put {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
-                let document = documents::validate_identity(self.policy_document())?;
-                let name = names::name::<PolicyName>(self.policy_name(), "policyName")?;
+                let document = documents::validate_identity_policy(self.policy_document())?;
+                let name = names::validate_name::<PolicyName>(self.policy_name(), "policyName")?;
                 Ok(proto::PutInlinePolicy { entity, name, document }.into())
             }
         }
@@ -59,7 +59,7 @@ macro_rules! inline_policies {
         impl Query for iam::$get {
             fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
                 let entity = call.$find(self.$name())?;
-                let document = document(&entity.permissions, self.policy_name())
+                let document = encoded_document(&entity.permissions, self.policy_name())
                     .ok_or_else(|| $not_found(self.policy_name()))?;
                 Ok(Self::Output {
                     $name: Some(entity.name.to_string()),
@@ -83,8 +83,8 @@ macro_rules! inline_policies {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 let name = self.policy_name();
-                let name =
-                    names::name::<PolicyName>(name, "policyName").map_err(|_| $not_found(name))?;
+                let name = names::validate_name::<PolicyName>(name, "policyName")
+                    .map_err(|_| $not_found(name))?;
                 Ok(proto::DeleteInlinePolicy { entity, name }.into())
             }
         }
@@ -107,7 +107,7 @@ inline_policies! {
 }
 
 /// Returns an inline policy's document, encoded for a response.
-fn document(permissions: &Permissions, name: &str) -> Option<String> {
+fn encoded_document(permissions: &Permissions, name: &str) -> Option<String> {
     let policy = permissions.inline.get(&name.parse().ok()?)?;
     Some(encode_document(&policy.text))
 }

@@ -1,7 +1,7 @@
 //! Pagination of IAM lists.
 
 use keystead_api::query::{Fault, messages};
-use keystead_region::paging::{self, List, Page};
+use keystead_region::paging::{self, Page, Paginator};
 use serde::Serialize;
 
 use super::call::Call;
@@ -12,7 +12,7 @@ const MAX_PAGE_SIZE: usize = 1000;
 
 /// A request for one page of a list.
 pub(super) struct Listing<'a> {
-    list: List<'a>,
+    paginator: Paginator<'a>,
     marker: Option<&'a str>,
     limit: usize,
 }
@@ -27,16 +27,21 @@ impl<'a> Listing<'a> {
         max_items: Option<i32>,
     ) -> Self {
         let entity = entity.to_string();
-        let list = List::new(call.region.keyring(), operation, call.account(), &[Some(&entity)]);
-        Self { list, marker, limit: paging::limit(max_items, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE) }
+        let list =
+            Paginator::new(call.region.keyring(), operation, call.account(), &[Some(&entity)]);
+        Self {
+            paginator: list,
+            marker,
+            limit: paging::page_limit(max_items, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE),
+        }
     }
 
     /// Returns the id of the previous page's last item.
     ///
     /// # Errors
     /// The marker does not belong to this list.
-    pub(super) fn after<T: std::str::FromStr>(&self) -> Result<Option<T>, Fault> {
-        self.list.after(self.marker).map_err(|_| messages::invalid_marker())
+    pub(super) fn previous_last_id<T: std::str::FromStr>(&self) -> Result<Option<T>, Fault> {
+        self.paginator.decode_marker(self.marker).map_err(|_| messages::invalid_marker())
     }
 
     /// Builds a page, within the size limit, from `items`, which must start after the marker.
@@ -49,20 +54,20 @@ impl<'a> Listing<'a> {
         id: impl Fn(&S) -> String,
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Fault> {
-        self.list.sized_page(self.limit, items, id, show).map_err(Fault::from)
+        self.paginator.size_limited_page(self.limit, items, id, show).map_err(Fault::from)
     }
 
     /// Builds a page of items that may be large. `show` also returns whether the page is full.
     ///
     /// # Errors
     /// `show`, the random generator or the cryptographic library failed.
-    pub(super) fn page_until<S, T>(
+    pub(super) fn page_until_full<S, T>(
         &self,
         items: impl Iterator<Item = S>,
         id: impl Fn(&S) -> String,
         show: impl FnMut(S) -> Result<(T, bool), Fault>,
     ) -> Result<Page<T>, Fault> {
-        self.list.page_until(self.limit, items, id, show)
+        self.paginator.page_until(self.limit, items, id, show)
     }
 
     /// Sorts all `items` and builds the page after the marker. For short lists of small items.
@@ -75,11 +80,11 @@ impl<'a> Listing<'a> {
         id: impl Fn(&S) -> String,
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Fault> {
-        let after: Option<String> = self.after()?;
+        let after: Option<String> = self.previous_last_id()?;
         let mut items: Vec<_> = items.map(|item| (id(&item), item)).collect();
         items.sort_by(|(a, _), (b, _)| a.cmp(b));
         let rest = items.into_iter().filter(|(id, _)| after.as_ref().is_none_or(|last| id > last));
-        self.page_until(rest, |(id, _)| id.clone(), |(_, item)| Ok((show(item), false)))
+        self.page_until_full(rest, |(id, _)| id.clone(), |(_, item)| Ok((show(item), false)))
     }
 }
 

@@ -31,10 +31,10 @@ use keystead_audit::Parameters;
 use keystead_state::proto::outcome;
 
 use self::call::Call;
-use self::run::{change, query};
+use self::run::{run_change, run_query};
 use crate::query_call::Handler;
 
-pub use self::proposal::Proposal;
+pub use self::proposal::OperatorRequest;
 pub use self::run::{authorise, authorise_by_parameters};
 
 /// The interface that all IAM operations implement.
@@ -75,7 +75,7 @@ trait Change: Operation {
 
     /// Returns the audit record's `responseElements`, which must never contain a secret.
     fn audit_response(_output: &Self::Output) -> Parameters {
-        Parameters::none()
+        Parameters::new()
     }
 }
 
@@ -118,8 +118,8 @@ macro_rules! operation_table {
     (queries: $($query:ident)+; changes: $($change:ident)+;) => {
         /// The handlers of all IAM operations, by name.
         pub const OPERATIONS: &[(&str, Handler)] = &[
-            $((<iam::$query as Operation>::OPERATION, query::<iam::$query>),)+
-            $((<iam::$change as Operation>::OPERATION, change::<iam::$change>),)+
+            $((<iam::$query as Operation>::OPERATION, run_query::<iam::$query>),)+
+            $((<iam::$change as Operation>::OPERATION, run_change::<iam::$change>),)+
         ];
     };
 }

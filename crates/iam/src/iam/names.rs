@@ -11,7 +11,10 @@ use keystead_types::IamPath;
 ///
 /// # Errors
 /// `ValidationError` if the name is invalid.
-pub(super) fn name<T: FromStr + Display>(name: &str, member: &str) -> Result<String, Fault> {
+pub(super) fn validate_name<T: FromStr + Display>(
+    name: &str,
+    member: &str,
+) -> Result<String, Fault> {
     let name: T = name.parse().map_err(|_| messages::invalid_name(member))?;
     Ok(name.to_string())
 }
@@ -20,7 +23,7 @@ pub(super) fn name<T: FromStr + Display>(name: &str, member: &str) -> Result<Str
 ///
 /// # Errors
 /// `ValidationError` if the path is invalid.
-pub(super) fn path(path: Option<&str>) -> Result<IamPath, Fault> {
+pub(super) fn parse_path(path: Option<&str>) -> Result<IamPath, Fault> {
     path.map_or_else(
         || Ok(IamPath::default()),
         |path| path.parse().map_err(|_| messages::invalid_path()),
@@ -37,8 +40,8 @@ pub(super) fn rename_command<T: FromStr + Display>(
     member: &str,
     new_path: Option<&str>,
 ) -> Result<keystead_access::author::Operation, Fault> {
-    let new_name = new_name.map(|new| name::<T>(new, member)).transpose()?;
-    let new_path = new_path.map(|new| path(Some(new))).transpose()?;
+    let new_name = new_name.map(|new| validate_name::<T>(new, member)).transpose()?;
+    let new_path = new_path.map(|new| parse_path(Some(new))).transpose()?;
     let new_path = new_path.map(|path| path.to_string());
     Ok(UpdateEntity { entity: Some(entity), new_name, new_path }.into())
 }

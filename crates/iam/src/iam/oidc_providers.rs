@@ -17,12 +17,12 @@ operation!(
     CreateOpenIdConnectProviderRequest => CreateOpenIdConnectProviderResponse,
     |this, call| {
         let issuer = parse_issuer(this.url())?;
-        call.new_resource("oidc-provider", "/", issuer.as_str()).request_tags(&this.tags)
+        call.new_resource("oidc-provider", "/", issuer.as_str()).with_request_tags(&this.tags)
     }, also |this, call| {
         let issuer = parse_issuer(this.url()).ok()?;
         let provider = call.new_resource("oidc-provider", "/", issuer.as_str());
         (!this.tags.is_empty())
-            .then(|| provider.request_tags(&this.tags).with_action("iam:TagOpenIDConnectProvider"))
+            .then(|| provider.with_request_tags(&this.tags).with_action("iam:TagOpenIDConnectProvider"))
     }
 );
 
@@ -55,7 +55,7 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
             issuer: parse_issuer(self.url())?.to_string(),
             client_ids: self.client_id_list.clone(),
             thumbprints: parse_thumbprints(&self.thumbprint_list)?,
-            tags: tags::to_map(&self.tags, tags::Case::Sensitive)?,
+            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Sensitive)?,
         }
         .into())
     }
@@ -70,7 +70,7 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
-        Parameters::of(output)
+        Parameters::from_message(output)
     }
 }
 
@@ -81,7 +81,7 @@ impl Query for iam::GetOpenIdConnectProviderRequest {
             url: Some(provider.issuer.to_string()),
             client_id_list: provider.client_ids.clone(),
             thumbprint_list: provider.thumbprints.clone(),
-            create_date: entities::timestamp(provider.created),
+            create_date: entities::to_timestamp(provider.created),
             tags: tags::to_list(&provider.tags),
         })
     }

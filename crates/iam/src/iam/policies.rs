@@ -17,12 +17,12 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, entities, names, operation, tags};
 
 operation!(CreatePolicy: CreatePolicyRequest => CreatePolicyResponse, |this, call| {
-    let path = names::path(this.path.as_deref())?;
-    call.new_resource("policy", path.as_str(), this.policy_name()).request_tags(&this.tags)
+    let path = names::parse_path(this.path.as_deref())?;
+    call.new_resource("policy", path.as_str(), this.policy_name()).with_request_tags(&this.tags)
 }, also |this, call| {
-    let path = names::path(this.path.as_deref()).ok()?;
+    let path = names::parse_path(this.path.as_deref()).ok()?;
     let policy = call.new_resource("policy", path.as_str(), this.policy_name());
-    (!this.tags.is_empty()).then(|| policy.request_tags(&this.tags).with_action("iam:TagPolicy"))
+    (!this.tags.is_empty()).then(|| policy.with_request_tags(&this.tags).with_action("iam:TagPolicy"))
 });
 
 operation!(
@@ -42,11 +42,11 @@ impl Change for iam::CreatePolicyRequest {
         Ok(proto::CreateManagedPolicy {
             policy_id: id.to_string(),
             account: call.account().number(),
-            path: names::path(self.path.as_deref())?.to_string(),
-            name: names::name::<PolicyName>(self.policy_name(), "policyName")?,
+            path: names::parse_path(self.path.as_deref())?.to_string(),
+            name: names::validate_name::<PolicyName>(self.policy_name(), "policyName")?,
             description: self.description().to_owned(),
-            document: documents::validate_managed(self.policy_document())?,
-            tags: tags::to_map(&self.tags, tags::Case::Sensitive)?,
+            document: documents::validate_managed_policy(self.policy_document())?,
+            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Sensitive)?,
         }
         .into())
     }
@@ -59,7 +59,7 @@ impl Change for iam::CreatePolicyRequest {
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
-        Parameters::of(output)
+        Parameters::from_message(output)
     }
 }
 
@@ -74,8 +74,8 @@ impl Query for iam::ListPoliciesRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<PolicyCursor> = listing.after()?;
-        let wanted = |used: PolicyUse| matches_filter(used, self.policy_usage_filter());
+        let after: Option<PolicyCursor> = listing.previous_last_id()?;
+        let wanted = |used: PolicyUse| matches_usage_filter(used, self.policy_usage_filter());
         let filtered = self.only_attached() || self.policy_usage_filter.is_some();
         let is_later = |policy: &&Arc<ManagedPolicy>| match &after {
             None => true,
@@ -99,7 +99,7 @@ impl Query for iam::ListPoliciesRequest {
         let page = listing.page(
             policies,
             |policy| marker_key(policy),
-            |policy| entities::policy(call, policy),
+            |policy| entities::policy_summary(call, policy),
         )?;
         Ok(paged!(page, policies))
     }
@@ -111,11 +111,11 @@ enum PolicyCursor {
     Own(PolicyName),
 }
 
-const AWS: &str = "aws:";
+const AWS_MARKER_PREFIX: &str = "aws:";
 
 /// Returns a policy's key in markers. The prefix is unambiguous, because names have no colon.
 pub(super) fn marker_key(policy: &ManagedPolicy) -> String {
-    let prefix = if policy.account == AccountId::AWS { AWS } else { "" };
+    let prefix = if policy.account == AccountId::AWS { AWS_MARKER_PREFIX } else { "" };
     format!("{prefix}{}", policy.name)
 }
 
@@ -123,7 +123,7 @@ impl FromStr for PolicyCursor {
     type Err = InvalidIdentifier;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text.strip_prefix(AWS) {
+        match text.strip_prefix(AWS_MARKER_PREFIX) {
             Some(name) => name.parse().map(Self::Aws),
             None => text.parse().map(Self::Own),
         }
@@ -150,7 +150,7 @@ impl Query for iam::ListEntitiesForPolicyRequest {
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
         let uses = call.view.policy_uses_in_account(call.account(), &policy.id);
-        let uses = uses.filter(|used| matches_filter(*used, self.policy_usage_filter()));
+        let uses = uses.filter(|used| matches_usage_filter(*used, self.policy_usage_filter()));
         // The map lists a user or role once, even if the policy is both attached and its boundary.
         let holders: BTreeMap<_, _> =
             uses.filter_map(|used| self.matching_entity(call, used)).collect();
@@ -185,7 +185,7 @@ impl EntityFilter for iam::ListEntitiesForPolicyRequest {
                 && path.starts_with(self.path_prefix())
         };
         match used {
-            PolicyUse::User(id) | PolicyUse::Boundary(id) => {
+            PolicyUse::User(id) | PolicyUse::UserBoundary(id) => {
                 let user = call.view.user(&id)?;
                 let shown = iam::PolicyUser {
                     user_name: Some(user.name.to_string()),
@@ -217,7 +217,7 @@ impl EntityFilter for iam::ListEntitiesForPolicyRequest {
 }
 
 /// Whether a use of a policy passes the request's usage filter.
-fn matches_filter(used: PolicyUse, filter: PolicyUsageType) -> bool {
+fn matches_usage_filter(used: PolicyUse, filter: PolicyUsageType) -> bool {
     match filter {
         PolicyUsageType::PermissionsPolicy => !used.is_boundary(),
         PolicyUsageType::PermissionsBoundary => used.is_boundary(),

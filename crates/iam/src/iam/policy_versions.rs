@@ -25,7 +25,7 @@ impl Change for iam::CreatePolicyVersionRequest {
         Ok(proto::CreatePolicyVersion {
             account: policy.account,
             policy: policy.name,
-            document: documents::validate_managed(self.policy_document())?,
+            document: documents::validate_managed_policy(self.policy_document())?,
             set_as_default: self.set_as_default(),
         }
         .into())
@@ -39,23 +39,23 @@ impl Change for iam::CreatePolicyVersionRequest {
         let version = policy.version(created.version).ok_or_else(|| {
             messages::policy_version_not_found(self.policy_arn(), format!("v{}", created.version))
         })?;
-        Ok(Self::Output { policy_version: Some(entities::version(policy, version)) })
+        Ok(Self::Output { policy_version: Some(entities::version_summary(policy, version)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
-        Parameters::of(output)
+        Parameters::from_message(output)
     }
 }
 
 impl Query for iam::GetPolicyVersionRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
-        let number = version_number(self.policy_arn(), self.version_id())?;
+        let number = parse_version_id(self.policy_arn(), self.version_id())?;
         let version = policy.version(number).ok_or_else(|| {
             messages::policy_version_not_found(self.policy_arn(), self.version_id())
         })?;
         let document = Some(encode_document(&version.policy.text));
-        let shown = iam::PolicyVersion { document, ..entities::version(policy, version) };
+        let shown = iam::PolicyVersion { document, ..entities::version_summary(policy, version) };
         Ok(Self::Output { policy_version: Some(shown) })
     }
 }
@@ -67,7 +67,7 @@ impl Query for iam::ListPolicyVersionsRequest {
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
         // This key sorts the newest version first.
         let sort_key = |version: &&PolicyVersion| format!("{:010}", u32::MAX - version.number);
-        let show = |version: &PolicyVersion| entities::version(policy, version);
+        let show = |version: &PolicyVersion| entities::version_summary(policy, version);
         Ok(paged!(listing.sorted_page(policy.versions.iter(), sort_key, show)?, versions))
     }
 }
@@ -75,7 +75,7 @@ impl Query for iam::ListPolicyVersionsRequest {
 impl Change for iam::SetDefaultPolicyVersionRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
-        let version = version_number(self.policy_arn(), self.version_id())?;
+        let version = parse_version_id(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);
         Ok(proto::SetDefaultPolicyVersion { account, policy, version }.into())
     }
@@ -84,14 +84,14 @@ impl Change for iam::SetDefaultPolicyVersionRequest {
 impl Change for iam::DeletePolicyVersionRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
-        let version = version_number(self.policy_arn(), self.version_id())?;
+        let version = parse_version_id(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);
         Ok(proto::DeletePolicyVersion { account, policy, version }.into())
     }
 }
 
 /// Parses the number in a version id such as `v2`.
-fn version_number(arn: &str, id: &str) -> Result<u32, Fault> {
+fn parse_version_id(arn: &str, id: &str) -> Result<u32, Fault> {
     let number = id.strip_prefix('v').and_then(|number| number.parse().ok());
     number.ok_or_else(|| messages::policy_version_not_found(arn, id))
 }

@@ -12,7 +12,7 @@ use super::call::Call;
 use super::{Change, rejections};
 
 /// An IAM request that changes the state.
-pub trait Proposal: Send + Sync {
+pub trait OperatorRequest: Send + Sync {
     /// Returns the operation's name for the audit trail.
     fn operation(&self) -> &'static str;
 
@@ -31,10 +31,10 @@ pub trait Proposal: Send + Sync {
     fn rejection_error(&self, reason: Reason) -> Fault;
 
     /// Returns the request parameters for the audit trail.
-    fn parameters(&self) -> Parameters;
+    fn audit_parameters(&self) -> Parameters;
 }
 
-impl<C: Change> Proposal for C {
+impl<C: Change> OperatorRequest for C {
     fn operation(&self) -> &'static str {
         C::OPERATION
     }
@@ -53,7 +53,7 @@ impl<C: Change> Proposal for C {
         rejections::to_fault(reason, self)
     }
 
-    fn parameters(&self) -> Parameters {
-        Parameters::of(self)
+    fn audit_parameters(&self) -> Parameters {
+        Parameters::from_message(self)
     }
 }

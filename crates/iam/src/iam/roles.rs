@@ -13,13 +13,13 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, entities, names, operation, tags};
 
 operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
-    let role = call.new_resource("role", names::path(this.path.as_deref())?.as_str(), this.role_name());
+    let role = call.new_resource("role", names::parse_path(this.path.as_deref())?.as_str(), this.role_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
-    role.request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
+    role.with_request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
-    let path = names::path(this.path.as_deref()).ok()?;
+    let path = names::parse_path(this.path.as_deref()).ok()?;
     let role = call.new_resource("role", path.as_str(), this.role_name());
-    (!this.tags.is_empty()).then(|| role.request_tags(&this.tags).with_action("iam:TagRole"))
+    (!this.tags.is_empty()).then(|| role.with_request_tags(&this.tags).with_action("iam:TagRole"))
 });
 
 operation!(
@@ -57,13 +57,13 @@ impl Change for iam::CreateRoleRequest {
             role_id: RoleId::from_random(random::bytes().map_err(|_| messages::internal())?)
                 .to_string(),
             account: call.account().number(),
-            path: names::path(self.path.as_deref())?.to_string(),
-            name: names::name::<RoleName>(self.role_name(), "roleName")?,
+            path: names::parse_path(self.path.as_deref())?.to_string(),
+            name: names::validate_name::<RoleName>(self.role_name(), "roleName")?,
             description: self.description().to_owned(),
             max_session_seconds: session_seconds(self.max_session_duration)
                 .unwrap_or(*ROLE_SESSION_SECONDS.start()),
-            trust_policy: documents::validate_trust(self.assume_role_policy_document())?,
-            tags: tags::to_map(&self.tags, tags::Case::Ignored)?,
+            trust_policy: documents::validate_trust_policy(self.assume_role_policy_document())?,
+            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
             boundary: boundary.map(|arn| call.boundary_name(arn)).transpose()?.unwrap_or_default(),
         }
         .into())
@@ -75,14 +75,14 @@ impl Change for iam::CreateRoleRequest {
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
-        Parameters::of(output)
+        Parameters::from_message(output)
     }
 }
 
 impl Query for iam::GetRoleRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
-        let role_last_used = Some(entities::last_used(call, role));
+        let role_last_used = Some(entities::role_last_used(call, role));
         let role = iam::Role { role_last_used, ..entities::detailed_role(call.view, role) };
         Ok(Self::Output { role: Some(role) })
     }
@@ -92,7 +92,7 @@ impl Query for iam::ListRolesRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<RoleName> = listing.after()?;
+        let after: Option<RoleName> = listing.previous_last_id()?;
         let roles = call
             .view
             .roles_of(call.account(), after.as_ref())
@@ -101,7 +101,7 @@ impl Query for iam::ListRolesRequest {
             listing.page(
                 roles,
                 |role| role.name.to_string(),
-                |role| entities::role(call.view, role)
+                |role| entities::role_summary(call.view, role)
             )?,
             roles
         ))
@@ -139,7 +139,7 @@ impl Change for iam::UpdateAssumeRolePolicyRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
-        let trust_policy = documents::validate_trust(self.policy_document())?;
+        let trust_policy = documents::validate_trust_policy(self.policy_document())?;
         Ok(proto::UpdateAssumeRolePolicy { account, role, trust_policy }.into())
     }
 }

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use keystead_access::author::Author;
 use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::conditions::{ConditionInputs, RequestSource};
 use keystead_access::pipeline::Failure;
 use keystead_access::resource::Resource;
 use keystead_api::query as wire;
@@ -18,7 +18,7 @@ use super::{Change, Operation, Query, rejections};
 use crate::query_call::{AttemptResult, QueryCall};
 
 /// Executes a read-only operation.
-pub(super) fn query<'a, O: Query>(
+pub(super) fn run_query<'a, O: Query>(
     request: &'a QueryCall<'a>,
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
@@ -30,7 +30,7 @@ pub(super) fn query<'a, O: Query>(
 }
 
 /// Proposes a change, and responds once it is applied.
-pub(super) fn change<'a, O: Change>(
+pub(super) fn run_change<'a, O: Change>(
     request: &'a QueryCall<'a>,
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
@@ -67,8 +67,8 @@ fn decode_and_authorise<O: Operation>(
     request: &QueryCall<'_>,
     event: &mut Event,
 ) -> Result<O, Fault> {
-    let input: O = wire::decode(request.form)?;
-    event.set_parameters(Parameters::of(&input));
+    let input: O = wire::decode(request.params)?;
+    event.set_parameters(Parameters::from_message(&input));
     let call = new_call(request, &request.view);
     let mut resources = vec![input.target(call)?];
     resources.extend(input.second_target(call));
@@ -89,7 +89,7 @@ pub fn authorise(
             resource.action = action;
         }
     }
-    let condition_context = ConditionContext {
+    let condition_context = ConditionInputs {
         view: &request.view,
         region: request.region.name(),
         principal: Some(&request.caller.principal),
@@ -108,7 +108,7 @@ pub fn authorise_by_parameters(
     event: &mut Event,
 ) -> Result<(), Fault> {
     let call = new_call(request, &request.view);
-    let [user, role] = ["UserName", "RoleName"].map(|name| request.form.get(name));
+    let [user, role] = ["UserName", "RoleName"].map(|name| request.params.get(name));
     let resource = match (user, role) {
         (Some(name), _) => call.user_resource(name),
         (None, Some(name)) => call.role_resource(name),
@@ -125,5 +125,5 @@ fn new_call<'a>(request: &'a QueryCall<'_>, view: &'a View) -> Call<'a> {
 }
 
 fn encode<O: Operation>(request: &QueryCall<'_>, output: &O::Output) -> String {
-    request.format.reply(O::OPERATION, IAM_NAMESPACE, request.id, output)
+    request.format.encode_reply(O::OPERATION, IAM_NAMESPACE, request.request_id, output)
 }

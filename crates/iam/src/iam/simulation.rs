@@ -8,11 +8,11 @@ use keystead_api::iam::{
 };
 use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_policy::{
-    Attached, By, Caller, Context, Document, Kind, MAX_DECISION_STEPS, Missing, Policies,
-    Query as PolicyQuery, Rules, Source, StatementRef, Verdict, condition_key, decision_steps,
-    explain,
+    Caller, Context, DecidedBy, Document, Kind, MAX_DECISION_STEPS, MissingPermission,
+    NamedDocument, Policies, PolicySource, Query as PolicyQuery, Rules, StatementRef, Verdict,
+    condition_key, decision_steps, explain,
 };
-use keystead_region::paging::{self, PageSize};
+use keystead_region::paging::{self, PageByteCounter};
 use keystead_state::{NamedPolicy, PrincipalPolicies};
 use keystead_types::{AccountId, IamArn, IamResource, PrincipalArn};
 
@@ -39,19 +39,19 @@ operation!(
 
 impl Query for iam::SimulatePrincipalPolicyRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
-        let source = PolicySource::find(call, self.policy_source_arn())?;
+        let source = SourceEntity::find(call, self.policy_source_arn())?;
         let simulation = Simulation {
             principal_policies: source.principal_policies,
             request_policies: parse_documents(&self.policy_input_list)?,
             boundary: parse_documents(&self.permissions_boundary_policy_input_list)?,
-            resource: resource_policy(self.resource_policy.as_deref())?,
+            resource_policy: parse_resource_policy(self.resource_policy.as_deref())?,
             caller: parse_caller(self.caller_arn.as_deref())?.unwrap_or(source.caller),
             context: parse_context(&self.context_entries),
-            owner: parse_owner(self.resource_owner.as_deref(), call)?,
+            resource_owner: parse_owner(self.resource_owner.as_deref(), call)?,
         };
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let page = simulation.page(&listing, &self.action_names, &self.resource_arns)?;
+        let page = simulation.evaluate_page(&listing, &self.action_names, &self.resource_arns)?;
         Ok(paged!(page, evaluation_results))
     }
 }
@@ -65,22 +65,22 @@ impl Query for iam::SimulateCustomPolicyRequest {
             principal_policies: PrincipalPolicies::default(),
             request_policies: parse_documents(&self.policy_input_list)?,
             boundary: parse_documents(&self.permissions_boundary_policy_input_list)?,
-            resource: resource_policy(self.resource_policy.as_deref())?,
+            resource_policy: parse_resource_policy(self.resource_policy.as_deref())?,
             caller: parse_caller(self.caller_arn.as_deref())?
                 .unwrap_or_else(|| Caller::user(call.account(), "simulated")),
             context: parse_context(&self.context_entries),
-            owner: parse_owner(self.resource_owner.as_deref(), call)?,
+            resource_owner: parse_owner(self.resource_owner.as_deref(), call)?,
         };
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let page = simulation.page(&listing, &self.action_names, &self.resource_arns)?;
+        let page = simulation.evaluate_page(&listing, &self.action_names, &self.resource_arns)?;
         Ok(paged!(page, evaluation_results))
     }
 }
 
 impl Query for iam::GetContextKeysForPrincipalPolicyRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
-        let source = PolicySource::find(call, self.policy_source_arn())?;
+        let source = SourceEntity::find(call, self.policy_source_arn())?;
         let request_policies = parse_documents(&self.policy_input_list)?;
         let principal_policies =
             source.principal_policies.identity.iter().map(|policy| &policy.policy.document);
@@ -98,25 +98,25 @@ impl Query for iam::GetContextKeysForCustomPolicyRequest {
 }
 
 /// A user, a group or a role, with its policies.
-struct PolicySource {
+struct SourceEntity {
     caller: Caller,
     principal_policies: PrincipalPolicies,
 }
 
-impl PolicySource {
+impl SourceEntity {
     fn find(call: Call<'_>, arn: &str) -> Result<Self, Fault> {
         let parsed: IamArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let account = parsed.account;
-        let name = parsed.friendly_name();
+        let name = parsed.path_and_name();
         let (caller, principal_policies) = match &parsed.resource {
             IamResource::User(name) if account == call.account() => {
                 let user = call.user(name.as_str())?;
-                let caller = Caller::user(account, &user.arn().friendly_name());
+                let caller = Caller::user(account, &user.arn().path_and_name());
                 (caller, call.view.principal_policies(&user.id.to_string()))
             }
             IamResource::Role(name) if account == call.account() => {
                 let role = call.role(name.as_str())?;
-                let caller = Caller::role(account, &role.arn().friendly_name());
+                let caller = Caller::role(account, &role.arn().path_and_name());
                 (caller, call.view.principal_policies(&role.id.to_string()))
             }
             IamResource::Group(name) if account == call.account() => {
@@ -138,15 +138,15 @@ struct Simulation {
     principal_policies: PrincipalPolicies,
     request_policies: Vec<Document>,
     boundary: Vec<Document>,
-    resource: Option<Document>,
+    resource_policy: Option<Document>,
     caller: Caller,
     context: Context,
-    owner: AccountId,
+    resource_owner: AccountId,
 }
 
 impl Simulation {
     /// Evaluates each action on each resource, until the page reaches its size or step limit.
-    fn page(
+    fn evaluate_page(
         &self,
         listing: &Listing<'_>,
         actions: &[String],
@@ -155,42 +155,43 @@ impl Simulation {
         let names: Vec<_> =
             (1..=self.request_policies.len()).map(|at| format!("PolicyInputList.{at}")).collect();
         let request_policies = self.request_policies.iter().zip(&names);
-        let request_policies = request_policies.map(|(document, name)| Attached { name, document });
+        let request_policies =
+            request_policies.map(|(document, name)| NamedDocument { name, document });
         let identity: Vec<_> = self
             .principal_policies
             .identity
             .iter()
-            .map(NamedPolicy::attached)
+            .map(NamedPolicy::as_attached)
             .chain(request_policies)
             .collect();
-        let boundary = self
-            .boundary
-            .first()
-            .map(|document| Attached { name: "PermissionsBoundaryPolicyInputList.1", document });
+        let boundary = self.boundary.first().map(|document| NamedDocument {
+            name: "PermissionsBoundaryPolicyInputList.1",
+            document,
+        });
         let policies = Policies {
-            key: self.resource.as_ref(),
+            resource: self.resource_policy.as_ref(),
             identity: &identity,
             boundary: boundary.or(self
                 .principal_policies
                 .boundary
                 .as_ref()
-                .map(NamedPolicy::attached)),
+                .map(NamedPolicy::as_attached)),
             ..Policies::default()
         };
         let mut missing =
-            condition_keys(identity.iter().map(|policy| policy.document).chain(policies.key));
+            condition_keys(identity.iter().map(|policy| policy.document).chain(policies.resource));
         missing.retain(|key| self.context.values(key).is_empty());
 
         let anything = ["*".to_owned()];
         let resources = if resources.is_empty() { &anything[..] } else { resources };
-        let first = listing.after::<usize>()?.map_or(0, |last| last + 1);
-        let (mut size, mut steps) = (PageSize::default(), 0);
-        listing.page_until(first..actions.len() * resources.len(), ToString::to_string, |at| {
+        let first = listing.previous_last_id::<usize>()?.map_or(0, |last| last + 1);
+        let (mut size, mut steps) = (PageByteCounter::default(), 0);
+        listing.page_until_full(first..actions.len() * resources.len(), ToString::to_string, |at| {
             let question = PolicyQuery {
                 caller: &self.caller,
                 action: &actions[at / resources.len()],
                 resource: &resources[at % resources.len()],
-                owner: self.owner,
+                owner: self.resource_owner,
                 context: &self.context,
                 encryption_context: &[],
                 rules: Rules::Current,
@@ -198,7 +199,7 @@ impl Simulation {
             steps +=
                 decision_steps(&question, &policies).ok_or_else(|| step_limit_error(&question))?;
             let result = evaluate(&question, &policies, &missing);
-            let is_full = size.add(&result) || steps >= MAX_STEPS_PER_PAGE;
+            let is_full = size.add_and_check_full(&result) || steps >= MAX_STEPS_PER_PAGE;
             Ok((result, is_full))
         })
     }
@@ -211,14 +212,14 @@ fn evaluate(
 ) -> EvaluationResult {
     let (verdict, steps) = explain(question, policies);
     let matched =
-        steps.iter().filter(|step| step.miss.is_none()).filter_map(|step| match step.by {
-            By::Statement(statement) => Some(matched_statement(&statement)),
+        steps.iter().filter(|step| step.mismatch.is_none()).filter_map(|step| match step.by {
+            DecidedBy::Statement(statement) => Some(matched_statement(&statement)),
             _ => None,
         });
     EvaluationResult {
         eval_action_name: Some(question.action.to_owned()),
         eval_resource_name: Some(question.resource.to_owned()),
-        eval_decision: Some(decision(&verdict).into()),
+        eval_decision: Some(to_decision_type(&verdict).into()),
         matched_statements: matched.collect(),
         missing_context_values: missing.to_vec(),
         permissions_boundary_decision_detail: policies.boundary.map(|_| {
@@ -239,7 +240,7 @@ fn step_limit_error(question: &PolicyQuery<'_>) -> Fault {
     Fault::new(FaultCode::InvalidInput, text)
 }
 
-fn decision(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {
+fn to_decision_type(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {
     match verdict {
         Verdict::Allow { .. } => PolicyEvaluationDecisionType::Allowed,
         Verdict::ExplicitDeny(_) => PolicyEvaluationDecisionType::ExplicitDeny,
@@ -249,15 +250,15 @@ fn decision(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {
 
 fn is_denied_by_boundary(verdict: &Verdict<'_>) -> bool {
     match verdict {
-        Verdict::ImplicitDeny(missing) => *missing == Missing::Boundary,
-        Verdict::ExplicitDeny(statement) => statement.source == Source::Boundary,
+        Verdict::ImplicitDeny(missing) => *missing == MissingPermission::Boundary,
+        Verdict::ExplicitDeny(statement) => statement.source == PolicySource::Boundary,
         Verdict::Allow { .. } => false,
     }
 }
 
 fn matched_statement(statement: &StatementRef<'_>) -> iam::Statement {
-    let kind = match (statement.source, statement.document.split('/').next()) {
-        (Source::Key | Source::Trust, _) => PolicySourceType::Resource,
+    let kind = match (statement.source, statement.policy_name.split('/').next()) {
+        (PolicySource::Key | PolicySource::Trust, _) => PolicySourceType::Resource,
         (_, Some("user")) => PolicySourceType::User,
         (_, Some("group")) => PolicySourceType::Group,
         (_, Some("role")) => PolicySourceType::Role,
@@ -266,7 +267,7 @@ fn matched_statement(statement: &StatementRef<'_>) -> iam::Statement {
         _ => PolicySourceType::None,
     };
     iam::Statement {
-        source_policy_id: Some(statement.document.to_owned()),
+        source_policy_id: Some(statement.policy_name.to_owned()),
         source_policy_type: Some(kind.into()),
         ..Default::default()
     }
@@ -289,7 +290,7 @@ fn parse_documents(texts: &[String]) -> Result<Vec<Document>, Fault> {
     texts.iter().map(read).collect()
 }
 
-fn resource_policy(text: Option<&str>) -> Result<Option<Document>, Fault> {
+fn parse_resource_policy(text: Option<&str>) -> Result<Option<Document>, Fault> {
     let read = |text| Document::parse(Kind::Key, text).map_err(messages::invalid_simulated_policy);
     text.map(read).transpose()
 }
@@ -299,7 +300,7 @@ fn parse_caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
     let Some(text) = arn else { return Ok(None) };
     match text.parse().map_err(|_| messages::invalid_arn(text))? {
         PrincipalArn::Root(account) => Ok(Some(Caller::root(account))),
-        PrincipalArn::User(user) => Ok(Some(Caller::user(user.account, &user.friendly_name()))),
+        PrincipalArn::User(user) => Ok(Some(Caller::user(user.account, &user.path_and_name()))),
     }
 }
 

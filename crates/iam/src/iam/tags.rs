@@ -13,11 +13,11 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, operation};
 
 operation!(TagUser: TagUserRequest => TagUserResponse, |this, call| {
-    call.user_resource(this.user_name()).request_tags(&this.tags)
+    call.user_resource(this.user_name()).with_request_tags(&this.tags)
 });
 
 operation!(UntagUser: UntagUserRequest => UntagUserResponse, |this, call| {
-    call.user_resource(this.user_name()).tag_keys(&this.tag_keys)
+    call.user_resource(this.user_name()).with_tag_keys(&this.tag_keys)
 });
 
 operation!(ListUserTags: ListUserTagsRequest => ListUserTagsResponse, |this, call| {
@@ -25,11 +25,11 @@ operation!(ListUserTags: ListUserTagsRequest => ListUserTagsResponse, |this, cal
 });
 
 operation!(TagRole: TagRoleRequest => TagRoleResponse, |this, call| {
-    call.role_resource(this.role_name()).request_tags(&this.tags)
+    call.role_resource(this.role_name()).with_request_tags(&this.tags)
 });
 
 operation!(UntagRole: UntagRoleRequest => UntagRoleResponse, |this, call| {
-    call.role_resource(this.role_name()).tag_keys(&this.tag_keys)
+    call.role_resource(this.role_name()).with_tag_keys(&this.tag_keys)
 });
 
 operation!(ListRoleTags: ListRoleTagsRequest => ListRoleTagsResponse, |this, call| {
@@ -37,11 +37,11 @@ operation!(ListRoleTags: ListRoleTagsRequest => ListRoleTagsResponse, |this, cal
 });
 
 operation!(TagPolicy: TagPolicyRequest => TagPolicyResponse, |this, call| {
-    call.policy_resource(this.policy_arn())?.request_tags(&this.tags)
+    call.policy_resource(this.policy_arn())?.with_request_tags(&this.tags)
 });
 
 operation!(UntagPolicy: UntagPolicyRequest => UntagPolicyResponse, |this, call| {
-    call.policy_resource(this.policy_arn())?.tag_keys(&this.tag_keys)
+    call.policy_resource(this.policy_arn())?.with_tag_keys(&this.tag_keys)
 });
 
 operation!(ListPolicyTags: ListPolicyTagsRequest => ListPolicyTagsResponse, |this, call| {
@@ -52,7 +52,7 @@ operation!(
     TagOpenIDConnectProvider:
     TagOpenIdConnectProviderRequest => TagOpenIdConnectProviderResponse,
     |this, call| {
-        call.provider_resource(this.open_id_connect_provider_arn())?.request_tags(&this.tags)
+        call.provider_resource(this.open_id_connect_provider_arn())?.with_request_tags(&this.tags)
     }
 );
 
@@ -60,7 +60,7 @@ operation!(
     UntagOpenIDConnectProvider:
     UntagOpenIdConnectProviderRequest => UntagOpenIdConnectProviderResponse,
     |this, call| {
-        call.provider_resource(this.open_id_connect_provider_arn())?.tag_keys(&this.tag_keys)
+        call.provider_resource(this.open_id_connect_provider_arn())?.with_tag_keys(&this.tag_keys)
     }
 );
 
@@ -71,7 +71,7 @@ operation!(
 );
 
 /// Implements the tag operations for one kind of entity.
-macro_rules! tags {
+macro_rules! impl_tag_operations {
     ($name:ident, $reference:ident, $find:ident, $case:expr; $tag:ident $untag:ident $list:ident) => {
         impl Change for iam::$tag {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
@@ -93,24 +93,24 @@ macro_rules! tags {
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);
                 let page =
-                    listing.sorted_page(entity.tags.iter(), |(key, _)| sort_key(key), tag)?;
+                    listing.sorted_page(entity.tags.iter(), |(key, _)| sort_key(key), to_tag)?;
                 Ok(paged!(page, tags))
             }
         }
     };
 }
 
-tags!(user_name, user_ref, user, Case::Ignored; TagUserRequest UntagUserRequest ListUserTagsRequest);
+impl_tag_operations!(user_name, user_ref, user, CaseSensitivity::Insensitive; TagUserRequest UntagUserRequest ListUserTagsRequest);
 
-tags!(role_name, role_ref, role, Case::Ignored; TagRoleRequest UntagRoleRequest ListRoleTagsRequest);
+impl_tag_operations!(role_name, role_ref, role, CaseSensitivity::Insensitive; TagRoleRequest UntagRoleRequest ListRoleTagsRequest);
 
-tags!(
-    policy_arn, policy_ref, policy, Case::Sensitive;
+impl_tag_operations!(
+    policy_arn, policy_ref, policy, CaseSensitivity::Sensitive;
     TagPolicyRequest UntagPolicyRequest ListPolicyTagsRequest
 );
 
-tags!(
-    open_id_connect_provider_arn, oidc_provider_ref, oidc_provider, Case::Sensitive;
+impl_tag_operations!(
+    open_id_connect_provider_arn, oidc_provider_ref, oidc_provider, CaseSensitivity::Sensitive;
     TagOpenIdConnectProviderRequest
     UntagOpenIdConnectProviderRequest
     ListOpenIdConnectProviderTagsRequest
@@ -129,36 +129,39 @@ fn sort_key(key: &str) -> String {
 
 /// Whether an entity's tag keys are case-sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Case {
+pub(super) enum CaseSensitivity {
     /// Case-insensitive, for users and roles.
-    Ignored,
+    Insensitive,
     /// Case-sensitive, for policies and OIDC providers.
     Sensitive,
 }
 
 /// Converts a request's tags to a map. Rejects reserved and duplicate keys.
-pub(super) fn to_map(tags: &[Tag], case: Case) -> Result<BTreeMap<String, String>, Fault> {
+pub(super) fn to_map(
+    tags: &[Tag],
+    case: CaseSensitivity,
+) -> Result<BTreeMap<String, String>, Fault> {
     let reserved =
         |tag: &Tag| tag.key().get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
     if tags.iter().any(reserved) {
         return Err(messages::reserved_tag());
     }
-    let names: BTreeSet<_> = tags.iter().map(|tag| name(tag.key(), case)).collect();
+    let names: BTreeSet<_> = tags.iter().map(|tag| normalise_tag_key(tag.key(), case)).collect();
     if names.len() < tags.len() {
         return Err(messages::duplicate_tags());
     }
     Ok(tags.iter().map(|tag| (tag.key().to_owned(), tag.value().to_owned())).collect())
 }
 
-fn name(name: &str, case: Case) -> Cow<'_, str> {
-    if case == Case::Sensitive { name.into() } else { name.to_ascii_lowercase().into() }
+fn normalise_tag_key(name: &str, case: CaseSensitivity) -> Cow<'_, str> {
+    if case == CaseSensitivity::Sensitive { name.into() } else { name.to_ascii_lowercase().into() }
 }
 
 /// Converts tags to their form in responses.
 pub(super) fn to_list(tags: &BTreeMap<String, String>) -> Vec<Tag> {
-    tags.iter().map(tag).collect()
+    tags.iter().map(to_tag).collect()
 }
 
-fn tag((key, value): (&String, &String)) -> Tag {
+fn to_tag((key, value): (&String, &String)) -> Tag {
     Tag { key: Some(key.clone()), value: Some(value.clone()) }
 }

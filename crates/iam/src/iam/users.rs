@@ -8,18 +8,18 @@ use keystead_state::proto::{self, outcome};
 use keystead_types::{UserId, UserName};
 
 use super::call::{Call, ResourceExt};
-use super::entities::{self, timestamp};
+use super::entities::{self, to_timestamp};
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, names, operation, tags};
 
 operation!(CreateUser: CreateUserRequest => CreateUserResponse, |this, call| {
-    let user = call.new_resource("user", names::path(this.path.as_deref())?.as_str(), this.user_name());
+    let user = call.new_resource("user", names::parse_path(this.path.as_deref())?.as_str(), this.user_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
-    user.request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
+    user.with_request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
-    let path = names::path(this.path.as_deref()).ok()?;
+    let path = names::parse_path(this.path.as_deref()).ok()?;
     let user = call.new_resource("user", path.as_str(), this.user_name());
-    (!this.tags.is_empty()).then(|| user.request_tags(&this.tags).with_action("iam:TagUser"))
+    (!this.tags.is_empty()).then(|| user.with_request_tags(&this.tags).with_action("iam:TagUser"))
 });
 
 operation!(GetUser: GetUserRequest => GetUserResponse, |this, call| {
@@ -67,9 +67,9 @@ impl Change for iam::CreateUserRequest {
             user_id: UserId::from_random(random::bytes().map_err(|_| messages::internal())?)
                 .to_string(),
             account: call.account().number(),
-            path: names::path(self.path.as_deref())?.to_string(),
-            name: names::name::<UserName>(self.user_name(), "userName")?,
-            tags: tags::to_map(&self.tags, tags::Case::Ignored)?,
+            path: names::parse_path(self.path.as_deref())?.to_string(),
+            name: names::validate_name::<UserName>(self.user_name(), "userName")?,
+            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
             boundary: boundary.map(|arn| call.boundary_name(arn)).transpose()?.unwrap_or_default(),
         }
         .into())
@@ -81,7 +81,7 @@ impl Change for iam::CreateUserRequest {
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
-        Parameters::of(output)
+        Parameters::from_message(output)
     }
 }
 
@@ -101,7 +101,7 @@ fn root_as_user(call: Call<'_>) -> iam::User {
     iam::User {
         user_id: Some(call.account().to_string()),
         arn: Some(call.principal.to_string()),
-        create_date: account.and_then(|account| timestamp(account.created)),
+        create_date: account.and_then(|account| to_timestamp(account.created)),
         ..Default::default()
     }
 }
@@ -110,13 +110,17 @@ impl Query for iam::ListUsersRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<UserName> = listing.after()?;
+        let after: Option<UserName> = listing.previous_last_id()?;
         let users = call
             .view
             .users_of(call.account(), after.as_ref())
             .filter(|user| user.path.as_str().starts_with(self.path_prefix()));
         Ok(paged!(
-            listing.page(users, |user| user.name.to_string(), |user| entities::user(user))?,
+            listing.page(
+                users,
+                |user| user.name.to_string(),
+                |user| entities::user_summary(user)
+            )?,
             users
         ))
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::conditions::{ConditionInputs, RequestSource};
 use keystead_access::resource::{self, ResolvedTarget, Resource};
 use keystead_access::role_session::*;
 use keystead_access::sessions::{Session, SessionTag};
@@ -35,7 +35,7 @@ impl Operation for sts::AssumeRoleRequest {
         for context in &mut recorded.provided_contexts {
             context.context_assertion = None;
         }
-        Parameters::of(&recorded)
+        Parameters::from_message(&recorded)
     }
 
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
@@ -56,7 +56,7 @@ impl Operation for sts::AssumeRoleRequest {
             source_identity: source_identity(self, call)?,
         };
         let role = asked.authorise(&arn, event)?;
-        let (session, principal) = asked.session(&role)?;
+        let (session, principal) = asked.create_session(&role)?;
         let packed_policy_size = packed_policy_percent(&session)?;
         let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;
         let output = Self::Output {
@@ -71,7 +71,10 @@ impl Operation for sts::AssumeRoleRequest {
             source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
-        event.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
+        event.set_response(Parameters::from_message(&Self::Output {
+            credentials,
+            ..output.clone()
+        }));
         Ok(output)
     }
 }
@@ -99,20 +102,20 @@ impl AssumeRoleCall<'_> {
             condition_values: condition_values(self.request, &self.source_identity),
             authorising_grant: None,
             unused_days: None,
-            requested: resource::RequestedName::Role(shown.clone()),
+            requested_name: resource::RequestedName::Role(shown.clone()),
             owner: Some(arn.account),
-            resolved: role
+            resolved_target: role
                 .cloned()
                 .map_or_else(|| ResolvedTarget::NotFound(denied()), ResolvedTarget::Role),
         };
         let actions = [
             (ASSUME_ROLE_ACTION, true),
             (TAG_SESSION_ACTION, !self.tags.is_empty()),
-            (SET_SOURCE_IDENTITY, !self.source_identity.is_empty()),
+            (SET_SOURCE_IDENTITY_ACTION, !self.source_identity.is_empty()),
         ];
         let wanted = actions.into_iter().filter(|(_, wanted)| *wanted);
         let mut resources: Vec<_> = wanted.map(|(action, _)| resource(action)).collect();
-        let condition_context = ConditionContext {
+        let condition_context = ConditionInputs {
             view,
             region: self.call.region.name(),
             principal: Some(principal),
@@ -124,7 +127,7 @@ impl AssumeRoleCall<'_> {
     }
 
     /// Creates the session and its principal.
-    fn session(&self, role: &Role) -> Result<(Session, Principal), Fault> {
+    fn create_session(&self, role: &Role) -> Result<(Session, Principal), Fault> {
         let (holder, principal) = holder_and_principal(role, self.request)?;
         let seconds = self.session_seconds(role)?;
         let from = self.call.caller.session.as_ref();
@@ -139,7 +142,7 @@ impl AssumeRoleCall<'_> {
             policy: inline_policy(self.request)?,
             managed_policies: managed_policies(&self.call.view, self.request, role.account)?,
             tags: self.tags.clone(),
-            ..beginning.session(holder, role.sessions_valid_after, seconds.into())?
+            ..beginning.build(holder, role.sessions_valid_after, seconds.into())?
         };
         Ok((session, principal))
     }
@@ -162,8 +165,12 @@ fn source_identity(
     match request.source_identity.as_deref() {
         Some(asked) if !set.is_empty() && asked != set => {
             let principal = &call.caller.principal;
-            Err(errors::access_denied_role(principal, SET_SOURCE_IDENTITY, request.role_arn())
-                .into())
+            Err(errors::access_denied_role(
+                principal,
+                SET_SOURCE_IDENTITY_ACTION,
+                request.role_arn(),
+            )
+            .into())
         }
         asked => Ok(asked.unwrap_or(set).to_owned()),
     }

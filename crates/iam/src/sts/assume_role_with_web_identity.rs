@@ -23,16 +23,16 @@ pub(super) fn handle<'a>(
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.form)?;
+        let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.params)?;
         // SDKs send a token file's trailing newline as part of the token.
         input.web_identity_token = input.web_identity_token.map(|token| token.trim().to_owned());
-        event.set_parameters(Parameters::of(&sts::AssumeRoleWithWebIdentityRequest {
+        event.set_parameters(Parameters::from_message(&sts::AssumeRoleWithWebIdentityRequest {
             web_identity_token: None,
             ..input.clone()
         }));
         call.region.settings.issuers.wait_for_key(input.web_identity_token()).await;
         let output = respond(call, &input, event)?;
-        Ok(call.format.reply(OPERATION, STS_NAMESPACE, call.id, &output))
+        Ok(call.format.encode_reply(OPERATION, STS_NAMESPACE, call.request_id, &output))
     })
 }
 
@@ -56,7 +56,7 @@ fn respond(
         &identity.claims.subject,
     );
     // Throttle only here, because the account to charge is unknown until the token is verified.
-    call.region.throttle.charge(arn.account, Class::Iam)?;
+    call.region.throttle.charge_quota(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
         event.additional_data().keystead_decision = Some(why.to_string())
@@ -78,7 +78,7 @@ fn respond(
         source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
     };
     let credentials = output.credentials.as_ref().map(without_secrets);
-    event.set_response(Parameters::of(&sts::AssumeRoleWithWebIdentityResponse {
+    event.set_response(Parameters::from_message(&sts::AssumeRoleWithWebIdentityResponse {
         credentials,
         ..output.clone()
     }));

@@ -26,7 +26,7 @@ impl Operation for sts::GetFederationTokenRequest {
     const OPERATION: &'static str = "GetFederationToken";
 
     fn audit_parameters(&self) -> Parameters {
-        Parameters::of(self)
+        Parameters::from_message(self)
     }
 
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
@@ -50,9 +50,9 @@ impl Operation for sts::GetFederationTokenRequest {
             condition_values,
             authorising_grant: None,
             unused_days: None,
-            requested: RequestedName::IamEntity(arn.clone()),
+            requested_name: RequestedName::IamEntity(arn.clone()),
             owner: Some(*account),
-            resolved: ResolvedTarget::IamEntity(IamEntity {
+            resolved_target: ResolvedTarget::IamEntity(IamEntity {
                 arn: arn.clone(),
                 condition_values: Vec::new(),
             }),
@@ -76,7 +76,7 @@ impl Operation for sts::GetFederationTokenRequest {
             policy: inline_policy(&asked)?,
             managed_policies: managed_policies(&call.view, &asked, *account)?,
             tags: session_tags(&asked, None)?,
-            ..begin_session(call).session(holder, user.sessions_valid_after, seconds)?
+            ..begin_session(call).build(holder, user.sessions_valid_after, seconds)?
         };
         let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;
         let output = Self::Output {
@@ -90,7 +90,10 @@ impl Operation for sts::GetFederationTokenRequest {
             packed_policy_size: packed_policy_percent(&session)?,
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
-        event.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
+        event.set_response(Parameters::from_message(&Self::Output {
+            credentials,
+            ..output.clone()
+        }));
         Ok(output)
     }
 }

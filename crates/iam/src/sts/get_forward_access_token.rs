@@ -43,8 +43,8 @@ pub(super) fn handle<'a>(
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let input: sts::GetForwardAccessTokenRequest = wire::decode(call.form)?;
-        event.set_parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
+        let input: sts::GetForwardAccessTokenRequest = wire::decode(call.params)?;
+        event.set_parameters(Parameters::from_message(&sts::GetForwardAccessTokenRequest {
             headers: Vec::new(),
             path: input.path.as_deref().map(without_credentials),
             ..input.clone()
@@ -56,11 +56,11 @@ pub(super) fn handle<'a>(
         let output = respond(call, name, &user, signed)?;
         prevent_replay(call, event).await?;
         let credentials = output.credentials.as_ref().map(without_secrets);
-        event.set_response(Parameters::of(&sts::GetForwardAccessTokenResponse {
+        event.set_response(Parameters::from_message(&sts::GetForwardAccessTokenResponse {
             credentials,
             ..output.clone()
         }));
-        Ok(call.format.reply(OPERATION, STS_NAMESPACE, call.id, &output))
+        Ok(call.format.encode_reply(OPERATION, STS_NAMESPACE, call.request_id, &output))
     })
 }
 
@@ -140,7 +140,7 @@ fn verify_forwarded_request(
     let forwarded = ForwardedRequest { request, payload_hash: asked.payload_hash.as_deref() };
     let time = call.request.time;
     let known =
-        authenticate::identify_forwarded(&forwarded, service, call.region, &call.view, time);
+        authenticate::authenticate_forwarded(&forwarded, service, call.region, &call.view, time);
     known.map_err(|denied| match denied {
         AuthenticationError::Rejected(rejection) => messages::invalid_forwarded_request(rejection),
         AuthenticationError::Failed(error) => error.into(),
@@ -174,9 +174,9 @@ fn forwarded_session(
             "the service did not sign with an access key of its own.",
         )
     })?;
-    let via = Some(ViaService { service: service.clone(), issuer });
+    let via = Some(ViaService { service: service.clone(), access_key: issuer });
     let session = match &user.session {
-        Some(session) if session.via.is_some() => {
+        Some(session) if session.via_service.is_some() => {
             let why = "it was signed with credentials that another service was given.";
             return Err(messages::invalid_forwarded_request(why));
         }
@@ -185,15 +185,15 @@ fn forwarded_session(
             Session { id, ..session.clone() }
         }
         None => {
-            let (holder, valid_after) = holder(user, &call.view)?;
-            begin_session_for(call, user).session(holder, valid_after, LIFETIME_MS / 1000)?
+            let (holder, valid_after) = session_holder(user, &call.view)?;
+            begin_session_for(call, user).build(holder, valid_after, LIFETIME_MS / 1000)?
         }
     };
-    Ok(Session { expires: session.expires.min(expires), via, ..session })
+    Ok(Session { expires: session.expires.min(expires), via_service: via, ..session })
 }
 
 /// Returns the session holder for a caller without a session, and its `sessions_valid_after`.
-fn holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
+fn session_holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
     let known = || match &user.principal {
         Principal::Root(account) => {
             Some((Holder::Root, view.account(*account)?.sessions_valid_after))

@@ -23,14 +23,14 @@ impl Operation for sts::GetSessionTokenRequest {
     const OPERATION: &'static str = "GetSessionToken";
 
     fn audit_parameters(&self) -> Parameters {
-        Parameters::of(&Self { token_code: None, ..self.clone() })
+        Parameters::from_message(&Self { token_code: None, ..self.clone() })
     }
 
     /// No policy is checked, because the session has no more rights than the caller.
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         reject_mfa(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {
-            return Err(messages::session_token_from_session());
+            return Err(messages::session_cannot_get_session_token());
         }
         let asked = self.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = asked.unwrap_or(DEFAULT_DURATION_SECONDS);
@@ -45,13 +45,16 @@ impl Operation for sts::GetSessionTokenRequest {
                 (Holder::User(id), user.sessions_valid_after, seconds)
             }
             Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => {
-                return Err(messages::session_token_from_session());
+                return Err(messages::session_cannot_get_session_token());
             }
         };
-        let session = begin_session(call).session(holder, valid_after, seconds)?;
+        let session = begin_session(call).build(holder, valid_after, seconds)?;
         let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;
         let credentials = Some(without_secrets(&issued.credentials));
-        event.set_response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
+        event.set_response(Parameters::from_message(&Self::Output {
+            credentials,
+            ..Default::default()
+        }));
         Ok(Self::Output {
             credentials: Some(issued.credentials),
             session_token_size: issued.token_size,

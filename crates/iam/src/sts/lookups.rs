@@ -15,7 +15,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
     const OPERATION: &'static str = "GetAccessKeyInfo";
 
     fn audit_parameters(&self) -> Parameters {
-        Parameters::of(self)
+        Parameters::from_message(self)
     }
 
     /// Reveals a key's account only to callers in that account.
@@ -35,7 +35,7 @@ impl Operation for sts::DecodeAuthorizationMessageRequest {
     const OPERATION: &'static str = "DecodeAuthorizationMessage";
 
     fn audit_parameters(&self) -> Parameters {
-        Parameters::none()
+        Parameters::new()
     }
 
     /// Always fails, because Keystead never issues encoded authorisation messages.

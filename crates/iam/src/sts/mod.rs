@@ -63,10 +63,10 @@ fn handle<'a, O: Operation>(
     event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let input: O = wire::decode(call.form)?;
+        let input: O = wire::decode(call.params)?;
         event.set_parameters(input.audit_parameters());
         let output = input.respond(call, event)?;
-        Ok(call.format.reply(O::OPERATION, STS_NAMESPACE, call.id, &output))
+        Ok(call.format.encode_reply(O::OPERATION, STS_NAMESPACE, call.request_id, &output))
     })
 }
 
@@ -76,7 +76,7 @@ impl Operation for sts::GetCallerIdentityRequest {
     const OPERATION: &'static str = "GetCallerIdentity";
 
     fn audit_parameters(&self) -> Parameters {
-        Parameters::none()
+        Parameters::new()
     }
 
     /// No policy can deny this action.
@@ -104,12 +104,12 @@ fn issue_credentials(
     min_token_size: Option<i32>,
 ) -> Result<IssuedCredentials, Fault> {
     let view = region.view();
-    let mut made = sessions::encrypt(region.keyring(), session).map_err(Fault::from)?;
+    let mut made = sessions::issue_credentials(region.keyring(), session).map_err(Fault::from)?;
     let min_token_size =
         min_token_size.and_then(|token_size| usize::try_from(token_size).ok()).unwrap_or_default();
     let padding = min_token_size.saturating_sub(made.token.len());
     if view.cluster_version() < AWS_POLICY_VERSION
-        && (padding > 0 || is_unknown_to_version8(session, &view))
+        && (padding > 0 || is_unsupported_by_version8(session, &view))
     {
         return Err(keystead_api::messages::members_too_old().into());
     }
@@ -128,11 +128,11 @@ fn issue_credentials(
 }
 
 /// Whether nodes of release 0.1.0 would reject the session, or treat its policy as deny-all.
-fn is_unknown_to_version8(session: &Session, view: &View) -> bool {
+fn is_unsupported_by_version8(session: &Session, view: &View) -> bool {
     let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
     matches!(session.holder, Holder::Federated { .. })
         || session.managed_policies.iter().any(is_of_aws)
-        || Document::is_unknown_to_version8(Kind::Identity, &session.policy)
+        || Document::is_rejected_by_version8(Kind::Identity, &session.policy)
 }
 
 /// Copies credentials without the secret key and the token, for the audit trail.
@@ -145,7 +145,7 @@ fn without_secrets(credentials: &sts::Credentials) -> sts::Credentials {
 }
 
 fn whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
-    keystead_api::Timestamp { nanos: 0, ..convert::timestamp(time) }
+    keystead_api::Timestamp { nanos: 0, ..convert::to_timestamp(time) }
 }
 
 /// Rejects a request with an MFA code, because Keystead has no MFA devices.
@@ -165,7 +165,13 @@ fn begin_session<'a>(call: &'a QueryCall<'_>) -> SessionBuilder<'a> {
 fn begin_session_for<'a>(call: &'a QueryCall<'_>, by: &Caller) -> SessionBuilder<'a> {
     let now = call.request.now(&call.view);
     let (account, issuer) = (by.principal.account(), source_access_key(by, &call.view));
-    SessionBuilder { region: call.region, view: &call.view, now, account, issuer }
+    SessionBuilder {
+        region: call.region,
+        view: &call.view,
+        now,
+        account,
+        source_access_key: issuer,
+    }
 }
 
 #[cfg(test)]

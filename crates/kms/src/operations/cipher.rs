@@ -14,13 +14,13 @@ use keystead_types::{EncryptionAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
 use super::symmetric::{self, Ciphertext};
-use super::{Call, Deferred, key_material, parsed};
+use super::{Call, DeferredResult, key_material, require_valid};
 
 /// The encryption algorithm and the encryption context of a request.
 pub(super) struct Cipher {
     pub(super) algorithm: EncryptionAlgorithm,
     /// `None` for an asymmetric algorithm, which takes no context.
-    context: Deferred<Option<CanonicalContext>>,
+    context: DeferredResult<Option<CanonicalContext>>,
 }
 
 impl Cipher {
@@ -58,7 +58,7 @@ impl Cipher {
 
     /// Rejects an encryption context that is invalid, or that the algorithm does not support.
     pub(super) fn check_context(&self) -> Result<(), Error> {
-        parsed(&self.context).map(|_| ())
+        require_valid(&self.context).map(|_| ())
     }
 
     /// Rejects a symmetric ciphertext whose header names a different key than the request does.
@@ -78,7 +78,7 @@ impl Cipher {
                 Err(messages::incorrect_key())
             }
             Err(_) if key.spec == KeySpec::SymmetricDefault => {
-                Err(Error::bare(ErrorCode::InvalidCiphertextException))
+                Err(Error::without_message(ErrorCode::InvalidCiphertextException))
             }
             // The key is not symmetric: a later check reports the more useful algorithm error.
             Err(_) => Ok(()),
@@ -108,11 +108,11 @@ impl Cipher {
         key: &Key,
         plaintext: &[u8],
     ) -> Result<Ciphertext, Error> {
-        if let Some(context) = parsed(&self.context)? {
+        if let Some(context) = require_valid(&self.context)? {
             return symmetric::encrypt(call, key, context, plaintext).await;
         }
         self.check_plaintext_len(key, plaintext)?;
-        let material = key_material::material(call, key)?;
+        let material = key_material::current_material(call, key)?;
         let blob =
             material.encrypt(self.algorithm, plaintext).map_err(key_material::to_api_error)?;
         Ok(Ciphertext { blob: blob.into(), material_id: None })
@@ -128,7 +128,7 @@ impl Cipher {
         key: &Key,
         ciphertext: Bytes,
     ) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
-        if let Some(context) = parsed(&self.context)? {
+        if let Some(context) = require_valid(&self.context)? {
             return symmetric::decrypt(call, key, context, &ciphertext).await;
         }
         let algorithm = self.algorithm;

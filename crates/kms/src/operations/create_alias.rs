@@ -17,7 +17,7 @@ impl Operation for CreateAlias {
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
     const RULES: Rules =
-        Rules::new(StateRule::NotPendingDeletion).publishing(JwksEffect::Publishes);
+        Rules::new(StateRule::NotPendingDeletion).jwks_effect(JwksEffect::Publishes);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [

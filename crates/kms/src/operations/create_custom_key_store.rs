@@ -57,7 +57,7 @@ impl Operation for CreateCustomKeyStore {
         let kind = input.custom_key_store_type.map(|_| input.custom_key_store_type().as_text());
         let named = Parameters::new()
             .text("customKeyStoreName", &input.custom_key_store_name)
-            .name("customKeyStoreType", kind.unwrap_or("AWS_CLOUDHSM"));
+            .enum_name("customKeyStoreType", kind.unwrap_or("AWS_CLOUDHSM"));
         settings::audit_parameters(named, &self.changes)
     }
 

@@ -8,16 +8,16 @@ use keystead_state::proto;
 use keystead_state::{Grant, Key};
 use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
-use super::key_material::parse_name;
+use super::key_material::parse_enum;
 use super::{
-    Call, Deferred, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
-    grants, parsed,
+    Call, DeferredResult, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule,
+    Target, grants, require_valid,
 };
 use crate::propose;
 
 pub struct CreateGrant {
-    principals: Deferred<Principals>,
-    operations: Deferred<Vec<GrantOperation>>,
+    principals: DeferredResult<GranteeAndRetiringPrincipal>,
+    operations: DeferredResult<Vec<GrantOperation>>,
 }
 
 impl Operation for CreateGrant {
@@ -30,41 +30,43 @@ impl Operation for CreateGrant {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let mut target = Target::id_or_arn(input.key_id(), "kms:CreateGrant")
-            .flag("kms:GrantIsForAWSResource", Some(false))
-            .condition("kms:GranteePrincipal", input.grantee_principal())
-            .condition("kms:GranteeServicePrincipal", input.grantee_service_principal())
-            .condition("kms:RetiringPrincipal", input.retiring_principal())
-            .condition("kms:RetiringServicePrincipal", input.retiring_service_principal());
+            .with_bool_condition("kms:GrantIsForAWSResource", Some(false))
+            .with_condition("kms:GranteePrincipal", input.grantee_principal())
+            .with_condition("kms:GranteeServicePrincipal", input.grantee_service_principal())
+            .with_condition("kms:RetiringPrincipal", input.retiring_principal())
+            .with_condition("kms:RetiringServicePrincipal", input.retiring_service_principal());
         for operation in input.operations() {
-            target = target.condition("kms:GrantOperations", operation.as_text());
+            target = target.with_condition("kms:GrantOperations", operation.as_text());
         }
         if let Some(constraints) = &input.constraints {
             let (equals, subset) =
                 (&constraints.encryption_context_equals, &constraints.encryption_context_subset);
-            target = target.condition("kms:GrantConstraintSourceArn", constraints.source_arn());
+            target =
+                target.with_condition("kms:GrantConstraintSourceArn", constraints.source_arn());
             for (name, given) in [
                 ("EncryptionContextEquals", !equals.is_empty()),
                 ("EncryptionContextSubset", !subset.is_empty()),
                 ("SourceArn", constraints.source_arn.is_some()),
             ] {
-                target = target.condition("kms:GrantConstraintType", if given { name } else { "" });
+                target =
+                    target.with_condition("kms:GrantConstraintType", if given { name } else { "" });
             }
             target = target.encryption_context(if equals.is_empty() { subset } else { equals });
         }
-        let operations = input.operations().map(|name| parse_name(name.as_text())).collect();
+        let operations = input.operations().map(|name| parse_enum(name.as_text())).collect();
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { principals: parse_principals(input), operations }, plan)
     }
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        parsed(&self.principals)?;
+        require_valid(&self.principals)?;
         let symmetric = call.key(0)?.spec == KeySpec::SymmetricDefault;
         grants::check_constraints(input.constraints.as_ref(), symmetric)
     }
 
     fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         let key = call.key(0)?;
-        for &operation in parsed(&self.operations)? {
+        for &operation in require_valid(&self.operations)? {
             if !is_grantable(key, operation) {
                 let text = format!(
                     "The operation {operation} is not valid for a grant on a key of spec {} and \
@@ -121,7 +123,7 @@ impl CreateGrant {
         input: &kms::CreateGrantRequest,
     ) -> Result<proto::GrantRecord, Error> {
         let key = call.key(0)?.id;
-        let (grantee, retiring) = parsed(&self.principals)?.clone();
+        let (grantee, retiring) = require_valid(&self.principals)?.clone();
         let name = |name: String| proto::GrantPrincipalRecord { name, unique_id: String::new() };
         let constraints = input.constraints.as_ref();
         Ok(proto::GrantRecord {
@@ -132,10 +134,13 @@ impl CreateGrant {
             name: input.name().to_owned(),
             grantee: Some(name(grantee)),
             retiring: retiring.map(name),
-            operations: parsed(&self.operations)?.iter().map(|op| op.code().into()).collect(),
+            operations: require_valid(&self.operations)?
+                .iter()
+                .map(|op| op.code().into())
+                .collect(),
             constraints: constraints.map(|constraints| proto::GrantConstraintsRecord {
-                equals: grants::encryption_context(&constraints.encryption_context_equals),
-                subset: grants::encryption_context(&constraints.encryption_context_subset),
+                equals: grants::encryption_context_record(&constraints.encryption_context_equals),
+                subset: grants::encryption_context_record(&constraints.encryption_context_subset),
                 source_arn: constraints.source_arn().to_owned(),
             }),
             created_ms: 0,
@@ -144,9 +149,9 @@ impl CreateGrant {
 }
 
 /// The grantee and the optional retiring principal.
-type Principals = (String, Option<String>);
+type GranteeAndRetiringPrincipal = (String, Option<String>);
 
-fn parse_principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
+fn parse_principals(input: &kms::CreateGrantRequest) -> Result<GranteeAndRetiringPrincipal, Error> {
     let choose = |one: &Option<String>, service: &Option<String>, names: [&str; 2]| {
         let given = grants::at_most_one_of(one.as_deref(), service.as_deref(), names[0], names[1])?;
         given.map(|name| grants::normalise_principal(name, service.is_some())).transpose()
@@ -156,7 +161,7 @@ fn parse_principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error
         &input.grantee_service_principal,
         ["GranteePrincipal", "GranteeServicePrincipal"],
     )?
-    .ok_or_else(|| messages::required_member("granteePrincipal"))?;
+    .ok_or_else(|| messages::missing_required_field("granteePrincipal"))?;
     let retiring = choose(
         &input.retiring_principal,
         &input.retiring_service_principal,

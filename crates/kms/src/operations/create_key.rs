@@ -9,7 +9,7 @@ use keystead_state::proto;
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::fixed_key::{self, FixedKey};
-use super::key_material::parse_name;
+use super::key_material::parse_enum;
 use super::{
     Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target, custom_store_key, metadata,
     put_key_policy, tags,
@@ -48,14 +48,14 @@ impl Operation for CreateKey {
         let key_type = if input.multi_region() { "PRIMARY" } else { "" };
         let described = |action| {
             Target::account(action)
-                .condition("kms:KeySpec", spec)
-                .condition("kms:CustomerMasterKeySpec", spec)
-                .condition("kms:KeyUsage", usage)
-                .condition("kms:CustomerMasterKeyUsage", usage)
-                .condition("kms:KeyOrigin", origin.as_str())
-                .flag("kms:MultiRegion", Some(input.multi_region()))
-                .condition("kms:MultiRegionKeyType", key_type)
-                .flag("kms:BypassPolicyLockoutSafetyCheck", bypass)
+                .with_condition("kms:KeySpec", spec)
+                .with_condition("kms:CustomerMasterKeySpec", spec)
+                .with_condition("kms:KeyUsage", usage)
+                .with_condition("kms:CustomerMasterKeyUsage", usage)
+                .with_condition("kms:KeyOrigin", origin.as_str())
+                .with_bool_condition("kms:MultiRegion", Some(input.multi_region()))
+                .with_condition("kms:MultiRegionKeyType", key_type)
+                .with_bool_condition("kms:BypassPolicyLockoutSafetyCheck", bypass)
                 .tags(&input.tags)
         };
         let mut targets = vec![described("kms:CreateKey")];
@@ -66,14 +66,14 @@ impl Operation for CreateKey {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let (spec, usage) = self.spec_and_usage(input)?;
+        let (spec, usage) = self.parse_spec_and_usage(input)?;
         let (region, account, origin) = (call.region, call.account(), self.origin);
         if origin == Origin::External && !KeyMaterial::is_importable(spec) {
             return Err(messages::not_importable(spec).into());
         }
         custom_store_key::check_create_key_parameters(call, input, origin, spec)?;
         if let Some(given) = &input.policy {
-            put_key_policy::check_document(call, given)?;
+            put_key_policy::check_key_policy(call, given)?;
         }
         let mut tags = tags::parse(&input.tags)?;
         tags::check_count(call, &tags)?;
@@ -96,7 +96,7 @@ impl Operation for CreateKey {
             spec,
             usage,
             origin,
-            primary: input.multi_region().then(|| call.region.name()),
+            primary_region: input.multi_region().then(|| call.region.name()),
             tags: &tags,
         };
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
@@ -105,7 +105,7 @@ impl Operation for CreateKey {
             true => call.region.random_id()?.to_vec(),
             false => Vec::new(),
         };
-        let stored = Box::pin(custom_store_key::prepare(call, input, id)).await?;
+        let stored = Box::pin(custom_store_key::prepare_backing_key(call, input, id)).await?;
         let command = proto::CreateKey {
             key: Some(id.into()),
             account: call.account().number(),
@@ -121,9 +121,9 @@ impl Operation for CreateKey {
             family,
             stored: stored.clone(),
         };
-        let result = propose::submit_raw(call, command).await;
-        if let Some(stored) = stored.filter(|_| is_not_created(&result, id)) {
-            Box::pin(custom_store_key::release_key(call, &stored)).await;
+        let result = propose::submit_allowing_rejection(call, command).await;
+        if let Some(stored) = stored.filter(|_| is_certainly_not_created(&result, id)) {
+            Box::pin(custom_store_key::release_backing_key(call, &stored)).await;
         }
         let created = match result? {
             Outcome::KeyCreated(created) => created,
@@ -148,9 +148,9 @@ impl Operation for CreateKey {
         Parameters::new()
             .text("policy", &input.policy)
             .text("description", &input.description)
-            .name("keyUsage", self.usage)
-            .name("keySpec", self.spec)
-            .name("origin", self.origin.as_str())
+            .enum_name("keyUsage", self.usage)
+            .enum_name("keySpec", self.spec)
+            .enum_name("origin", self.origin.as_str())
             .flag("multiRegion", Some(input.multi_region()))
             .flag("bypassPolicyLockoutSafetyCheck", Some(bypass))
             .text("customKeyStoreId", &input.custom_key_store_id)
@@ -169,20 +169,23 @@ impl Operation for CreateKey {
 
 impl CreateKey {
     /// Validates the key spec and the key usage.
-    fn spec_and_usage(&self, input: &kms::CreateKeyRequest) -> Result<(KeySpec, KeyUsage), Error> {
+    fn parse_spec_and_usage(
+        &self,
+        input: &kms::CreateKeyRequest,
+    ) -> Result<(KeySpec, KeyUsage), Error> {
         if input.key_spec.is_some() && input.customer_master_key_spec.is_some() {
             let text = "You cannot specify KeySpec and CustomerMasterKeySpec in the same \
                         request. CustomerMasterKeySpec is deprecated.";
             return Err(Error::new(ErrorCode::ValidationException, text));
         }
-        let spec: KeySpec = parse_name(self.spec)?;
+        let spec: KeySpec = parse_enum(self.spec)?;
         if !spec::of(spec).is_supported() {
             return Err(messages::unsupported_spec(spec));
         }
         if input.key_usage.is_none() && spec != KeySpec::SymmetricDefault {
             return Err(messages::usage_required());
         }
-        let usage = parse_name(self.usage)?;
+        let usage = parse_enum(self.usage)?;
         match spec::of(spec).usage(usage) {
             Some(_) => Ok((spec, usage)),
             None => Err(messages::usage_incompatible(usage, spec)),
@@ -192,7 +195,7 @@ impl CreateKey {
 
 /// Returns true only if the key was certainly not created. A command without an outcome may still
 /// be applied.
-fn is_not_created(result: &Result<Outcome, Failure>, id: KeyId) -> bool {
+fn is_certainly_not_created(result: &Result<Outcome, Failure>, id: KeyId) -> bool {
     match result {
         Ok(Outcome::KeyCreated(created)) => created.key != Some(id.into()),
         Ok(Outcome::Rejected(_)) | Err(Failure::Stale) => true,

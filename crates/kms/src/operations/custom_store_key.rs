@@ -11,7 +11,7 @@ use keystead_types::{KeyId, KeySpec, MaterialId, Origin};
 use zeroize::Zeroizing;
 
 use super::Call;
-use super::key_store::{self, invalid};
+use super::key_store::{self, validation_error};
 
 /// Rejects a key in a custom key store, for operations that do not support such keys.
 pub(super) fn reject_custom_key_store(call: &Call<'_>) -> Result<(), Error> {
@@ -31,15 +31,17 @@ pub(super) fn check_create_key_parameters(
 ) -> Result<(), Error> {
     let is_stored = matches!(origin, Origin::AwsCloudHsm | Origin::ExternalKeyStore);
     if is_stored != input.custom_key_store_id.is_some() {
-        return Err(invalid(
+        return Err(validation_error(
             "CustomKeyStoreId and the Origin AWS_CLOUDHSM or EXTERNAL_KEY_STORE need each other.",
         ));
     }
     if (origin == Origin::ExternalKeyStore) != input.xks_key_id.is_some() {
-        return Err(invalid("XksKeyId and the Origin EXTERNAL_KEY_STORE need each other."));
+        return Err(validation_error(
+            "XksKeyId and the Origin EXTERNAL_KEY_STORE need each other.",
+        ));
     }
     if input.xks_key_id.as_deref().is_some_and(|id| !keystead_xks::is_key_id(id)) {
-        return Err(invalid("This XksKeyId cannot be a part of a URI."));
+        return Err(validation_error("This XksKeyId cannot be a part of a URI."));
     }
     let Some(id) = &input.custom_key_store_id else { return Ok(()) };
     if spec != KeySpec::SymmetricDefault || input.multi_region() {
@@ -48,13 +50,15 @@ pub(super) fn check_create_key_parameters(
     }
     let store = key_store::find_in_account(call, id)?;
     if matches!(store.backend, Backend::Hsm(_)) != (origin == Origin::AwsCloudHsm) {
-        return Err(invalid(format!("The custom key store {id} is not of type {origin}.")));
+        return Err(validation_error(format!(
+            "The custom key store {id} is not of type {origin}."
+        )));
     }
     key_store::require_state(store, &[Connection::Connected])
 }
 
 /// Checks the external key for a new KMS key, or creates a key for it in the HSM.
-pub(super) async fn prepare(
+pub(super) async fn prepare_backing_key(
     call: &Call<'_>,
     input: &kms::CreateKeyRequest,
     id: KeyId,
@@ -62,17 +66,17 @@ pub(super) async fn prepare(
     let Some(store_id) = input.custom_key_store_id.clone() else { return Ok(None) };
     let name = input.xks_key_id.clone().unwrap_or_else(|| hsm_key_label(&call.view, &store_id, id));
     let link = key_store::client(call, &store_id).map_err(Fault::into_store_error)?;
-    link.prepare_key(&name, key_store::request_metadata(call))
+    link.check_or_create_key(&name, key_store::request_metadata(call))
         .await
         .map_err(Fault::into_store_error)?;
     Ok(Some(StoredKey { store_id, name }))
 }
 
 /// Tries to undo [`prepare`].
-pub(super) async fn release_key(call: &Call<'_>, stored: &StoredKey) {
+pub(super) async fn release_backing_key(call: &Call<'_>, stored: &StoredKey) {
     if let Ok(link) = key_store::client(call, &stored.store_id) {
-        // `release_key` logs its failure. A leftover HSM key is harmless: it never encrypted data.
-        let _ = link.release_key(&stored.name).await;
+        // `destroy_hsm_key` logs its failure. A leftover HSM key is harmless: it never encrypted data.
+        let _ = link.destroy_hsm_key(&stored.name).await;
     }
 }
 
@@ -85,12 +89,14 @@ pub(super) async fn encrypt(
 ) -> Result<Vec<u8>, Error> {
     let stored = key.backing_key.as_deref().ok_or_else(messages::internal)?;
     let (layers, inner) =
-        DoubleEncryption::encrypt(material, &key.id, material_id, context, plaintext)
+        DoubleEncryption::begin_encryption(material, &key.id, material_id, context, plaintext)
             .map_err(|_| messages::internal())?;
     let _step = call.request.trace.child_span("key store");
     let link = key_store::client(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
     let outer = link.encrypt(&stored.name, inner, &layers.aad(), request_metadata(call, key)).await;
-    layers.finish(&outer.map_err(Fault::into_key_use_error)?).map_err(|_| messages::internal())
+    layers
+        .finish_encryption(&outer.map_err(Fault::into_key_use_error)?)
+        .map_err(|_| messages::internal())
 }
 
 pub(super) async fn decrypt(
@@ -101,12 +107,12 @@ pub(super) async fn decrypt(
     ciphertext: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, Error> {
     let stored = key.backing_key.as_deref().ok_or_else(messages::internal)?;
-    let (layers, outer) = DoubleEncryption::verify(material, ciphertext, context)
-        .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
+    let (layers, outer) = DoubleEncryption::begin_decryption(material, ciphertext, context)
+        .map_err(|_| Error::without_message(ErrorCode::InvalidCiphertextException))?;
     let _step = call.request.trace.child_span("key store");
     let link = key_store::client(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
     let inner = link.decrypt(&stored.name, outer, &layers.aad(), request_metadata(call, key)).await;
-    let plaintext = layers.decrypt(&inner.map_err(Fault::into_key_use_error)?);
+    let plaintext = layers.finish_decryption(&inner.map_err(Fault::into_key_use_error)?);
     plaintext
         .map_err(|_| Fault::InvalidResponse("it is not what was encrypted").into_key_use_error())
 }

@@ -6,11 +6,11 @@ use keystead_api::kms;
 use keystead_crypto::spec::Spec;
 use keystead_types::{EncapsulationAlgorithm, KeyUsage};
 
-use super::key_material::{self, parse_name, supported_algorithm};
-use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::key_material::{self, parse_enum, supported_algorithm};
+use super::{Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct Decapsulate {
-    algorithm: Deferred<EncapsulationAlgorithm>,
+    algorithm: DeferredResult<EncapsulationAlgorithm>,
 }
 
 impl Operation for Decapsulate {
@@ -24,15 +24,15 @@ impl Operation for Decapsulate {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.encapsulation_algorithm().as_text();
         let target = Target::key_or_alias(input.key_id(), "kms:Decapsulate")
-            .condition("kms:EncapsulationAlgorithm", algorithm);
+            .with_condition("kms:EncapsulationAlgorithm", algorithm);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { algorithm: parse_name(algorithm) }, plan.executes_in_dry_run(true))
+        (Self { algorithm: parse_enum(algorithm) }, plan.executes_in_dry_run(true))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let algorithm = supported_algorithm(key, &self.algorithm, Spec::encapsulation)?;
-        let secret = key_material::material(call, key)?
+        let secret = key_material::current_material(call, key)?
             .decapsulate(algorithm, input.shared_secret_ciphertext_blob())
             .map_err(key_material::to_api_error)?;
         Ok(kms::DecapsulateResponse {
@@ -45,7 +45,7 @@ impl Operation for Decapsulate {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())
+            .enum_name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())
             .flag("dryRun", input.dry_run)
     }
 }

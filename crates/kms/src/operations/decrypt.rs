@@ -26,7 +26,7 @@ impl Operation for Decrypt {
         let (blob, key_id) = (input.ciphertext_blob.as_deref(), input.key_id.as_deref());
         let targets = blob_with_key_id(&cipher, blob, ignores_ciphertext, input.dry_run())
             .and_then(|blob| Target::ciphertext(blob, key_id, "keyId", "kms:Decrypt"))
-            .map(|target| [target.encryption(cipher.algorithm, &input.encryption_context)]);
+            .map(|target| [target.with_encryption(cipher.algorithm, &input.encryption_context)]);
         let plan = targets
             .map_or_else(Plan::invalid, Plan::new)
             .grant_tokens(&input.grant_tokens)
@@ -66,7 +66,7 @@ impl Operation for Decrypt {
         Parameters::new()
             .text("keyId", &input.key_id)
             .map("encryptionContext", &input.encryption_context)
-            .name("encryptionAlgorithm", self.cipher.algorithm.as_str())
+            .enum_name("encryptionAlgorithm", self.cipher.algorithm.as_str())
             .flag("dryRun", input.dry_run)
     }
 }
@@ -84,7 +84,7 @@ pub(super) fn blob_with_key_id<'a>(
         return Err(Error::new(ErrorCode::ValidationException, text));
     }
     if !is_ignored && blob.is_none() {
-        return Err(messages::required_member("ciphertextBlob"));
+        return Err(messages::missing_required_field("ciphertextBlob"));
     }
     // Only a symmetric ciphertext contains the id of its key.
     Ok(blob.filter(|_| !is_ignored && cipher.algorithm == EncryptionAlgorithm::SymmetricDefault))

@@ -16,7 +16,7 @@ impl Operation for DeleteAlias {
     const NAME: &'static str = "DeleteAlias";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
-    const RULES: Rules = Rules::ANY_STATE.publishing(JwksEffect::Withdraws);
+    const RULES: Rules = Rules::ANY_STATE.jwks_effect(JwksEffect::Withdraws);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [

@@ -34,7 +34,7 @@ impl Operation for DeleteImportedKeyMaterial {
             None => Vec::new(),
         };
         let command = proto::DeleteMaterial { key: Some(key.id.into()), material_id };
-        let deleted = match propose::submit_raw(call, command).await? {
+        let deleted = match propose::submit_allowing_rejection(call, command).await? {
             Outcome::MaterialDeleted(deleted) => deleted,
             Outcome::Rejected(rejected) => {
                 return Err(match rejected.reason() {

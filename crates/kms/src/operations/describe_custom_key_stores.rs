@@ -25,7 +25,7 @@ impl Operation for DescribeCustomKeyStores {
             (input.custom_key_store_id.as_deref(), input.custom_key_store_name.as_deref());
         if id.is_some() && name.is_some() {
             let text = "Specify either CustomKeyStoreId or CustomKeyStoreName, not both.";
-            return Err(key_store::invalid(text).into());
+            return Err(key_store::validation_error(text).into());
         }
         let own = call.view.key_stores().all().filter(|store| store.account == call.account());
         let mut stores = own
@@ -36,9 +36,9 @@ impl Operation for DescribeCustomKeyStores {
             return Err(key_store::not_found(named).into());
         }
         let list = call.paginator(Self::NAME, &[id, name]);
-        let after: String = list.after(input.marker.as_deref())?.unwrap_or_default();
+        let after: String = list.decode_marker(input.marker.as_deref())?.unwrap_or_default();
         let page = list.page(
-            paging::limit(input.limit, 100, 1000),
+            paging::page_limit(input.limit, 100, 1000),
             stores.filter(|store| store.id > after),
             |store| store.id.clone(),
             |store| list_entry(store),
@@ -71,7 +71,7 @@ fn list_entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
         custom_key_store_id: Some(store.id.clone()),
         custom_key_store_name: Some(store.name.clone()),
         custom_key_store_type: Some(kind.into()),
-        creation_date: Some(convert::timestamp(store.created)),
+        creation_date: Some(convert::to_timestamp(store.created)),
         connection_state: convert::enum_number(state),
         connection_error_code: convert::enum_number(error),
         cloud_hsm_cluster_id: hsm.map(|hsm| hsm.cluster_id.clone()),

@@ -22,7 +22,7 @@ impl Operation for DisableKeyRotation {
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        rotation::check_schedule_allowed(call, Self::NAME)?;
+        rotation::check_auto_rotatable(call, Self::NAME)?;
         let key = Some(call.key(0)?.id.into());
         propose::commit(call, proto::DisableKeyRotation { key }).await?;
         Ok(Self::Output::default())

@@ -24,12 +24,12 @@ impl Operation for EnableKeyRotation {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let period_days = input.rotation_period_in_days.unwrap_or(DEFAULT_PERIOD_DAYS);
         let target = Target::id_or_arn(input.key_id(), "kms:EnableKeyRotation")
-            .condition("kms:RotationPeriodInDays", period_days.to_string());
+            .with_condition("kms:RotationPeriodInDays", period_days.to_string());
         (Self { period_days }, Plan::new([target]))
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        rotation::check_schedule_allowed(call, Self::NAME)?;
+        rotation::check_auto_rotatable(call, Self::NAME)?;
         let key = Some(call.key(0)?.id.into());
         let period_days = u32::try_from(self.period_days).map_err(|_| messages::internal())?;
         propose::commit(call, proto::EnableKeyRotation { key, period_days }).await?;

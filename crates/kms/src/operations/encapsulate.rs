@@ -5,11 +5,11 @@ use keystead_api::{Error, kms};
 use keystead_crypto::spec::Spec;
 use keystead_types::{EncapsulationAlgorithm, KeyUsage};
 
-use super::key_material::{self, parse_name, supported_algorithm};
-use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::key_material::{self, parse_enum, supported_algorithm};
+use super::{Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct Encapsulate {
-    algorithm: Deferred<EncapsulationAlgorithm>,
+    algorithm: DeferredResult<EncapsulationAlgorithm>,
 }
 
 impl Operation for Encapsulate {
@@ -23,9 +23,9 @@ impl Operation for Encapsulate {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.encapsulation_algorithm().as_text();
         let target = Target::key_or_alias(input.key_id(), "kms:Encapsulate")
-            .condition("kms:EncapsulationAlgorithm", algorithm);
+            .with_condition("kms:EncapsulationAlgorithm", algorithm);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { algorithm: parse_name(algorithm) }, plan)
+        (Self { algorithm: parse_enum(algorithm) }, plan)
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -35,7 +35,7 @@ impl Operation for Encapsulate {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let algorithm = supported_algorithm(key, &self.algorithm, Spec::encapsulation)?;
-        let material = key_material::material(call, key)?;
+        let material = key_material::current_material(call, key)?;
         let made = material.encapsulate(algorithm).map_err(key_material::to_api_error)?;
         Ok(kms::EncapsulateResponse {
             key_id: Some(call.key_arn(key).to_string()),
@@ -48,7 +48,7 @@ impl Operation for Encapsulate {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())
+            .enum_name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())
             .flag("dryRun", input.dry_run)
     }
 }

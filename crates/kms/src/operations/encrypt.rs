@@ -21,7 +21,7 @@ impl Operation for Encrypt {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let cipher = Cipher::parse(input.encryption_algorithm(), &input.encryption_context);
         let target = Target::key_or_alias(input.key_id(), "kms:Encrypt")
-            .encryption(cipher.algorithm, &input.encryption_context);
+            .with_encryption(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { cipher }, plan)
     }
@@ -48,7 +48,7 @@ impl Operation for Encrypt {
         Parameters::new()
             .text("keyId", &input.key_id)
             .map("encryptionContext", &input.encryption_context)
-            .name("encryptionAlgorithm", self.cipher.algorithm.as_str())
+            .enum_name("encryptionAlgorithm", self.cipher.algorithm.as_str())
             .flag("dryRun", input.dry_run)
     }
 }

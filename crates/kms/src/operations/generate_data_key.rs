@@ -6,12 +6,14 @@ use zeroize::Zeroizing;
 
 use super::cipher::Cipher;
 use super::symmetric::Ciphertext;
-use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, parsed};
+use super::{
+    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
+};
 use crate::recipient;
 
 pub struct GenerateDataKey {
     cipher: Cipher,
-    key_len: Deferred<usize>,
+    key_len: DeferredResult<usize>,
 }
 
 impl Operation for GenerateDataKey {
@@ -26,14 +28,14 @@ impl Operation for GenerateDataKey {
         let cipher = Cipher::symmetric(&input.encryption_context);
         let key_len = data_key_length(input.key_spec(), input.number_of_bytes);
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKey")
-            .encryption(cipher.algorithm, &input.encryption_context);
+            .with_encryption(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { cipher, key_len }, plan.recipient(&input.recipient))
     }
 
     fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.cipher.check_context()?;
-        parsed(&self.key_len).map(|_| ())
+        require_valid(&self.key_len).map(|_| ())
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -56,7 +58,7 @@ impl Operation for GenerateDataKey {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("keySpec", input.key_spec().as_text())
+            .enum_name("keySpec", input.key_spec().as_text())
             .number("numberOfBytes", input.number_of_bytes)
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)

@@ -8,13 +8,14 @@ use keystead_types::{KeySpec, KeyUsage};
 use super::cipher::Cipher;
 use super::symmetric::Ciphertext;
 use super::{
-    Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key, parsed,
+    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key,
+    require_valid,
 };
 use crate::recipient;
 
 pub struct GenerateDataKeyPair {
     cipher: Cipher,
-    spec: Deferred<KeySpec>,
+    spec: DeferredResult<KeySpec>,
 }
 
 impl Operation for GenerateDataKeyPair {
@@ -29,16 +30,16 @@ impl Operation for GenerateDataKeyPair {
         let cipher = Cipher::symmetric(&input.encryption_context);
         let spec = parse_pair_spec(input.key_pair_spec());
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPair")
-            .encryption(cipher.algorithm, &input.encryption_context)
-            .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
+            .with_encryption(cipher.algorithm, &input.encryption_context)
+            .with_condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        let plan = Plan { pair_spec: spec.clone().ok(), ..plan };
+        let plan = Plan { key_pair_spec: spec.clone().ok(), ..plan };
         (Self { cipher, spec }, plan.recipient(&input.recipient))
     }
 
     fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.cipher.check_context()?;
-        parsed(&self.spec).map(|_| ())
+        require_valid(&self.spec).map(|_| ())
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -47,7 +48,7 @@ impl Operation for GenerateDataKeyPair {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let (pair, sealed) = new_key_pair(call, &self.cipher, self.spec?).await?;
+        let (pair, sealed) = generate_encrypted_key_pair(call, &self.cipher, self.spec?).await?;
         let (private_key_plaintext, ciphertext_for_recipient) =
             recipient::encrypt_if_attested(call, &pair.private_key)?;
         Ok(kms::GenerateDataKeyPairResponse {
@@ -64,7 +65,7 @@ impl Operation for GenerateDataKeyPair {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("keyPairSpec", input.key_pair_spec().as_text())
+            .enum_name("keyPairSpec", input.key_pair_spec().as_text())
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)
     }
@@ -72,12 +73,12 @@ impl Operation for GenerateDataKeyPair {
 
 /// Parses the key pair spec, and rejects one that is not supported for data key pairs.
 pub(super) fn parse_pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
-    let spec = super::key_material::parse_name(spec.as_text())?;
+    let spec = super::key_material::parse_enum(spec.as_text())?;
     if spec::of(spec).has_data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
 }
 
 /// Generates a key pair and encrypts its private key under the KMS key.
-pub(super) async fn new_key_pair(
+pub(super) async fn generate_encrypted_key_pair(
     call: &Call<'_>,
     cipher: &Cipher,
     spec: KeySpec,

@@ -4,14 +4,15 @@ use keystead_api::{Error, kms};
 use keystead_types::{KeySpec, KeyUsage};
 
 use super::cipher::Cipher;
-use super::generate_data_key_pair::{new_key_pair, parse_pair_spec};
+use super::generate_data_key_pair::{generate_encrypted_key_pair, parse_pair_spec};
 use super::{
-    Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key, parsed,
+    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key,
+    require_valid,
 };
 
 pub struct GenerateDataKeyPairWithoutPlaintext {
     cipher: Cipher,
-    spec: Deferred<KeySpec>,
+    spec: DeferredResult<KeySpec>,
 }
 
 impl Operation for GenerateDataKeyPairWithoutPlaintext {
@@ -27,16 +28,16 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
         let spec = parse_pair_spec(input.key_pair_spec());
         let target =
             Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPairWithoutPlaintext")
-                .encryption(cipher.algorithm, &input.encryption_context)
-                .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
+                .with_encryption(cipher.algorithm, &input.encryption_context)
+                .with_condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        let plan = Plan { pair_spec: spec.clone().ok(), ..plan };
+        let plan = Plan { key_pair_spec: spec.clone().ok(), ..plan };
         (Self { cipher, spec }, plan)
     }
 
     fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.cipher.check_context()?;
-        parsed(&self.spec).map(|_| ())
+        require_valid(&self.spec).map(|_| ())
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -45,7 +46,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let (pair, sealed) = new_key_pair(call, &self.cipher, self.spec?).await?;
+        let (pair, sealed) = generate_encrypted_key_pair(call, &self.cipher, self.spec?).await?;
         Ok(kms::GenerateDataKeyPairWithoutPlaintextResponse {
             private_key_ciphertext_blob: Some(sealed.blob),
             public_key: Some(pair.public_key.into()),
@@ -58,7 +59,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("keyPairSpec", input.key_pair_spec().as_text())
+            .enum_name("keyPairSpec", input.key_pair_spec().as_text())
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)
     }

@@ -4,11 +4,11 @@ use keystead_api::{Error, kms};
 use keystead_crypto::spec::Spec;
 use keystead_types::{KeyUsage, MacAlgorithm};
 
-use super::key_material::{self, parse_name, supported_algorithm};
-use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::key_material::{self, parse_enum, supported_algorithm};
+use super::{Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct GenerateMac {
-    algorithm: Deferred<MacAlgorithm>,
+    algorithm: DeferredResult<MacAlgorithm>,
 }
 
 impl Operation for GenerateMac {
@@ -22,9 +22,9 @@ impl Operation for GenerateMac {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.mac_algorithm().as_text();
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateMac")
-            .condition("kms:MacAlgorithm", algorithm);
+            .with_condition("kms:MacAlgorithm", algorithm);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { algorithm: parse_name(algorithm) }, plan)
+        (Self { algorithm: parse_enum(algorithm) }, plan)
     }
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -34,7 +34,7 @@ impl Operation for GenerateMac {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let algorithm = supported_algorithm(key, &self.algorithm, Spec::mac)?;
-        let material = key_material::material(call, key)?;
+        let material = key_material::current_material(call, key)?;
         let mac = material.mac(algorithm, input.message()).map_err(key_material::to_api_error)?;
         Ok(kms::GenerateMacResponse {
             mac: Some(mac.into()),
@@ -46,7 +46,7 @@ impl Operation for GenerateMac {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("macAlgorithm", input.mac_algorithm().as_text())
+            .enum_name("macAlgorithm", input.mac_algorithm().as_text())
             .flag("dryRun", input.dry_run)
     }
 }

@@ -26,9 +26,11 @@ impl Operation for GetKeyLastUsage {
         Ok(kms::GetKeyLastUsageResponse {
             key_id: Some(call.key_arn(key).to_string()),
             // AWS returns an empty object for a key that was never used.
-            key_last_usage: Some(call.last_use(key).as_ref().map(usage).unwrap_or_default()),
-            tracking_start_date: Some(convert::timestamp(known_since.max(key.created))),
-            key_creation_date: Some(convert::timestamp(key.created)),
+            key_last_usage: Some(
+                call.last_use(key).as_ref().map(to_last_usage_data).unwrap_or_default(),
+            ),
+            tracking_start_date: Some(convert::to_timestamp(known_since.max(key.created))),
+            key_creation_date: Some(convert::to_timestamp(key.created)),
         })
     }
 
@@ -37,11 +39,11 @@ impl Operation for GetKeyLastUsage {
     }
 }
 
-fn usage(last: &KeyUse) -> kms::KeyLastUsageData {
+fn to_last_usage_data(last: &KeyUse) -> kms::KeyLastUsageData {
     let operation = kms::KeyLastUsageTrackingOperation::from_text(last.operation.as_str());
     kms::KeyLastUsageData {
         operation: convert::enum_number(operation),
-        timestamp: Some(convert::timestamp(last.at)),
+        timestamp: Some(convert::to_timestamp(last.at)),
         cloud_trail_event_id: Some(last.event_id.to_string()),
         kms_request_id: Some(last.request_id.to_string()),
     }

@@ -17,8 +17,8 @@ impl Operation for GetKeyPolicy {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
-        let target =
-            Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy").condition("kms:PolicyName", name);
+        let target = Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy")
+            .with_condition("kms:PolicyName", name);
         (Self, Plan::new([target]))
     }
 

@@ -31,8 +31,8 @@ impl Operation for GetKeyRotationStatus {
             key_rotation_enabled: Some(rotation.is_some()),
             key_id: Some(call.key_arn(key).to_string()),
             rotation_period_in_days: period.transpose().map_err(|_| messages::internal())?,
-            next_rotation_date: rotation.map(|rotation| convert::timestamp(rotation.next)),
-            on_demand_rotation_start_date: on_demand_rotation_start(key).map(convert::timestamp),
+            next_rotation_date: rotation.map(|rotation| convert::to_timestamp(rotation.next)),
+            on_demand_rotation_start_date: on_demand_rotation_start(key).map(convert::to_timestamp),
         })
     }
 

@@ -25,8 +25,8 @@ impl Operation for GetParametersForImport {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::id_or_arn(input.key_id(), "kms:GetParametersForImport")
-            .condition("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
-            .condition("kms:WrappingKeySpec", input.wrapping_key_spec().as_text());
+            .with_condition("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
+            .with_condition("kms:WrappingKeySpec", input.wrapping_key_spec().as_text());
         (Self, Plan::new([target]))
     }
 
@@ -37,20 +37,20 @@ impl Operation for GetParametersForImport {
         let wrapping = call.region.key_generation_pool.run(call.account(), generate).await?;
         let wrapping = wrapping.map_err(|_| messages::internal())?;
         let expires = replicated_time(call).await.plus(import_token::LIFETIME_MS);
-        let token = ImportToken { algorithm, spec, expires, wrapping };
+        let token = ImportToken { algorithm, spec, expires, wrapping_key: wrapping };
         Ok(kms::GetParametersForImportResponse {
             key_id: Some(call.key_arn(key).to_string()),
             import_token: Some(token.encrypt(call.region, key)?.into()),
-            public_key: Some(token.wrapping.public_key().to_vec().into()),
-            parameters_valid_to: Some(convert::timestamp(expires)),
+            public_key: Some(token.wrapping_key.public_key().to_vec().into()),
+            parameters_valid_to: Some(convert::to_timestamp(expires)),
         })
     }
 
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("wrappingAlgorithm", input.wrapping_algorithm().as_text())
-            .name("wrappingKeySpec", input.wrapping_key_spec().as_text())
+            .enum_name("wrappingAlgorithm", input.wrapping_algorithm().as_text())
+            .enum_name("wrappingKeySpec", input.wrapping_key_spec().as_text())
     }
 }
 

@@ -25,11 +25,11 @@ impl Operation for GetPublicKey {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        if !spec::of(key.spec).public_key {
-            let error = Error::bare(ErrorCode::UnsupportedOperationException);
+        if !spec::of(key.spec).has_public_key {
+            let error = Error::without_message(ErrorCode::UnsupportedOperationException);
             return Err(error.with_cause("This key has no public key.").into());
         }
-        let material = key_material::material(call, key)?;
+        let material = key_material::current_material(call, key)?;
         let public_key = material.public_key().ok_or_else(messages::internal)?;
         let names = algorithm_names(key);
         Ok(kms::GetPublicKeyResponse {

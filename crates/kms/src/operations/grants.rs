@@ -23,14 +23,14 @@ pub(super) fn find_on_key<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c Grant,
 }
 
 /// Converts a grant to an entry of ListGrants or ListRetirableGrants.
-pub(super) fn list_entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
+pub(super) fn to_list_entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
     let account = call.view.key(&grant.key).map_or(grant.issuing_account, |key| key.account);
     let arn = KeyArn { region: call.region.name().clone(), account, id: grant.key };
     let mut entry = kms::GrantListEntry {
         key_id: Some(arn.to_string()),
         grant_id: Some(grant.id.to_string()),
         name: Some(grant.name.to_string()),
-        creation_date: Some(convert::timestamp(grant.created)),
+        creation_date: Some(convert::to_timestamp(grant.created)),
         issuing_account: Some(Principal::Root(grant.issuing_account).to_string()),
         operations: grant
             .operations
@@ -45,7 +45,7 @@ pub(super) fn list_entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry 
         (name, false) => entry.grantee_principal = Some(name),
         (name, true) => entry.grantee_service_principal = Some(name),
     }
-    match grant.retiring.as_ref().map(|retiring| display_principal(call, retiring)) {
+    match grant.retiring_principal.as_ref().map(|retiring| display_principal(call, retiring)) {
         Some((name, false)) => entry.retiring_principal = Some(name),
         Some((name, true)) => entry.retiring_service_principal = Some(name),
         None => {}
@@ -56,7 +56,7 @@ pub(super) fn list_entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry 
 /// Returns a principal's name and whether it is a service. A user is shown by its current ARN, or
 /// by its unique id if it was deleted.
 pub(super) fn display_principal(call: &Call<'_>, principal: &GrantPrincipal) -> (String, bool) {
-    match &principal.named {
+    match &principal.resolved {
         NamedPrincipal::UniqueId(id) => {
             let arn = call.view.principal_arn(id);
             (arn.map_or_else(|| id.clone(), |arn| arn.to_string()), false)
@@ -131,7 +131,7 @@ pub(super) fn check_constraints(
 }
 
 /// Converts an encryption context constraint for storage. An empty one means no constraint.
-pub(super) fn encryption_context(
+pub(super) fn encryption_context_record(
     pairs: &BTreeMap<String, String>,
 ) -> Option<proto::EncryptionContextRecord> {
     (!pairs.is_empty()).then(|| proto::EncryptionContextRecord { pairs: pairs.clone() })

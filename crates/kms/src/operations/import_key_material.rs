@@ -9,15 +9,16 @@ use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_types::{KeySpec, MaterialId, UnixMillis};
 
 use super::{
-    Call, Deferred, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target, parsed,
+    Call, DeferredResult, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
+    require_valid,
 };
 use crate::import_token::ImportToken;
 use crate::propose;
 
 pub struct ImportKeyMaterial {
-    model: ExpirationModelType,
+    expiration_model: ExpirationModelType,
     /// When the key material expires; `None` if it never does.
-    expires: Deferred<Option<UnixMillis>>,
+    expires: DeferredResult<Option<UnixMillis>>,
 }
 
 /// The longest allowed time until imported key material expires.
@@ -37,15 +38,18 @@ impl Operation for ImportKeyMaterial {
             stated => stated,
         };
         let mut target = Target::id_or_arn(input.key_id(), "kms:ImportKeyMaterial")
-            .condition("kms:ExpirationModel", model.as_text());
+            .with_condition("kms:ExpirationModel", model.as_text());
         if let Some(valid_to) = &input.valid_to {
-            target = target.condition("kms:ValidTo", valid_to.seconds.to_string());
+            target = target.with_condition("kms:ValidTo", valid_to.seconds.to_string());
         }
-        (Self { model, expires: parse_expiry(model, input.valid_to) }, Plan::new([target]))
+        (
+            Self { expiration_model: model, expires: parse_expiry(model, input.valid_to) },
+            Plan::new([target]),
+        )
     }
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let (now, expires) = (call.now(), parsed(&self.expires)?);
+        let (now, expires) = (call.now(), require_valid(&self.expires)?);
         if expires.is_some_and(|time| time <= now || time > now.plus(MAX_VALIDITY_MS)) {
             return Err(messages::valid_to_out_of_range());
         }
@@ -66,7 +70,7 @@ impl Operation for ImportKeyMaterial {
         ];
         match symmetric_only.iter().find(|(_, set)| *set) {
             Some((member, _)) if key.spec != KeySpec::SymmetricDefault => {
-                Err(messages::member_requires_symmetric_key(member, call.key_arn(key)))
+                Err(messages::field_requires_symmetric_key(member, call.key_arn(key)))
             }
             _ => Ok(()),
         }
@@ -95,7 +99,7 @@ impl Operation for ImportKeyMaterial {
             description_given: input.key_material_description.is_some(),
             token_expires_ms,
         };
-        let result = propose::submit_raw(call, command).await?;
+        let result = propose::submit_allowing_rejection(call, command).await?;
         if let Outcome::Rejected(rejected) = &result {
             return Err(rejection_error(call, key, id, rejected.reason()).into());
         }
@@ -116,9 +120,9 @@ impl Operation for ImportKeyMaterial {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("expirationModel", self.model.as_text())
+            .enum_name("expirationModel", self.expiration_model.as_text())
             .time("validTo", input.valid_to)
-            .name("importType", input.import_type().as_text())
+            .enum_name("importType", input.import_type().as_text())
             .text("keyMaterialDescription", &input.key_material_description)
             .text("keyMaterialId", &input.key_material_id)
     }
@@ -167,9 +171,9 @@ async fn unwrap_material(
     let (spec, wrapped) = (key.spec, input.encrypted_key_material.clone().unwrap_or_default());
     let work = move || {
         let bytes = token
-            .wrapping
+            .wrapping_key
             .unwrap(token.algorithm, &wrapped)
-            .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
+            .map_err(|_| Error::without_message(ErrorCode::InvalidCiphertextException))?;
         KeyMaterial::import(spec, &bytes).map_err(|error| match error {
             MaterialError::Malformed => messages::incorrect_key_material(),
             MaterialError::Unsupported(_) | MaterialError::Crypto(_) => messages::internal(),

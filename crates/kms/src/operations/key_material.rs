@@ -10,20 +10,20 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec::{self, Spec};
 use keystead_state::Key;
 
-use super::{Call, Deferred, parsed};
+use super::{Call, DeferredResult, require_valid};
 
 /// Parses the name of an API enum value. The decoder has already rejected unknown names.
-pub(super) fn parse_name<T: FromStr>(name: &str) -> Result<T, Error> {
+pub(super) fn parse_enum<T: FromStr>(name: &str) -> Result<T, Error> {
     name.parse().map_err(|_| messages::internal())
 }
 
 /// Returns the requested algorithm, if `find` finds it in the spec of the key.
 pub(super) fn supported_algorithm<A: Copy + Display, T>(
     key: &Key,
-    algorithm: &Deferred<A>,
+    algorithm: &DeferredResult<A>,
     find: fn(&Spec, A) -> Option<T>,
 ) -> Result<A, Error> {
-    let algorithm = *parsed(algorithm)?;
+    let algorithm = *require_valid(algorithm)?;
     match find(spec::of(key.spec), algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),
@@ -31,9 +31,9 @@ pub(super) fn supported_algorithm<A: Copy + Display, T>(
 }
 
 /// Returns the current key material.
-pub(super) fn material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, Error> {
+pub(super) fn current_material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, Error> {
     let record = key.current_material().ok_or_else(messages::internal)?;
-    call.region.material(&call.view, key, record)
+    call.region.unwrapped_material(&call.view, key, record)
 }
 
 /// Calls `work` with the key material. Slow key specs run on a separate thread pool.
@@ -42,7 +42,7 @@ pub(super) async fn with_material<T: Send + 'static>(
     key: &Key,
     work: impl FnOnce(&KeyMaterial) -> Result<T, OperationError> + Send + 'static,
 ) -> Result<T, Error> {
-    let material = material(call, key)?;
+    let material = current_material(call, key)?;
     let result = if spec::of(key.spec).is_slow {
         call.kms.private_key_pool.run(call.account(), move || work(&material)).await?
     } else {
@@ -54,12 +54,16 @@ pub(super) async fn with_material<T: Send + 'static>(
 /// Converts a cryptographic error. Unsupported uses are internal errors: checks reject them first.
 pub(super) fn to_api_error(error: OperationError) -> Error {
     match error {
-        OperationError::InvalidSignature => Error::bare(ErrorCode::KMSInvalidSignatureException),
-        OperationError::InvalidMac => Error::bare(ErrorCode::KMSInvalidMacException),
-        OperationError::InvalidCiphertext => Error::bare(ErrorCode::InvalidCiphertextException),
-        OperationError::InvalidPublicKey => Error::bare(ErrorCode::ValidationException)
+        OperationError::InvalidSignature => {
+            Error::without_message(ErrorCode::KMSInvalidSignatureException)
+        }
+        OperationError::InvalidMac => Error::without_message(ErrorCode::KMSInvalidMacException),
+        OperationError::InvalidCiphertext => {
+            Error::without_message(ErrorCode::InvalidCiphertextException)
+        }
+        OperationError::InvalidPublicKey => Error::without_message(ErrorCode::ValidationException)
             .with_cause("The public key is not a point on the curve of this key."),
-        OperationError::Unsupported | OperationError::Length | OperationError::Crypto(_) => {
+        OperationError::Unsupported | OperationError::InvalidLength | OperationError::Crypto(_) => {
             tracing::error!(%error, "a key that fits could not be used");
             messages::internal()
         }

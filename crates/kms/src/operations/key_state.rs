@@ -22,7 +22,7 @@ pub enum StateRule {
     /// For enabling or disabling a key.
     EnableOrDisable,
     /// For rotating a key on demand, or replicating it.
-    Rotatable,
+    RotateOrReplicate,
     /// For changing automatic rotation. A later check rejects keys that cannot be rotated.
     ConfigureRotation,
     /// For GetParametersForImport. The origin must be `EXTERNAL`.
@@ -54,7 +54,7 @@ pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> 
         StateRule::Deletable | StateRule::NotPendingDeletion => Ok(()),
         StateRule::ConfigureRotation => match state {
             State::Creating => Err(messages::key_creating(arn)),
-            State::Disabled => Err(messages::disabled(arn)),
+            State::Disabled => Err(messages::key_disabled(arn)),
             _ => Ok(()),
         },
         PrepareImport | Import | DeleteImport => match state {
@@ -62,13 +62,19 @@ pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> 
             State::Updating if rule != Import => Err(messages::key_updating(arn)),
             _ => Ok(()),
         },
-        StateRule::Usable | StateRule::EnableOrDisable | StateRule::Rotatable => match state {
-            State::PendingImport => Err(messages::pending_import(arn)),
-            State::Creating => Err(messages::key_creating(arn)),
-            State::Disabled if rule != StateRule::EnableOrDisable => Err(messages::disabled(arn)),
-            State::Unavailable if rule == StateRule::Usable => Err(messages::key_unavailable(arn)),
-            State::Updating if rule != StateRule::Usable => Err(messages::key_updating(arn)),
-            _ => Ok(()),
-        },
+        StateRule::Usable | StateRule::EnableOrDisable | StateRule::RotateOrReplicate => {
+            match state {
+                State::PendingImport => Err(messages::pending_import(arn)),
+                State::Creating => Err(messages::key_creating(arn)),
+                State::Disabled if rule != StateRule::EnableOrDisable => {
+                    Err(messages::key_disabled(arn))
+                }
+                State::Unavailable if rule == StateRule::Usable => {
+                    Err(messages::key_unavailable(arn))
+                }
+                State::Updating if rule != StateRule::Usable => Err(messages::key_updating(arn)),
+                _ => Ok(()),
+            }
+        }
     }
 }

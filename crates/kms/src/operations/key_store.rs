@@ -20,7 +20,7 @@ pub(super) fn not_found(name: &str) -> Error {
     Error::new(ErrorCode::CustomKeyStoreNotFoundException, text)
 }
 
-pub(super) fn invalid(text: impl Into<String>) -> Error {
+pub(super) fn validation_error(text: impl Into<String>) -> Error {
     Error::new(ErrorCode::ValidationException, text.into())
 }
 
@@ -60,6 +60,9 @@ pub(super) fn request_metadata(call: &Call<'_>) -> RequestMetadata {
         kms_key_arn: None,
         kms_operation: call.operation.to_owned(),
         kms_request_id: call.request_id().to_string(),
-        kms_via_service: call.caller.via().map(|via| via.service.via(call.region.name())),
+        kms_via_service: call
+            .caller
+            .via_service()
+            .map(|via| via.service.via_service_value(call.region.name())),
     }
 }

@@ -2,11 +2,11 @@
 
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
-use keystead_key_stores::{AttemptReason, Fault, seal_secret};
+use keystead_key_stores::{AttemptReason, Fault, encrypt_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
-use super::key_store::{self, invalid};
+use super::key_store::{self, validation_error};
 use super::{Call, Parameters};
 
 /// The maximum combined length of the endpoint and the path, in characters.
@@ -37,7 +37,7 @@ pub(super) fn apply_changes(
         }
     };
     if let Some(secret) = secret {
-        store.sealed_secret = seal_secret(call.region.keyring(), &store.id, secret)?;
+        store.sealed_secret = encrypt_secret(call.region.keyring(), &store.id, secret)?;
     }
     Ok(store)
 }
@@ -46,7 +46,9 @@ fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Err
     set_if_given(&mut proxy.endpoint, changes.xks_proxy_uri_endpoint.as_ref());
     set_if_given(&mut proxy.path, changes.xks_proxy_uri_path.as_ref());
     if proxy.endpoint.len() + proxy.path.len() > MAX_URI_LEN {
-        return Err(invalid("The endpoint and the path have more than 128 characters together."));
+        return Err(validation_error(
+            "The endpoint and the path have more than 128 characters together.",
+        ));
     }
     let is_public = match changes.xks_proxy_connectivity() {
         XksProxyConnectivityType::Unspecified => proxy.vpc_service.is_empty(),
@@ -99,24 +101,34 @@ fn vpc_service_parameters(changes: &Changes) -> [ParameterPresence; 2] {
 
 pub(super) fn forbid_params(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
     let given = members.iter().find(|(_, given)| *given);
-    given.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is not valid for {kind}."))))
+    given.map_or(Ok(()), |(name, _)| {
+        Err(validation_error(format!("{name} is not valid for {kind}.")))
+    })
 }
 
 pub(super) fn require_params(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
     let missing = members.iter().find(|(_, given)| !given);
-    missing.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is required for {kind}."))))
+    missing.map_or(Ok(()), |(name, _)| {
+        Err(validation_error(format!("{name} is required for {kind}.")))
+    })
 }
 
 /// Tests new settings against the proxy or HSM. As in AWS, a password is only tested on connect.
 pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.kms.key_stores;
     let _trial = links.acquire_test_permit(store.account).map_err(Fault::into_settings_error)?;
-    let test_client =
-        || links.test_client(&call.view, store, call.region.keyring(), AttemptReason::NewSettings);
+    let test_client = || {
+        links.client_for_settings_test(
+            &call.view,
+            store,
+            call.region.keyring(),
+            AttemptReason::NewSettings,
+        )
+    };
     let Backend::Hsm(backend) = &store.backend else {
         let link = test_client().await.map_err(Fault::into_settings_error)?;
         return link
-            .check(key_store::request_metadata(call))
+            .check_health(key_store::request_metadata(call))
             .await
             .map_err(Fault::into_settings_error);
     };
@@ -132,7 +144,7 @@ pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<()
         // The new PKCS#11 token must hold the store's existing keys. Checking that needs a login.
         Some(key) => {
             let link = test_client().await.map_err(Fault::into_settings_error)?;
-            link.find_key(key).await.map_err(Fault::into_settings_error)
+            link.check_hsm_has_key(key).await.map_err(Fault::into_settings_error)
         }
         None => hsm.check_present(&store.id).await.map_err(Fault::into_settings_error),
     }
@@ -142,7 +154,7 @@ pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<()
 pub(super) fn audit_parameters(parameters: Parameters, changes: &Changes) -> Parameters {
     parameters
         .text("clusterId", &changes.cloud_hsm_cluster_id)
-        .name("xksProxyConnectivity", changes.xks_proxy_connectivity().as_text())
+        .enum_name("xksProxyConnectivity", changes.xks_proxy_connectivity().as_text())
         .text("xksProxyUriEndpoint", &changes.xks_proxy_uri_endpoint)
         .text("xksProxyUriPath", &changes.xks_proxy_uri_path)
         .text("xksProxyVpcEndpointServiceName", &changes.xks_proxy_vpc_endpoint_service_name)

@@ -27,12 +27,12 @@ impl Operation for ListAliases {
         let key = input.key_id.as_deref().map(|key| resolve_key_id(call, key)).transpose()?;
         let argument = key.map(|key| key.to_string());
         let list = call.paginator(Self::NAME, &[argument.as_deref()]);
-        let after: Option<AliasName> = list.after(input.marker.as_deref())?;
+        let after: Option<AliasName> = list.decode_marker(input.marker.as_deref())?;
         let page = list.page(
-            paging::limit(input.limit, 50, 100),
+            paging::page_limit(input.limit, 50, 100),
             matching_aliases(call, key, after.as_ref()),
             |listed| listed.name().to_string(),
-            |listed| list_entry(call, &listed),
+            |listed| to_list_entry(call, &listed),
         )?;
         Ok(kms::ListAliasesResponse {
             aliases: page.items,
@@ -64,7 +64,7 @@ impl ListedAlias<'_> {
     }
 }
 
-fn list_entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry {
+fn to_list_entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry {
     let (region, account) = (call.region.name().clone(), call.account());
     let name = listed.name().clone();
     let named = kms::AliasListEntry {
@@ -76,8 +76,8 @@ fn list_entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry 
         ListedAlias::Predefined(_) => named,
         ListedAlias::Alias(alias) => kms::AliasListEntry {
             target_key_id: Some(alias.target.to_string()),
-            creation_date: Some(convert::timestamp(alias.created)),
-            last_updated_date: Some(convert::timestamp(alias.updated)),
+            creation_date: Some(convert::to_timestamp(alias.created)),
+            last_updated_date: Some(convert::to_timestamp(alias.updated)),
             ..named
         },
     }
@@ -88,7 +88,7 @@ fn resolve_key_id(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     let (view, region, account, now) = (&call.view, call.region, call.account(), call.now());
     let resolver = Resolver { view, region, account, via_service: false, now };
     let resource = resolver.resolve(Target::id_or_arn(reference, "kms:ListAliases"))?;
-    match &resource.resolved {
+    match &resource.resolved_target {
         ResolvedTarget::Key(key) if key.account == account => Ok(key.id),
         ResolvedTarget::NotFound(error) => Err(error.clone()),
         _ => Err(messages::key_not_found(resource.display_name().unwrap_or_default())),
@@ -104,10 +104,10 @@ fn matching_aliases<'a>(
     let account = call.account();
     let is_later = move |name: &AliasName| after.is_none_or(|last| name > last);
     match key {
-        None => Box::new(with_predefined(call, after)),
+        None => Box::new(own_and_predefined_aliases(call, after)),
         Some(key) => Box::new(
             call.view
-                .aliases_to(key)
+                .aliases_of_key(key)
                 .filter(move |name| is_later(name))
                 .filter_map(move |name| call.view.alias(account, name))
                 .map(ListedAlias::Alias),
@@ -116,7 +116,7 @@ fn matching_aliases<'a>(
 }
 
 /// Merges the account's aliases with the predefined ones, sorted by name.
-fn with_predefined<'a>(
+fn own_and_predefined_aliases<'a>(
     call: &'a Call<'_>,
     after: Option<&'a AliasName>,
 ) -> impl Iterator<Item = ListedAlias<'a>> + 'a {

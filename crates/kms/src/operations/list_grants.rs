@@ -18,7 +18,7 @@ impl Operation for ListGrants {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::id_or_arn(input.key_id(), "kms:ListGrants")
-            .flag("kms:GrantIsForAWSResource", Some(false));
+            .with_bool_condition("kms:GrantIsForAWSResource", Some(false));
         (Self, Plan::new([target]))
     }
 
@@ -27,15 +27,15 @@ impl Operation for ListGrants {
         let filters = [&input.grant_id, &input.grantee_principal, &input.grantee_service_principal];
         let [id, grantee, service] = filters.map(Option::as_deref);
         let list = call.paginator(Self::NAME, &[Some(&key.to_string()), id, grantee, service]);
-        let after: Option<GrantId> = list.after(input.marker.as_deref())?;
+        let after: Option<GrantId> = list.decode_marker(input.marker.as_deref())?;
         if let Some(id) = id {
             grants::find_on_key(call, id)?;
         }
-        let page = list.sized_page(
-            paging::limit(input.limit, 50, 100),
+        let page = list.size_limited_page(
+            paging::page_limit(input.limit, 50, 100),
             call.view.grants_on(key, after).filter(|grant| matches_filters(call, grant, input)),
             |grant| grant.id.to_string(),
-            |grant| grants::list_entry(call, grant),
+            |grant| grants::to_list_entry(call, grant),
         )?;
         Ok(kms::ListGrantsResponse {
             grants: page.items,

@@ -22,7 +22,7 @@ impl Operation for ListKeyPolicies {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         // There is never a second page, so no marker is valid.
         let list = call.paginator(Self::NAME, &[Some(&call.key(0)?.id.to_string())]);
-        list.after::<String>(input.marker.as_deref())?;
+        list.decode_marker::<String>(input.marker.as_deref())?;
         Ok(kms::ListKeyPoliciesResponse {
             policy_names: vec![DEFAULT_POLICY_NAME.to_owned()],
             truncated: Some(false),

@@ -24,15 +24,15 @@ impl Operation for ListKeyRotations {
         let key = call.key(0)?;
         let include = input.include_key_material.map(|_| input.include_key_material().as_text());
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string()), include]);
-        let start = page_start(key, list.after(input.marker.as_deref())?)?;
+        let start = page_start(key, list.decode_marker(input.marker.as_deref())?)?;
         // A key in a custom key store gets an empty list, not an error.
         if key.backing_key.is_none() {
-            rotation::check_key_supports(call, Self::NAME)?;
+            rotation::check_rotatable(call, Self::NAME)?;
         }
         let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
             && key.backing_key.is_none();
         let page = list.page(
-            paging::limit(input.limit, 100, 1000),
+            paging::page_limit(input.limit, 100, 1000),
             key.materials
                 .iter()
                 .skip(start)
@@ -50,7 +50,7 @@ impl Operation for ListKeyRotations {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("includeKeyMaterial", input.include_key_material().as_text())
+            .enum_name("includeKeyMaterial", input.include_key_material().as_text())
             .number("limit", input.limit)
             .text("marker", &input.marker)
     }
@@ -87,7 +87,7 @@ fn list_entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
         key_id: Some(key.id.to_string()),
         key_material_id: Some(material.id.to_string()),
         key_material_state: Some(state.into()),
-        rotation_date: material.rotation.map(|rotation| convert::timestamp(rotation.at)),
+        rotation_date: material.rotation.map(|rotation| convert::to_timestamp(rotation.at)),
         rotation_type: material.rotation.map(|rotation| kind(rotation.on_demand).into()),
         ..Default::default()
     };
@@ -109,7 +109,7 @@ fn with_import_fields(
     kms::RotationsListEntry {
         import_state: Some(import.into()),
         expiration_model: is_present.then_some(model.into()),
-        valid_to: expires.map(convert::timestamp),
+        valid_to: expires.map(convert::to_timestamp),
         key_material_description: Some(description).filter(|text| !text.is_empty()),
         ..entry
     }

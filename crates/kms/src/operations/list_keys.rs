@@ -21,9 +21,9 @@ impl Operation for ListKeys {
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let list = call.paginator(Self::NAME, &[]);
-        let after: Option<KeyId> = list.after(input.marker.as_deref())?;
+        let after: Option<KeyId> = list.decode_marker(input.marker.as_deref())?;
         let page = list.page(
-            paging::limit(input.limit, 100, 1000),
+            paging::page_limit(input.limit, 100, 1000),
             call.view.keys_of(call.account(), after).filter(|_| includes_own_keys(input)),
             |key| key.id.to_string(),
             |key| kms::KeyListEntry {

@@ -23,10 +23,10 @@ impl Operation for ListResourceTags {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string())]);
-        let after: Option<String> = list.after(input.marker.as_deref())?;
+        let after: Option<String> = list.decode_marker(input.marker.as_deref())?;
         let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let page = list.page(
-            paging::limit(input.limit, 50, 50),
+            paging::page_limit(input.limit, 50, 50),
             key.tags.range::<str, _>((start, Bound::Unbounded)),
             |(name, _)| (*name).clone(),
             |(name, value)| kms::Tag {

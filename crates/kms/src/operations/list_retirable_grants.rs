@@ -24,7 +24,7 @@ impl Operation for ListRetirableGrants {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let filters = [&input.retiring_principal, &input.retiring_service_principal];
         let list = call.paginator(Self::NAME, &filters.map(Option::as_deref));
-        let after: Option<GrantId> = list.after(input.marker.as_deref())?;
+        let after: Option<GrantId> = list.decode_marker(input.marker.as_deref())?;
         let (account, service) = (call.account(), call.caller.principal.service());
         let itself =
             service.is_some_and(|name| name.as_str() == input.retiring_service_principal());
@@ -35,14 +35,14 @@ impl Operation for ListRetirableGrants {
         )?;
         // Grants store users and roles by unique id. An unknown principal matches no grant.
         let id = retiring.parse().ok().and_then(|arn| call.view.unique_id(&arn));
-        let page = list.sized_page(
-            paging::limit(input.limit, 50, 100),
+        let page = list.size_limited_page(
+            paging::page_limit(input.limit, 50, 100),
             call.view
                 .grants_retirable_by(id.as_deref().unwrap_or(&retiring), after)
                 // Only a service itself sees all its grants; others see those their account issued.
                 .filter(|grant| all || grant.issuing_account == account),
             |grant| grant.id.to_string(),
-            |grant| grants::list_entry(call, grant),
+            |grant| grants::to_list_entry(call, grant),
         )?;
         Ok(kms::ListRetirableGrantsResponse {
             grants: page.items,
@@ -68,5 +68,5 @@ fn retiring_principal(input: &kms::ListRetirableGrantsRequest) -> Result<&str, E
         "RetiringPrincipal",
         "RetiringServicePrincipal",
     )?
-    .ok_or_else(|| messages::required_member("retiringPrincipal"))
+    .ok_or_else(|| messages::missing_required_field("retiringPrincipal"))
 }

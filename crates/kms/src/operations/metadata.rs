@@ -14,12 +14,12 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         aws_account_id: Some(key.account.to_string()),
         key_id: Some(key.id.to_string()),
         arn: Some(arn.to_string()),
-        creation_date: Some(convert::timestamp(key.created)),
+        creation_date: Some(convert::to_timestamp(key.created)),
         enabled: Some(key.state == KeyState::Enabled),
         description: Some(key.description.to_string()),
         key_usage: convert::enum_number(kms::KeyUsageType::from_text(key.usage.as_str())),
         key_state: convert::enum_number(kms::KeyState::from_text(key.state.as_str())),
-        deletion_date: key.deletion_at.map(convert::timestamp),
+        deletion_date: key.deletion_at.map(convert::to_timestamp),
         origin: convert::enum_number(kms::OriginType::from_text(key.origin.as_str())),
         key_manager: convert::enum_number(kms::KeyManagerType::from_text(key.manager.as_str())),
         customer_master_key_spec: customer_master_key_spec(key),
@@ -32,8 +32,8 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         multi_region: Some(key.id.multi_region()),
         current_key_material_id: current_material_id(key),
         expiration_model: convert::enum_number(expiration_model(key)),
-        valid_to: earliest_expiry(key).map(convert::timestamp),
-        multi_region_configuration: multi_region(key),
+        valid_to: earliest_expiry(key).map(convert::to_timestamp),
+        multi_region_configuration: multi_region_configuration(key),
         pending_deletion_window_in_days: pending_window_days(key),
         custom_key_store_id: store.map(|store| store.id.clone()),
         cloud_hsm_cluster_id: store.and_then(|store| match &store.backend {
@@ -47,7 +47,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
 }
 
 /// Lists the primary and the replicas of a multi-Region key.
-fn multi_region(key: &Key) -> Option<kms::MultiRegionConfiguration> {
+fn multi_region_configuration(key: &Key) -> Option<kms::MultiRegionConfiguration> {
     let related_keys = key.multi_region.as_deref()?;
     let relative = |region: &Region| {
         let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };

@@ -105,7 +105,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const RULES: Rules = Rules::ANY_STATE;
 
     /// Parses the request. This cannot fail, because an invalid request is audited too. An error
-    /// that precedes authorisation goes into the plan, and a later one into a [`Deferred`] field.
+    /// that precedes authorisation goes into the plan, and a later one into a [`DeferredResult`] field.
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>);
 
     /// Validates the request. Runs after authorisation and before the key state check.
@@ -140,9 +140,9 @@ pub trait Operation: Send + Sync + Sized + 'static {
 }
 
 /// A parsed value, or its error. AWS reports most invalid values only to authorised callers.
-type Deferred<T> = Result<T, Error>;
+type DeferredResult<T> = Result<T, Error>;
 
 /// Returns a parsed value, or reports its error.
-fn parsed<T>(value: &Deferred<T>) -> Result<&T, Error> {
+fn require_valid<T>(value: &DeferredResult<T>) -> Result<&T, Error> {
     value.as_ref().map_err(Error::clone)
 }

@@ -12,7 +12,7 @@ pub struct Plan<'a> {
     pub(crate) grant_tokens: &'a [String],
     pub(crate) recipient: Option<&'a kms::RecipientInfo>,
     /// The spec of the data key pair to generate. Throttling depends on it.
-    pub(crate) pair_spec: Option<KeySpec>,
+    pub(crate) key_pair_spec: Option<KeySpec>,
     /// A dry run always returns an error.
     pub(crate) dry_run: bool,
     /// Whether a dry run calls `execute` and discards the result. This is for operations that
@@ -26,7 +26,7 @@ impl<'a> Plan<'a> {
             targets: Ok(targets.into()),
             grant_tokens: &[],
             recipient: None,
-            pair_spec: None,
+            key_pair_spec: None,
             dry_run: false,
             executes_in_dry_run: false,
         }

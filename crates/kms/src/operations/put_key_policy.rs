@@ -24,14 +24,14 @@ impl Operation for PutKeyPolicy {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
         let bypass = input.bypass_policy_lockout_safety_check;
         let target = Target::id_or_arn(input.key_id(), "kms:PutKeyPolicy")
-            .condition("kms:PolicyName", name)
-            .flag("kms:BypassPolicyLockoutSafetyCheck", bypass);
+            .with_condition("kms:PolicyName", name)
+            .with_bool_condition("kms:BypassPolicyLockoutSafetyCheck", bypass);
         (Self, Plan::new([target]))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         get_key_policy::check_policy_name(input.policy_name.as_deref())?;
-        check_document(call, input.policy())?;
+        check_key_policy(call, input.policy())?;
         let key = call.key(0)?;
         let checked = !input.bypass_policy_lockout_safety_check();
         let lockout_check =
@@ -56,7 +56,7 @@ impl Operation for PutKeyPolicy {
 }
 
 /// Rejects a key policy that is too large or malformed. The error locates the mistake.
-pub(super) fn check_document(call: &Call<'_>, text: &str) -> Result<(), Error> {
+pub(super) fn check_key_policy(call: &Call<'_>, text: &str) -> Result<(), Error> {
     let most = call.region.settings.quotas.max_policy_bytes;
     if text.len() > most {
         return Err(messages::policy_too_large(most));

@@ -30,10 +30,12 @@ impl Operation for ReEncrypt {
         let ignores_ciphertext = !input.dry_run_modifiers.is_empty();
         let (blob, key_id) = (input.ciphertext_blob.as_deref(), input.source_key_id.as_deref());
         let destination_key = Target::key_or_alias(input.destination_key_id(), "kms:ReEncryptTo")
-            .encryption(destination.algorithm, to);
+            .with_encryption(destination.algorithm, to);
         let targets = blob_with_key_id(&source, blob, ignores_ciphertext, input.dry_run())
             .and_then(|blob| Target::ciphertext(blob, key_id, "sourceKeyId", "kms:ReEncryptFrom"))
-            .map(|source_key| [source_key.encryption(source.algorithm, from), destination_key]);
+            .map(|source_key| {
+                [source_key.with_encryption(source.algorithm, from), destination_key]
+            });
         let plan = targets
             .map_or_else(Plan::invalid, Plan::new)
             .grant_tokens(&input.grant_tokens)
@@ -73,8 +75,8 @@ impl Operation for ReEncrypt {
 
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
-            .name("sourceEncryptionAlgorithm", self.source.algorithm.as_str())
-            .name("destinationEncryptionAlgorithm", self.destination.algorithm.as_str())
+            .enum_name("sourceEncryptionAlgorithm", self.source.algorithm.as_str())
+            .enum_name("destinationEncryptionAlgorithm", self.destination.algorithm.as_str())
             .map("sourceEncryptionContext", &input.source_encryption_context)
             .map("destinationEncryptionContext", &input.destination_encryption_context)
             .text("sourceKeyId", &input.source_key_id)

@@ -11,8 +11,8 @@ use keystead_types::{KeyState, Region};
 use tokio::time::Instant;
 
 use super::{
-    Call, Deferred, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
-    metadata, parsed, put_key_policy, tags,
+    Call, DeferredResult, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule,
+    Target, metadata, put_key_policy, require_valid, tags,
 };
 use crate::propose;
 
@@ -22,7 +22,7 @@ const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct ReplicateKey {
-    tags: Deferred<tags::Tags>,
+    tags: DeferredResult<tags::Tags>,
 }
 
 impl Operation for ReplicateKey {
@@ -31,7 +31,7 @@ impl Operation for ReplicateKey {
 
     const NAME: &'static str = "ReplicateKey";
     const READ_ONLY: bool = false;
-    const RULES: Rules = Rules::new(StateRule::Rotatable)
+    const RULES: Rules = Rules::new(StateRule::RotateOrReplicate)
         .changes_shared_properties()
         .cross_resource_conditions(add_replica_conditions);
 
@@ -42,13 +42,13 @@ impl Operation for ReplicateKey {
             let bypass = input.bypass_policy_lockout_safety_check;
             Target::account(action)
                 .in_region(input.replica_region())
-                .condition("kms:ReplicaRegion", input.replica_region())
-                .flag("kms:BypassPolicyLockoutSafetyCheck", bypass)
+                .with_condition("kms:ReplicaRegion", input.replica_region())
+                .with_bool_condition("kms:BypassPolicyLockoutSafetyCheck", bypass)
                 .tags(&input.tags)
         };
         let mut targets = vec![
             Target::id_or_arn(input.key_id(), "kms:ReplicateKey")
-                .condition("kms:ReplicaRegion", input.replica_region()),
+                .with_condition("kms:ReplicaRegion", input.replica_region()),
             described("kms:CreateKey"),
         ];
         if !input.tags.is_empty() {
@@ -59,9 +59,9 @@ impl Operation for ReplicateKey {
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         if let Some(given) = &input.policy {
-            put_key_policy::check_document(call, given)?;
+            put_key_policy::check_key_policy(call, given)?;
         }
-        tags::check_count(call, parsed(&self.tags)?)
+        tags::check_count(call, require_valid(&self.tags)?)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
@@ -132,7 +132,7 @@ async fn wait_for_replica(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> 
 }
 
 fn replica_rejection(related_keys: Option<&MultiRegion>, region: &str) -> Error {
-    let mut offers = related_keys.iter().flat_map(|related_keys| &related_keys.refused);
+    let mut offers = related_keys.iter().flat_map(|related_keys| &related_keys.refused_offers);
     let offer = offers.find(|offer| offer.region.as_str() == region);
     messages::replica_refused(region, offer.map_or(Reason::Unspecified, |offer| offer.reason))
 }

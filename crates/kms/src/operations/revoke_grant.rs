@@ -18,7 +18,7 @@ impl Operation for RevokeGrant {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::id_or_arn(input.key_id(), "kms:RevokeGrant")
-            .flag("kms:GrantIsForAWSResource", Some(false));
+            .with_bool_condition("kms:GrantIsForAWSResource", Some(false));
         (Self, Plan::new([target]).dry_run(input.dry_run()))
     }
 

@@ -17,7 +17,7 @@ impl Operation for RotateKeyOnDemand {
 
     const NAME: &'static str = "RotateKeyOnDemand";
     const READ_ONLY: bool = false;
-    const RULES: Rules = Rules::new(StateRule::Rotatable).changes_shared_properties();
+    const RULES: Rules = Rules::new(StateRule::RotateOrReplicate).changes_shared_properties();
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:RotateKeyOnDemand")]))
@@ -29,14 +29,14 @@ impl Operation for RotateKeyOnDemand {
         let key = call.key(0)?;
         if key.spec != KeySpec::SymmetricDefault {
             // The response has no message, as in AWS.
-            let error = Error::bare(ErrorCode::UnsupportedOperationException);
+            let error = Error::without_message(ErrorCode::UnsupportedOperationException);
             return Err(error.with_cause("Only symmetric encryption keys can be rotated.").into());
         }
-        rotation::check_key_supports(call, Self::NAME)?;
+        rotation::check_rotatable(call, Self::NAME)?;
         rotation::reject_replica(call)?;
         let material = match key.origin {
             Origin::External => None,
-            _ => Some(call.region.next_material(&call.view, key).await?),
+            _ => Some(call.region.new_material_for_key(&call.view, key).await?),
         };
         let command = proto::RotateKey { key: Some(key.id.into()), material };
         let result = propose::submit(call, command).await?;

@@ -6,7 +6,7 @@ use keystead_types::{KeySpec, Origin};
 use super::Call;
 
 /// Rejects a key that cannot be rotated.
-pub(super) fn check_key_supports(call: &Call<'_>, operation: &str) -> Result<(), Error> {
+pub(super) fn check_rotatable(call: &Call<'_>, operation: &str) -> Result<(), Error> {
     let key = call.key(0)?;
     if key.can_rotate() {
         return Ok(());
@@ -19,12 +19,12 @@ pub(super) fn check_key_supports(call: &Call<'_>, operation: &str) -> Result<(),
 }
 
 /// Rejects a key that cannot be rotated automatically, such as an imported key or a replica.
-pub(super) fn check_schedule_allowed(call: &Call<'_>, operation: &str) -> Result<(), Error> {
+pub(super) fn check_auto_rotatable(call: &Call<'_>, operation: &str) -> Result<(), Error> {
     let key = call.key(0)?;
     if key.origin != Origin::AwsKms {
         return Err(messages::origin_not_valid(call.key_arn(key), key.origin));
     }
-    check_key_supports(call, operation)?;
+    check_rotatable(call, operation)?;
     reject_replica(call)
 }
 

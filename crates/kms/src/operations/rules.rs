@@ -18,7 +18,7 @@ pub struct Rules {
     /// Whether the operation changes properties that related multi-Region keys share.
     pub(crate) changes_shared_properties: bool,
     /// Whether the operation publishes or withdraws a key when used on a JWKS alias.
-    pub(crate) publishing: JwksEffect,
+    pub(crate) jwks_effect: JwksEffect,
     /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
     pub(crate) add_cross_resource_conditions: fn(&mut [Resource<'_>]),
 }
@@ -29,7 +29,7 @@ impl Rules {
         usage: None,
         allowed_via_service: false,
         changes_shared_properties: false,
-        publishing: JwksEffect::NoEffect,
+        jwks_effect: JwksEffect::NoEffect,
         add_cross_resource_conditions: |_| {},
     };
 
@@ -50,8 +50,8 @@ impl Rules {
         Self { changes_shared_properties: true, ..self }
     }
 
-    pub(super) const fn publishing(self, publishing: JwksEffect) -> Self {
-        Self { publishing, ..self }
+    pub(super) const fn jwks_effect(self, publishing: JwksEffect) -> Self {
+        Self { jwks_effect: publishing, ..self }
     }
 
     pub(super) const fn cross_resource_conditions(self, add: fn(&mut [Resource<'_>])) -> Self {

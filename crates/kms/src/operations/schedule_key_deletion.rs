@@ -29,7 +29,7 @@ impl Operation for ScheduleKeyDeletion {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let days = window_days(input).to_string();
         let target = Target::id_or_arn(input.key_id(), "kms:ScheduleKeyDeletion")
-            .condition("kms:ScheduleKeyDeletionPendingWindowInDays", days);
+            .with_condition("kms:ScheduleKeyDeletionPendingWindowInDays", days);
         (Self, Plan::new([target]))
     }
 
@@ -64,7 +64,7 @@ impl Operation for ScheduleKeyDeletion {
         };
         Some(kms::ScheduleKeyDeletionResponse {
             key_id: Some(call.key_arn(call.key(0).ok()?).to_string()),
-            deletion_date: date.map(convert::timestamp),
+            deletion_date: date.map(convert::to_timestamp),
             key_state: Some(state.into()),
             pending_window_in_days: Some(window_days(input)),
         })
@@ -79,7 +79,7 @@ impl Operation for ScheduleKeyDeletion {
     fn audit_response(call: &Call<'_>, output: &Self::Output, event: &mut Event) {
         let elements = Parameters::new()
             .text("keyId", &output.key_id)
-            .name("keyState", output.key_state().as_text())
+            .enum_name("keyState", output.key_state().as_text())
             .time("deletionDate", output.deletion_date)
             .number("pendingWindowInDays", output.pending_window_in_days);
         event.set_response(elements);

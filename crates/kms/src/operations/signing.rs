@@ -5,12 +5,12 @@ use keystead_crypto::spec;
 use keystead_state::Key;
 use keystead_types::{MessageType, SigningAlgorithm};
 
-use super::key_material::parse_name;
-use super::{Deferred, Parameters, Target, parsed};
+use super::key_material::parse_enum;
+use super::{DeferredResult, Parameters, Target, require_valid};
 
 /// A signing algorithm and a message type.
 pub(super) struct SigningScheme {
-    pub(super) algorithm: Deferred<SigningAlgorithm>,
+    pub(super) algorithm: DeferredResult<SigningAlgorithm>,
     pub(super) message_type: MessageType,
 }
 
@@ -22,24 +22,24 @@ impl SigningScheme {
             kms::MessageType::Digest => MessageType::Digest,
             kms::MessageType::ExternalMu => MessageType::ExternalMu,
         };
-        Self { algorithm: parse_name(algorithm.as_text()), message_type }
+        Self { algorithm: parse_enum(algorithm.as_text()), message_type }
     }
 
     /// Targets a key, with the condition keys of the scheme.
     pub(super) fn target<'a>(&self, key_id: &'a str, action: &'static str) -> Target<'a> {
         Target::key_or_alias(key_id, action)
-            .condition("kms:SigningAlgorithm", self.algorithm_name())
-            .condition("kms:MessageType", self.message_type.as_str())
+            .with_condition("kms:SigningAlgorithm", self.algorithm_name())
+            .with_condition("kms:MessageType", self.message_type.as_str())
     }
 
     /// Rejects an algorithm, message type or message length that the key does not support.
     pub(super) fn check_key_supports(&self, key: &Key, message: &[u8]) -> Result<(), Error> {
-        let (algorithm, message_type) = (*parsed(&self.algorithm)?, self.message_type);
+        let (algorithm, message_type) = (*require_valid(&self.algorithm)?, self.message_type);
         let signing = spec::of(key.spec)
             .signing(algorithm)
             .ok_or_else(|| messages::algorithm_incompatible(algorithm, key.spec))?;
         let taken = signing
-            .message(message_type)
+            .message_rule(message_type)
             .ok_or_else(|| messages::message_type_not_supported(algorithm, message_type))?;
         match taken.length {
             Some(length) if length != message.len() => {
@@ -52,8 +52,8 @@ impl SigningScheme {
     pub(super) fn audit_parameters(&self, key_id: &Option<String>) -> Parameters {
         Parameters::new()
             .text("keyId", key_id)
-            .name("messageType", self.message_type.as_str())
-            .name("signingAlgorithm", self.algorithm_name())
+            .enum_name("messageType", self.message_type.as_str())
+            .enum_name("signingAlgorithm", self.algorithm_name())
     }
 
     fn algorithm_name(&self) -> &'static str {

@@ -24,7 +24,7 @@ pub(super) async fn encrypt(
     plaintext: &[u8],
 ) -> Result<Ciphertext, Error> {
     let record = key.current_material().ok_or_else(messages::internal)?;
-    let material = call.region.material(&call.view, key, record)?;
+    let material = call.region.unwrapped_material(&call.view, key, record)?;
     if key.backing_key.is_some() {
         // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
@@ -46,10 +46,10 @@ pub(super) async fn decrypt(
     context: &CanonicalContext,
     ciphertext: &[u8],
 ) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
-    let invalid = || Error::bare(ErrorCode::InvalidCiphertextException);
+    let invalid = || Error::without_message(ErrorCode::InvalidCiphertextException);
     let parsed = ParsedBlob::parse(ciphertext).map_err(|_| invalid())?;
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
-    let material = call.region.material(&call.view, key, record)?;
+    let material = call.region.unwrapped_material(&call.view, key, record)?;
     if key.backing_key.is_some() {
         let decrypting = custom_store_key::decrypt(call, key, &material, context, ciphertext);
         return Ok((Box::pin(decrypting).await?, None));

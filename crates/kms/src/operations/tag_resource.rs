@@ -4,12 +4,13 @@ use keystead_api::{Error, kms};
 use keystead_state::proto;
 
 use super::{
-    Call, Deferred, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, parsed, tags,
+    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, StateRule, Target,
+    require_valid, tags,
 };
 use crate::propose;
 
 pub struct TagResource {
-    tags: Deferred<tags::Tags>,
+    tags: DeferredResult<tags::Tags>,
 }
 
 impl Operation for TagResource {
@@ -27,7 +28,7 @@ impl Operation for TagResource {
     }
 
     fn check(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        tags::check_count(call, parsed(&self.tags)?)
+        tags::check_count(call, require_valid(&self.tags)?)
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {

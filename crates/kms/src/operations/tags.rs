@@ -13,7 +13,7 @@ pub(super) type Tags = BTreeMap<String, String>;
 pub(super) fn parse(tags: &[kms::Tag]) -> Result<Tags, Error> {
     let mut map = BTreeMap::new();
     for tag in tags {
-        reject_reserved(tag.tag_key())?;
+        reject_reserved_tag_key(tag.tag_key())?;
         if ![tag.tag_key(), tag.tag_value()].iter().all(|text| text.chars().all(is_tag_char)) {
             return Err(messages::invalid_tag_characters());
         }
@@ -36,7 +36,7 @@ fn is_tag_char(c: char) -> bool {
 }
 
 /// Rejects tag keys that begin with `aws:`, ignoring case.
-pub(super) fn reject_reserved(name: &str) -> Result<(), Error> {
+pub(super) fn reject_reserved_tag_key(name: &str) -> Result<(), Error> {
     let reserved = name.get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
     if reserved { Err(messages::tags_reserved()) } else { Ok(()) }
 }

@@ -23,7 +23,7 @@ impl Operation for UntagResource {
     }
 
     fn check(&self, _: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        input.tag_keys.iter().try_for_each(|name| tags::reject_reserved(name))
+        input.tag_keys.iter().try_for_each(|name| tags::reject_reserved_tag_key(name))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

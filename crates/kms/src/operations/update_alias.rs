@@ -16,7 +16,7 @@ impl Operation for UpdateAlias {
     const NAME: &'static str = "UpdateAlias";
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
-    const RULES: Rules = Rules::ANY_STATE.publishing(JwksEffect::Publishes);
+    const RULES: Rules = Rules::ANY_STATE.jwks_effect(JwksEffect::Publishes);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::condition_values::ConditionValues;
-use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::conditions::{ConditionInputs, RequestSource};
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_api::{Error, kms, messages};
 use keystead_region::peer_queries::ReplicaDetails;
@@ -29,7 +29,7 @@ impl Operation for UpdatePrimaryRegion {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::id_or_arn(input.key_id(), ACTION)
-            .condition("kms:PrimaryRegion", input.primary_region());
+            .with_condition("kms:PrimaryRegion", input.primary_region());
         (Self, Plan::new([target]))
     }
 
@@ -98,12 +98,12 @@ fn authorise(
         action: ACTION,
         condition_values,
         authorising_grant: None,
-        requested: RequestedName::Arn(arn.clone().into()),
+        requested_name: RequestedName::Arn(arn.clone().into()),
         owner: Some(key.account),
-        resolved: ResolvedTarget::Key(Arc::new(replica)),
+        resolved_target: ResolvedTarget::Key(Arc::new(replica)),
         unused_days: None,
     };
-    let condition_context = ConditionContext {
+    let condition_context = ConditionInputs {
         view: &call.view,
         region: &arn.region,
         principal: Some(&call.caller.principal),

@@ -29,7 +29,7 @@ impl Operation for Verify {
         let key = call.key(0)?;
         self.scheme.check_key_supports(key, input.message())?;
         let (algorithm, message_type) = (self.scheme.algorithm?, self.scheme.message_type);
-        key_material::material(call, key)?
+        key_material::current_material(call, key)?
             .verify(algorithm, message_type, input.message(), input.signature())
             .map_err(key_material::to_api_error)?;
         Ok(kms::VerifyResponse {

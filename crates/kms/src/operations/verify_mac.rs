@@ -4,11 +4,11 @@ use keystead_api::kms;
 use keystead_crypto::spec::Spec;
 use keystead_types::{KeyUsage, MacAlgorithm};
 
-use super::key_material::{self, parse_name, supported_algorithm};
-use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::key_material::{self, parse_enum, supported_algorithm};
+use super::{Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct VerifyMac {
-    algorithm: Deferred<MacAlgorithm>,
+    algorithm: DeferredResult<MacAlgorithm>,
 }
 
 impl Operation for VerifyMac {
@@ -22,15 +22,15 @@ impl Operation for VerifyMac {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.mac_algorithm().as_text();
         let target = Target::key_or_alias(input.key_id(), "kms:VerifyMac")
-            .condition("kms:MacAlgorithm", algorithm);
+            .with_condition("kms:MacAlgorithm", algorithm);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
-        (Self { algorithm: parse_name(algorithm) }, plan.executes_in_dry_run(true))
+        (Self { algorithm: parse_enum(algorithm) }, plan.executes_in_dry_run(true))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let algorithm = supported_algorithm(key, &self.algorithm, Spec::mac)?;
-        key_material::material(call, key)?
+        key_material::current_material(call, key)?
             .verify_mac(algorithm, input.message(), input.mac())
             .map_err(key_material::to_api_error)?;
         Ok(kms::VerifyMacResponse {
@@ -43,7 +43,7 @@ impl Operation for VerifyMac {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("macAlgorithm", input.mac_algorithm().as_text())
+            .enum_name("macAlgorithm", input.mac_algorithm().as_text())
             .flag("dryRun", input.dry_run)
     }
 }

@@ -9,7 +9,7 @@ use keystead_types::UnixMillis;
 /// A destination for copies of backups: a directory or an S3 bucket.
 #[derive(Debug, Clone)]
 pub struct CopyDestination {
-    text: String,
+    location: String,
     s3: Option<S3Location>,
     last_listing: Arc<Mutex<LastListing>>,
 }
@@ -32,7 +32,7 @@ pub struct CopyListing {
     /// The backups that this cluster wrote, oldest first.
     pub owned: Vec<String>,
     /// Backups that may contain this cluster's keys, but that are not proven to be its own.
-    pub unproven: Vec<String>,
+    pub possibly_owned: Vec<String>,
 }
 
 #[derive(Debug, Default)]
@@ -45,9 +45,9 @@ struct LastListing {
 /// The status of the copies at one destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyStatus {
-    pub place: String,
+    pub location: String,
     /// The age of the newest backup at the destination.
-    pub age: Option<Duration>,
+    pub newest_backup_age: Option<Duration>,
     pub failure: Option<String>,
 }
 
@@ -64,11 +64,11 @@ impl CopyDestination {
                 Some(S3Location { bucket, prefix, region, endpoint })
             }
         };
-        Some(Self { text, s3, last_listing: Arc::default() })
+        Some(Self { location: text, s3, last_listing: Arc::default() })
     }
 
-    pub fn text(&self) -> &str {
-        &self.text
+    pub fn location(&self) -> &str {
+        &self.location
     }
 
     pub fn s3(&self) -> Option<&S3Location> {
@@ -89,16 +89,20 @@ impl CopyDestination {
         let newest =
             last_listing.names.as_ref().and_then(|names| parse_creation_time(names.owned.last()?));
         let age = newest.map(|at| SystemTime::now().duration_since(at).unwrap_or_default());
-        CopyStatus { place: self.text.clone(), age, failure: last_listing.failure.clone() }
+        CopyStatus {
+            location: self.location.clone(),
+            newest_backup_age: age,
+            failure: last_listing.failure.clone(),
+        }
     }
 
     /// Returns the paths of copies made before `time`, or the destination's if it was never listed.
     pub fn backups_before(&self, time: SystemTime) -> Vec<String> {
         let last_listing = self.lock();
-        let Some(names) = &last_listing.names else { return vec![self.text.clone()] };
-        let all = names.unproven.iter().chain(&names.owned);
+        let Some(names) = &last_listing.names else { return vec![self.location.clone()] };
+        let all = names.possibly_owned.iter().chain(&names.owned);
         let old = all.filter(|name| parse_creation_time(name).is_none_or(|made| made <= time));
-        old.map(|name| format!("{}/{name}", self.text.trim_end_matches('/'))).collect()
+        old.map(|name| format!("{}/{name}", self.location.trim_end_matches('/'))).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, LastListing> {
@@ -108,7 +112,7 @@ impl CopyDestination {
 
 impl PartialEq for CopyDestination {
     fn eq(&self, other: &Self) -> bool {
-        self.text == other.text && self.s3 == other.s3
+        self.location == other.location && self.s3 == other.s3
     }
 }
 
@@ -116,7 +120,7 @@ impl Eq for CopyDestination {}
 
 impl fmt::Display for CopyDestination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&self.location)
     }
 }
 
@@ -151,18 +155,21 @@ mod tests {
     #[test]
     fn status_reports_the_age_of_the_newest_backup() {
         let place = CopyDestination::new("s3://kept".to_owned(), None, None).unwrap();
-        assert_eq!(place.status().age, None);
+        assert_eq!(place.status().newest_backup_age, None);
         let now = SystemTime::now();
         assert_eq!(place.backups_before(now), ["s3://kept"], "what is not known may be there");
         let names = ["2020-01-02T030405Z-eu-west-1.backup", "2021-01-02T030405Z-eu-west-1.backup"];
         place.record_listing(Ok(CopyListing {
             owned: names.map(str::to_owned).to_vec(),
-            unproven: Vec::new(),
+            possibly_owned: Vec::new(),
         }));
         place.record_listing(Err("away".to_owned()));
         let newest = SystemTime::UNIX_EPOCH + Duration::from_secs(1_609_556_645);
         let status = place.status();
-        assert_eq!(status.age.unwrap().as_secs(), now.duration_since(newest).unwrap().as_secs());
+        assert_eq!(
+            status.newest_backup_age.unwrap().as_secs(),
+            now.duration_since(newest).unwrap().as_secs()
+        );
         assert_eq!(status.failure.as_deref(), Some("away"));
         assert_eq!(
             place.backups_before(newest - Duration::from_secs(1)),

@@ -14,10 +14,10 @@
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
 use keystead_crypto::CryptoError;
-use keystead_crypto::chunked::{OpeningReader, SealingWriter, StreamContext};
+use keystead_crypto::chunked::{DecryptingReader, EncryptingWriter, StreamContext};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_crypto::seal::{self, SealError, SealedRoot};
+use keystead_crypto::seal::{self, SealError, WrappedRootKey};
 use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 use prost::Message;
@@ -68,21 +68,18 @@ pub struct BackupInfo {
     /// The replicated clock at `index`.
     pub clock: UnixMillis,
     /// The root key, wrapped by each seal that existed at `index`.
-    pub sealed_roots: Vec<SealedRoot>,
+    pub wrapped_root_keys: Vec<WrappedRootKey>,
 }
 
 /// A backup whose header has been read. The header is not verified until the rest is read.
 pub struct Backup<R> {
     info: BackupInfo,
-    binding: [u8; 32],
+    header_digest: [u8; 32],
     records: R,
 }
 
 impl<R: Read> Backup<BufReader<R>> {
     /// Reads the header of a backup.
-    ///
-    /// # Errors
-    /// See [`BackupError`].
     pub fn open(input: R) -> Result<Self, BackupError> {
         let mut records = BufReader::with_capacity(1 << 20, input);
         let mut head = [0; 16];
@@ -101,27 +98,23 @@ impl<R: Read> Backup<BufReader<R>> {
         }
         let mut header = vec![0; length as usize];
         records.read_exact(&mut header).map_err(|_| BackupError::NotABackup)?;
-        let info = proto::Header::decode(&header[..]).ok().and_then(BackupInfo::read);
+        let info = proto::Header::decode(&header[..]).ok().and_then(BackupInfo::from_header);
         let binding = sha256(&[&head[..], &header].concat());
-        Ok(Self { info: info.ok_or(BackupError::NotABackup)?, binding, records })
+        Ok(Self { info: info.ok_or(BackupError::NotABackup)?, header_digest: binding, records })
     }
 
     /// Returns the header, which is not verified yet.
-    pub fn about(&self) -> &BackupInfo {
+    pub fn info(&self) -> &BackupInfo {
         &self.info
     }
 
     /// Decrypts the backup with one of `seals`. Returns the header, the state and the keyring.
-    ///
-    /// # Errors
-    /// See [`BackupError`].
     pub fn read(self, seals: &[seal::Seal]) -> Result<(BackupInfo, View, Keyring), BackupError> {
-        let Self { info, binding, records } = self;
-        let root = seal::unseal(seals, &info.sealed_roots, info.cluster)?;
+        let Self { info, header_digest: binding, records } = self;
+        let root = seal::unseal(seals, &info.wrapped_root_keys, info.cluster)?;
         let keyring = Keyring::new(&root)?;
-        let whole =
-            StreamContext { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
-        let mut rows = Records { reader: OpeningReader::new(whole, records), failure: None };
+        let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, aad: &binding };
+        let mut rows = Records { reader: DecryptingReader::new(whole, records), failure: None };
         let view = View::from_rows(&mut rows, info.index);
         if let Some(error) = rows.failure {
             return Err(error.into());
@@ -135,7 +128,7 @@ impl<R: Read> Backup<BufReader<R>> {
 }
 
 impl BackupInfo {
-    fn read(header: proto::Header) -> Option<Self> {
+    fn from_header(header: proto::Header) -> Option<Self> {
         Some(Self {
             cluster: ClusterId::new(header.cluster_id.try_into().ok()?),
             incarnation: Incarnation(header.incarnation),
@@ -143,7 +136,7 @@ impl BackupInfo {
             index: header.index,
             term: header.term,
             clock: UnixMillis(header.clock_ms),
-            sealed_roots: header.sealed_roots.into_iter().map(Into::into).collect(),
+            wrapped_root_keys: header.sealed_roots.into_iter().map(Into::into).collect(),
         })
     }
 }
@@ -158,10 +151,10 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
         cluster_id: view.cluster_id().ok_or_else(absent)?.bytes().to_vec(),
         incarnation: view.incarnation().0,
         region: view.region().ok_or_else(absent)?.to_string(),
-        index: view.applied(),
+        index: view.applied_index(),
         term,
         clock_ms: view.clock().0,
-        sealed_roots: view.sealed_roots().iter().cloned().map(Into::into).collect(),
+        sealed_roots: view.wrapped_root_keys().iter().cloned().map(Into::into).collect(),
     };
     let header = header.encode_to_vec();
     let length = u32::try_from(header.len()).map_err(io::Error::other)?;
@@ -171,9 +164,9 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
     let mut output = BufWriter::with_capacity(1 << 20, output);
     output.write_all(&head)?;
     // Encrypt under the root key of `view`: the keyring may have been rotated since.
-    let keyring = keyring.until_epoch(seal::newest_epoch(view.sealed_roots()));
-    let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
-    let mut records = SealingWriter::new(whole, output);
+    let keyring = keyring.copy_up_to_epoch(seal::newest_epoch(view.wrapped_root_keys()));
+    let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, aad: &binding };
+    let mut records = EncryptingWriter::new(whole, output);
     for (key, value) in view.rows() {
         let key_length = u16::try_from(key.len()).map_err(io::Error::other)?;
         let value_length = u32::try_from(value.len()).map_err(io::Error::other)?;

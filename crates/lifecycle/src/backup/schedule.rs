@@ -17,12 +17,12 @@ pub const SAMPLES_EXTENSION: &str = "samples";
 #[derive(Debug, Clone)]
 pub struct Schedule {
     /// The directory for backups.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The interval between backups.
-    pub every: Duration,
+    pub interval: Duration,
     /// The number of backups to keep.
-    pub keep: usize,
-    pub copies: Vec<CopyDestination>,
+    pub keep_count: usize,
+    pub copy_destinations: Vec<CopyDestination>,
     /// The arguments that make this program run a test restore. The backup's path is appended.
     pub test_restore_args: Vec<OsString>,
     /// The error of the last backup, if it failed.

@@ -9,18 +9,18 @@ use keystead_state::View;
 use keystead_types::{KeySpec, KeyUsage};
 
 use super::*;
-use crate::boot::{self, DataLocation, NewKey, Setup};
+use crate::boot::{self, DataLocation, NewKey, NodeSetup};
 
-const KEYS: usize = 100;
+const KEY_COUNT: usize = 100;
 
 /// Creates a Region with some keys, and returns it with its seal.
-async fn region() -> (RegionServer, [Seal; 1]) {
+async fn region_with_keys() -> (RegionServer, [Seal; 1]) {
     let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
+    let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
     let region = setup.open_or_initialise().await.unwrap();
     let account = "111122223333".parse().unwrap();
     accounts::ensure_account(&region, &NewAccount::generate(account).unwrap()).await.unwrap();
-    for _ in 0..KEYS {
+    for _ in 0..KEY_COUNT {
         let id = keystead_types::KeyId::new(random::bytes().unwrap(), false);
         let material = KeyMaterial::generate(KeySpec::SymmetricDefault).unwrap().into();
         let (description, aliases) = (format!("key {id}"), Vec::new());
@@ -43,30 +43,30 @@ fn read(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
 
 #[tokio::test]
 async fn backup_round_trips_the_state_and_needs_the_right_seal() {
-    let (region, seals) = region().await;
+    let (region, seals) = region_with_keys().await;
     let (view, bytes) = (region.view(), backup_bytes(&region));
     let restored = read(&bytes, &seals).unwrap();
-    assert_eq!(restored.applied(), view.applied());
+    assert_eq!(restored.applied_index(), view.applied_index());
     assert!(restored.rows().eq(view.rows()));
     let foreign = read(&bytes, &[Seal::in_memory().unwrap()]);
     assert!(matches!(foreign, Err(BackupError::Seal(SealError::WrongSeal { .. }))));
 }
 
 #[tokio::test]
-async fn backup_of_a_view_from_before_a_root_rotation_is_readable() {
-    let (region, seals) = region().await;
+async fn backup_of_a_view_from_before_a_root_key_rotation_is_readable() {
+    let (region, seals) = region_with_keys().await;
     let (view, cluster) = (region.view(), region.view().cluster_id().unwrap());
-    let next = Arc::new(region.keyring().next_root().unwrap());
+    let next = Arc::new(region.keyring().generate_next_root_key().unwrap());
     let sealed = [seals[0].wrap(&next, cluster).unwrap()];
-    region.keyring().add_pending_root(next, sealed.to_vec());
-    region.keyring().switch_root(&sealed, cluster).unwrap();
+    region.keyring().add_pending_root_key(next, sealed.to_vec());
+    region.keyring().switch_root_key(&sealed, cluster).unwrap();
     let restored = read(&backup_bytes(&region), &seals).unwrap();
     assert!(restored.rows().eq(view.rows()));
 }
 
 #[tokio::test]
 async fn bit_flips_truncation_and_trailing_bytes_are_detected() {
-    let (region, seals) = region().await;
+    let (region, seals) = region_with_keys().await;
     let mut bytes = backup_bytes(&region);
     let mut dice = fastrand::Rng::with_seed(7);
     for _ in 0..10_000 {

@@ -9,7 +9,7 @@ use std::path::Path;
 use keystead_types::NodeId;
 
 /// Copies a file atomically: it gets its final name only when it is complete and synced.
-pub(super) fn put(from: &Path, path: &Path, node: NodeId) -> io::Result<()> {
+pub(super) fn copy_atomically(from: &Path, path: &Path, node: NodeId) -> io::Result<()> {
     // Use the node id in the temporary name: several members may copy the same backup here.
     let draft = path.with_extension(format!("{node}.part"));
     let copied = fs::copy(from, &draft)

@@ -17,7 +17,7 @@ use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tokio::time::sleep;
 
-use crate::backup_folder::newest_verified;
+use crate::backup_folder::newest_verified_backup;
 use crate::backup_owner::{self, BackupOwner, Writer};
 
 /// How often to check for a new backup.
@@ -26,25 +26,26 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
-enum Store {
-    Folder(PathBuf),
+enum Destination {
+    Dir(PathBuf),
     S3(s3::Bucket),
 }
 
 /// Copies scheduled backups to all configured destinations, forever.
 pub async fn run_copies(server: &RegionServer, schedule: &Schedule) {
-    join_all(schedule.copies.iter().map(|place| run_copies_to(server, schedule, place))).await;
+    join_all(schedule.copy_destinations.iter().map(|place| run_copies_to(server, schedule, place)))
+        .await;
 }
 
 async fn run_copies_to(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
     let (mut last, mut wait) = (None, INITIAL_RETRY_DELAY);
     loop {
-        let newest = newest_verified(server, schedule).await;
+        let newest = newest_verified_backup(server, schedule).await;
         let Some((owner, newest)) = newest.filter(|(_, name)| last.as_ref() != Some(name)) else {
             sleep(POLL_INTERVAL).await;
             continue;
         };
-        match copy(schedule, place, &owner, &newest).await {
+        match copy_and_prune(schedule, place, &owner, &newest).await {
             Ok(names) => {
                 tracing::info!(%place, name = newest, "backup copied");
                 place.record_listing(Ok(names));
@@ -63,43 +64,43 @@ async fn run_copies_to(server: &RegionServer, schedule: &Schedule, place: &CopyD
 
 /// Copies a backup and removes the cluster's oldest copies beyond the retention count. Returns the
 /// remaining copies.
-async fn copy(
+async fn copy_and_prune(
     schedule: &Schedule,
     place: &CopyDestination,
     owner: &BackupOwner,
     name: &str,
 ) -> io::Result<CopyListing> {
-    let store = Store::open(place).await?;
+    let store = Destination::open(place).await?;
     let (mut copies, mut others) = (CopyListing::default(), Vec::new());
     for found in store.list_names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
         match owner.writer(&found, &store.read_head(&found).await) {
             Writer::ThisCluster => copies.owned.push(found),
-            Writer::Unproven => copies.unproven.push(found),
+            Writer::Unproven => copies.possibly_owned.push(found),
             Writer::OtherCluster => others.push(found),
         }
     }
-    backup_owner::warn_about_foreign_backups(place, copies.unproven.len() + others.len());
+    backup_owner::warn_about_foreign_backups(place, copies.possibly_owned.len() + others.len());
     let target = owner.name_of_copy(name);
     let is_newest = |found: &String| found == name || *found == target;
     if !copies.owned.iter().any(is_newest) {
-        if copies.unproven.contains(&target) || others.contains(&target) {
+        if copies.possibly_owned.contains(&target) || others.contains(&target) {
             return Err(io::Error::other(format!("{target} exists there with other contents")));
         }
-        store.put(&target, &schedule.folder.join(name), owner.node).await?;
+        store.put(&target, &schedule.dir.join(name), owner.node).await?;
         copies.owned.push(target.clone());
     }
     // Names begin with the time, so this sorts the oldest first.
     copies.owned.sort_unstable();
-    while copies.owned.len() > schedule.keep.max(1) && !is_newest(&copies.owned[0]) {
+    while copies.owned.len() > schedule.keep_count.max(1) && !is_newest(&copies.owned[0]) {
         store.remove(&copies.owned.remove(0)).await?;
     }
     Ok(copies)
 }
 
-impl Store {
+impl Destination {
     async fn open(place: &CopyDestination) -> io::Result<Self> {
         match place.s3() {
-            None => Ok(Self::Folder(place.text().into())),
+            None => Ok(Self::Dir(place.location().into())),
             Some(s3) => s3::Bucket::open(s3).await.map(Self::S3),
         }
     }
@@ -107,7 +108,7 @@ impl Store {
     /// Lists the files at the destination, without subdirectories.
     async fn list_names(&self) -> io::Result<Vec<String>> {
         match self {
-            Self::Folder(folder) => run_blocking(folder.clone(), backup_owner::file_names).await,
+            Self::Dir(folder) => run_blocking(folder.clone(), backup_owner::file_names).await,
             Self::S3(bucket) => bucket.list_names().await,
         }
     }
@@ -115,16 +116,19 @@ impl Store {
     /// Reads the start of a file, which contains the backup header.
     async fn read_head(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
-            Self::Folder(folder) => run_blocking(folder.join(name), backup_owner::read_head).await,
+            Self::Dir(folder) => run_blocking(folder.join(name), backup_owner::read_head).await,
             Self::S3(bucket) => bucket.read_head(name, backup_owner::HEAD_BYTES).await,
         }
     }
 
     async fn put(&self, name: &str, from: &Path, node: NodeId) -> io::Result<()> {
         match self {
-            Self::Folder(folder) => {
+            Self::Dir(folder) => {
                 let from = from.to_owned();
-                run_blocking(folder.join(name), move |path| folder::put(&from, path, node)).await
+                run_blocking(folder.join(name), move |path| {
+                    folder::copy_atomically(&from, path, node)
+                })
+                .await
             }
             Self::S3(bucket) => bucket.put(name, from).await,
         }
@@ -132,7 +136,9 @@ impl Store {
 
     async fn remove(&self, name: &str) -> io::Result<()> {
         match self {
-            Self::Folder(folder) => run_blocking(folder.join(name), backup_owner::remove).await,
+            Self::Dir(folder) => {
+                run_blocking(folder.join(name), backup_owner::remove_if_exists).await
+            }
             Self::S3(bucket) => bucket.remove(name).await,
         }
     }

@@ -66,7 +66,7 @@ impl Bucket {
 
     /// Reads the first `length` bytes of an object.
     pub(super) async fn read_head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
-        let request = self.client.get_object().bucket(&self.bucket).key(self.key(name));
+        let request = self.client.get_object().bucket(&self.bucket).key(self.object_key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
         let (mut body, mut head) = (object.map_err(to_io_error)?.body, Vec::new());
         // Stop at `length`, because a store may ignore the range and send the whole object.
@@ -83,7 +83,7 @@ impl Bucket {
             return Err(io::Error::other("S3 takes no objects above 5 GiB in one piece"));
         }
         let body = ByteStream::from_path(from).await.map_err(io::Error::other)?;
-        let (client, key) = (&self.client, self.key(name));
+        let (client, key) = (&self.client, self.object_key(name));
         client
             .put_object()
             .bucket(&self.bucket)
@@ -96,12 +96,12 @@ impl Bucket {
     }
 
     pub(super) async fn remove(&self, name: &str) -> io::Result<()> {
-        let (client, key) = (&self.client, self.key(name));
+        let (client, key) = (&self.client, self.object_key(name));
         client.delete_object().bucket(&self.bucket).key(key).send().await.map_err(to_io_error)?;
         Ok(())
     }
 
-    fn key(&self, name: &str) -> String {
+    fn object_key(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
 }

@@ -10,19 +10,18 @@
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
 
-use super::authority::{Authority, AuthorityError};
-use super::identity::{IdentityFileError, ensure_authority};
+use super::ca::{CaError, ClusterCa};
+use super::identity::{IdentityFileError, ensure_ca};
 
 /// Starts a CA rotation, unless one is in progress.
 ///
 /// # Errors
 /// The CA cannot be created, or the command was not acknowledged.
-pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileError> {
-    ensure_authority(region).await?;
-    let boot = |error| IdentityFileError::Boot(Box::new(error));
-    let new = Authority::generate(region.node().status().cluster_identity)?;
-    let sealed_key =
-        super::authority::seal_key(region, &new).map_err(|error| boot(error.into()))?;
+pub async fn start_ca_rotation(region: &RegionServer) -> Result<(), IdentityFileError> {
+    ensure_ca(region).await?;
+    let boot = |error| IdentityFileError::StoreCa(Box::new(error));
+    let new = ClusterCa::generate(region.node().status().cluster_identity)?;
+    let sealed_key = super::ca::encrypt_ca_key(region, &new).map_err(|error| boot(error.into()))?;
     let certificate = new.certificate().to_vec();
     let operation = proto::RotateAuthority { certificate, sealed_key };
     region.apply_system(command::Operation::RotateAuthority(operation)).await.map_err(boot)
@@ -32,33 +31,33 @@ pub struct CaRotationProgress {
     /// Whether the last step has been reached.
     pub is_last_step: bool,
     /// The names of the members that have not applied the current step yet.
-    pub lagging: Vec<String>,
+    pub lagging_members: Vec<String>,
 }
 
 /// # Errors
 /// The cluster has no CA.
-pub async fn ca_rotation_progress(
-    region: &RegionServer,
-) -> Result<CaRotationProgress, AuthorityError> {
+pub async fn ca_rotation_progress(region: &RegionServer) -> Result<CaRotationProgress, CaError> {
     let view = region.view();
-    let authority = view.authority().ok_or(AuthorityError::Missing)?;
+    let authority = view.ca().ok_or(CaError::Missing)?;
     let said = region.node().member_infos().await.into_iter();
-    let lagging =
-        said.filter(|(_, said)| said.is_none_or(|said| said.authority_step < authority.step));
+    let lagging = said.filter(|(_, said)| {
+        said.is_none_or(|said| said.ca_rotation_step < authority.ca_rotation_step)
+    });
     let lagging = lagging.map(|(member, _)| member.name).collect();
-    Ok(CaRotationProgress { is_last_step: !authority.is_rotating(), lagging })
+    Ok(CaRotationProgress { is_last_step: !authority.is_rotating(), lagging_members: lagging })
 }
 
 /// Advances a CA rotation to its next step, if all members are ready.
 pub(crate) async fn advance_ca_rotation(region: &RegionServer) {
     let view = region.view();
-    let Some(authority) = view.authority().filter(|authority| authority.is_rotating()) else {
+    let Some(authority) = view.ca().filter(|authority| authority.is_rotating()) else {
         return;
     };
-    if !ca_rotation_progress(region).await.is_ok_and(|progress| progress.lagging.is_empty()) {
+    if !ca_rotation_progress(region).await.is_ok_and(|progress| progress.lagging_members.is_empty())
+    {
         return;
     }
-    let step = authority.step;
+    let step = authority.ca_rotation_step;
     let operation = command::Operation::AdvanceAuthority(proto::AdvanceAuthority { step });
     match region.apply_system(operation).await {
         Ok(()) => tracing::info!(step, "all members go by the next step to a new authority"),

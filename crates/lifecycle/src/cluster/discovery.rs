@@ -9,18 +9,18 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::random;
-use keystead_crypto::region::Receiver;
-use keystead_crypto::seal::{self, SealedRoot};
+use keystead_crypto::region::ReceiverKeys;
+use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_raft::peer::join::{
     self, Admission, Greeting, JoinHost, JoinRequestError, JoiningNode, Secret, root_key_aad,
 };
-use keystead_raft::peer::{PeerListener, addresses};
-use keystead_raft::{Format, RocksStore};
+use keystead_raft::peer::{PeerListener, resolve_addresses};
+use keystead_raft::{NodeMetadata, RocksStore};
 use keystead_region::error::RegionError;
 use keystead_types::{NodeId, Region};
 use zeroize::Zeroizing;
 
-use super::authority::AuthorityError;
+use super::ca::CaError;
 use super::identity::{IdentityFileError, NodeKey};
 use super::token;
 use crate::boot::DATABASE_DIR;
@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     #[error("no seed accepted this node: {0}")]
-    NoSeed(String),
+    NoSeedAccepted(String),
     #[error("the join token belongs to another cluster")]
     OtherCluster,
     #[error("the cluster serves Region {found}, not {wanted}")]
@@ -44,13 +44,13 @@ pub enum DiscoveryError {
     Request(#[from] JoinRequestError),
     /// The directory could not be formatted.
     #[error(transparent)]
-    Boot(#[from] RegionError),
+    FormatDataDir(#[from] RegionError),
     /// The certificate could not be stored.
     #[error(transparent)]
-    Identity(#[from] IdentityFileError),
+    IdentityFile(#[from] IdentityFileError),
     /// The node's key could not be generated.
     #[error(transparent)]
-    Authority(#[from] AuthorityError),
+    KeyGeneration(#[from] CaError),
 }
 
 /// The settings with which a node with an empty data directory finds or creates its cluster.
@@ -61,9 +61,9 @@ pub struct ClusterDiscovery<'a> {
     pub name: &'a str,
     /// Addresses at which members may be reached.
     pub seeds: &'a [String],
-    pub ticket: &'a JoinCredential,
+    pub join_credential: &'a JoinCredential,
     /// The number of new nodes that must be present before they create a cluster.
-    pub expect: Option<usize>,
+    pub expected_nodes: Option<usize>,
 }
 
 /// The result of querying the seeds once.
@@ -82,7 +82,7 @@ impl ClusterDiscovery<'_> {
     ///
     /// # Errors
     /// The cluster that was found cannot be joined.
-    pub fn wait(
+    pub fn wait_for_cluster(
         &self,
         listener: PeerListener,
     ) -> BoxFuture<'_, (PeerListener, Result<bool, DiscoveryError>)> {
@@ -91,10 +91,12 @@ impl ClusterDiscovery<'_> {
                 Ok(bytes) => u64::from_be_bytes(bytes),
                 Err(error) => return (listener, Err(RegionError::from(error).into())),
             };
-            let host = Arc::new(NonMemberHost { name: self.name.to_owned(), life });
+            let host = Arc::new(NonMemberHost { name: self.name.to_owned(), run_id: life });
             let mut outcome = Ok(false);
             let search = async { outcome = self.search(life).await };
-            let listener = listener.greet(self.ticket.secret.clone(), host, search).await;
+            let listener = listener
+                .serve_greetings_until(self.join_credential.secret.clone(), host, search)
+                .await;
             (listener, outcome)
         })
     }
@@ -120,10 +122,10 @@ impl ClusterDiscovery<'_> {
     async fn query_seeds(&self, life: u64) -> Result<SearchResult, DiscoveryError> {
         let mut new = BTreeMap::from([(self.name.to_owned(), life)]);
         let (mut refused, mut duplicate_name) = (None, None);
-        for seed in &addresses(self.seeds).await {
-            match join::greet(seed, &self.ticket.secret).await {
-                Ok(Greeting { member: true, .. }) => {
-                    let Self { region, data_dir, seals, ticket, .. } = self;
+        for seed in &resolve_addresses(self.seeds).await {
+            match join::greet(seed, &self.join_credential.secret).await {
+                Ok(Greeting { is_member: true, .. }) => {
+                    let Self { region, data_dir, seals, join_credential: ticket, .. } = self;
                     match join_through(region, data_dir, seals, seed, ticket).await {
                         Ok(()) => return Ok(SearchResult::Joined),
                         // This member may be cut off from its cluster, so try the other seeds.
@@ -131,7 +133,7 @@ impl ClusterDiscovery<'_> {
                         Err(error) => return Err(error),
                     }
                 }
-                Ok(Greeting { name, member: false, life }) => {
+                Ok(Greeting { name, is_member: false, instance_id: life }) => {
                     if new.get(&name).is_some_and(|other| *other != life) {
                         duplicate_name = Some(name.clone());
                     }
@@ -149,7 +151,7 @@ impl ClusterDiscovery<'_> {
             return Ok(SearchResult::Pending(why));
         }
         // The node whose name sorts first creates the cluster, once all expected nodes are present.
-        let complete = self.expect.is_some_and(|expected| new.len() >= expected);
+        let complete = self.expected_nodes.is_some_and(|expected| new.len() >= expected);
         let first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
         if complete && first {
             return Ok(SearchResult::Bootstrap);
@@ -167,12 +169,12 @@ pub fn find_member_seed<'a>(
         // Without a ticket, send a dummy secret. A member reveals itself by rejecting it.
         let other = Secret::from_token(Vec::new(), &[0; 32]);
         let secret = ticket.map_or(&other, |ticket| &ticket.secret);
-        let seeds = addresses(seeds).await;
+        let seeds = resolve_addresses(seeds).await;
         let asked = seeds.iter().map(|seed| async move {
             let answer = join::greet(seed, secret).await;
             let member = matches!(
                 answer,
-                Ok(Greeting { member: true, .. }) | Err(JoinRequestError::SecretMismatch)
+                Ok(Greeting { is_member: true, .. }) | Err(JoinRequestError::SecretMismatch)
             );
             member.then(|| seed.clone())
         });
@@ -195,9 +197,9 @@ pub fn join<'a>(
         // Collect every error: if one seed consumes the token and then fails, later seeds only
         // report that the token is used.
         let mut refusals = Vec::new();
-        for seed in &addresses(seeds).await {
+        for seed in &resolve_addresses(seeds).await {
             let why = match join::greet(seed, &ticket.secret).await {
-                Ok(Greeting { member: true, .. }) => {
+                Ok(Greeting { is_member: true, .. }) => {
                     match join_through(region, data_dir, seals, seed, ticket).await {
                         Err(DiscoveryError::Request(error)) => error.to_string(),
                         joined => return joined,
@@ -211,7 +213,7 @@ pub fn join<'a>(
         if refusals.is_empty() {
             refusals.push("none was named".to_owned());
         }
-        Err(DiscoveryError::NoSeed(refusals.join("; ")))
+        Err(DiscoveryError::NoSeedAccepted(refusals.join("; ")))
     })
 }
 
@@ -227,30 +229,31 @@ async fn join_through(
     let public_key = credentials.public_key().to_vec();
     let JoinCredential { secret, .. } = ticket;
     if !secret.is_token() {
-        let applicant = JoiningNode { node, public_key, letter_keys: Vec::new() };
+        let applicant = JoiningNode { node, public_key, recipient_public_keys: Vec::new() };
         let admission = join::request_admission(seed, secret, applicant).await?;
         return format_as_member(region, data_dir, seals, &credentials, admission);
     }
-    let receiver = Receiver::generate().map_err(RegionError::from)?;
-    let letter_keys = receiver.public().to_vec();
-    let applicant = JoiningNode { node, public_key, letter_keys };
+    let receiver = ReceiverKeys::generate().map_err(RegionError::from)?;
+    let letter_keys = receiver.public_keys().to_vec();
+    let applicant = JoiningNode { node, public_key, recipient_public_keys: letter_keys };
     let mut admission = join::request_admission(seed, secret, applicant).await?;
-    if !token::matches_authority(ticket, &admission.authority) {
+    if !token::matches_ca(ticket, &admission.ca_certificate) {
         return Err(DiscoveryError::OtherCluster);
     }
     let cluster = admission.cluster_identity.cluster;
-    let root = receiver.open(&root_key_aad(cluster, node), &admission.encrypted_key);
+    let root = receiver.decrypt(&root_key_aad(cluster, node), &admission.encrypted_root_key);
     let root = root.and_then(|root| RootKey::decode(&root));
     let root = root.map_err(|_| JoinRequestError::NoAnswer("its letter cannot be read".into()))?;
     // The node may share no seal with the other members, so add its own seals to the cluster.
-    let own = seals.open_or_create(&admission.roots, true).collect::<Result<Vec<_>, _>>();
+    let own =
+        seals.open_or_create(&admission.wrapped_root_keys, true).collect::<Result<Vec<_>, _>>();
     for seal in own.map_err(RegionError::from)? {
-        if admission.roots.iter().any(|known| seal.matches(known)) {
+        if admission.wrapped_root_keys.iter().any(|known| seal.matches(known)) {
             continue;
         }
         let sealed = seal.wrap(&root, cluster).map_err(RegionError::from)?;
         join::add_seal(seed, secret, node, sealed.clone()).await?;
-        admission.roots.push(sealed);
+        admission.wrapped_root_keys.push(sealed);
     }
     format_as_member(region, data_dir, seals, &credentials, admission)
 }
@@ -268,23 +271,23 @@ fn format_as_member(
         let (found, wanted) = (admission.region, region.clone());
         return Err(DiscoveryError::OtherRegion { found, wanted });
     }
-    let format = Format {
+    let format = NodeMetadata {
         cluster_id: admission.cluster_identity.cluster,
         node_id: node,
         region: admission.region,
-        sealed_roots: admission.roots,
+        wrapped_root_keys: admission.wrapped_root_keys,
         incarnation: admission.cluster_identity.incarnation,
     };
     // Check the automatic seals, because the node could not start if they do not unwrap the root
     // key. A node without automatic seals waits for manual unsealing instead.
     if !seals.is_empty() {
-        let (opened, failures) = seals.open(&format.sealed_roots);
-        let root = seal::unseal(&opened, &format.sealed_roots, format.cluster_id);
+        let (opened, failures) = seals.open(&format.wrapped_root_keys);
+        let root = seal::unseal(&opened, &format.wrapped_root_keys, format.cluster_id);
         root.map_err(|error| failures.into_iter().next().unwrap_or(error))
             .map_err(RegionError::from)?;
     }
     std::fs::create_dir_all(data_dir).map_err(RegionError::from)?;
-    credentials.store(data_dir, &admission.certificate, &[&admission.authority])?;
+    credentials.store(data_dir, &admission.certificate, &[&admission.ca_certificate])?;
     // Write the format last, because it marks the directory as a member's.
     let store = RocksStore::open(&data_dir.join(DATABASE_DIR)).map_err(RegionError::from)?;
     format.write(&store).map_err(RegionError::from)?;
@@ -296,35 +299,32 @@ fn format_as_member(
 pub struct IssuedAdmission {
     pub node: NodeId,
     /// The private key of the new node, PKCS#8.
-    pub key: Zeroizing<Vec<u8>>,
+    pub private_key: Zeroizing<Vec<u8>>,
     /// The response that a join request would have returned.
     pub admission: Admission,
 }
 
 /// Formats an empty data directory as a new member's, using an admission issued in advance.
-///
-/// # Errors
-/// See [`DiscoveryError`].
 pub fn join_with_admission(
     region: &Region,
     data_dir: &Path,
     seals: &AutomaticSeals,
     issued: IssuedAdmission,
 ) -> Result<(), DiscoveryError> {
-    let credentials = NodeKey::load(issued.node, &issued.key)?;
+    let credentials = NodeKey::load(issued.node, &issued.private_key)?;
     format_as_member(region, data_dir, seals, &credentials, issued.admission)
 }
 
 /// Answers join protocol requests on a node that is not a member yet.
 struct NonMemberHost {
     name: String,
-    life: u64,
+    run_id: u64,
 }
 
 #[tonic::async_trait]
 impl JoinHost for NonMemberHost {
     fn greet(&self) -> Greeting {
-        Greeting { name: self.name.clone(), member: false, life: self.life }
+        Greeting { name: self.name.clone(), is_member: false, instance_id: self.run_id }
     }
 
     fn token_secret(&self, _token: &[u8]) -> Option<Secret> {
@@ -335,11 +335,11 @@ impl JoinHost for NonMemberHost {
         Err("this node is no member itself".into())
     }
 
-    async fn add_seal(&self, _: NodeId, _: &[u8], _: SealedRoot) -> Result<(), String> {
+    async fn add_seal(&self, _: NodeId, _: &[u8], _: WrappedRootKey) -> Result<(), String> {
         Err("this node is no member itself".into())
     }
 
-    async fn unseal(&self, _: NodeId, _: &[u8], _: &[u8]) -> Result<Vec<u8>, String> {
+    async fn encrypt_root_key_for(&self, _: NodeId, _: &[u8], _: &[u8]) -> Result<Vec<u8>, String> {
         Err("this node is no member itself".into())
     }
 }

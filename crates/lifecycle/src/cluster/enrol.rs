@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use keystead_raft::MembershipStatus;
-use keystead_raft::peer::{PeerIdentity, addresses};
+use keystead_raft::peer::{NodeTlsIdentity, resolve_addresses};
 use keystead_raft::traits::NoAnswer;
 use keystead_region::region::RegionServer;
 
@@ -33,7 +33,7 @@ impl Enrolment {
 
     /// Returns whether the node has reached its intended role, voter or learner. A node that is
     /// still catching up serves requests, but no other node may be taken down in the meantime.
-    pub fn is_full_member(&self, region: &RegionServer) -> bool {
+    pub fn has_intended_role(&self, region: &RegionServer) -> bool {
         match region.node().membership_status() {
             MembershipStatus::Voter => true,
             MembershipStatus::Learner => self.learner,
@@ -55,7 +55,7 @@ pub fn enrol<'a>(
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         become_member(region, enrolment.learner, seeds).await;
-        while !region.node().was_removed(&addresses(seeds).await).await {
+        while !region.node().was_removed(&resolve_addresses(seeds).await).await {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         enrolment.removed.store(true, Ordering::Relaxed);
@@ -71,7 +71,7 @@ pub fn enrol<'a>(
 /// The disk was rolled back to such a copy. The node has stopped permanently.
 pub fn check_for_rollback<'a>(
     region: &'a RegionServer,
-    identity: &'a PeerIdentity,
+    identity: &'a NodeTlsIdentity,
     data_dir: &'a Path,
     seeds: &'a [String],
 ) -> BoxFuture<'a, Result<(), NoAnswer>> {
@@ -83,8 +83,8 @@ pub fn check_for_rollback<'a>(
         if let Err(error) = renew_certificate(region, identity, data_dir) {
             tracing::warn!(%error, "cannot renew the certificate of this node");
         }
-        let own = addresses(&[region.node().address().to_owned()]).await;
-        let mut others = addresses(seeds).await;
+        let own = resolve_addresses(&[region.node().address().to_owned()]).await;
+        let mut others = resolve_addresses(seeds).await;
         others.retain(|address| !own.contains(address));
         region.node().check_rollback_at_seeds(&others).await
     })
@@ -95,7 +95,7 @@ async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
     let wanted = if learner { MembershipStatus::Learner } else { MembershipStatus::Voter };
     let mut last_logged = String::new();
     loop {
-        let seeds = addresses(seeds).await;
+        let seeds = resolve_addresses(seeds).await;
         if node.was_removed(&seeds).await {
             return;
         }

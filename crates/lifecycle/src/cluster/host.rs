@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_audit::{AuditTrail, Event, Operator, Parameters};
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::peer::join::{Admission, Greeting, JoinHost, JoiningNode, Secret, root_key_aad};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -12,21 +12,21 @@ use keystead_state::proto::{self, command};
 use keystead_types::NodeId;
 
 use super::token;
-use crate::cluster::authority::load_authority;
+use crate::cluster::ca::load_ca;
 use crate::seals;
 
 /// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers the requests of nodes that want to join or to be unsealed.
-pub struct MemberHost {
+pub struct MemberJoinHost {
     region: Arc<RegionServer>,
     name: String,
     /// The audit trail that records each unsealing of another member. `None` disables the feature.
     unseal_audit: Option<Arc<AuditTrail>>,
 }
 
-impl MemberHost {
+impl MemberJoinHost {
     pub fn new(region: Arc<RegionServer>, name: String) -> Self {
         Self { region, name, unseal_audit: None }
     }
@@ -47,16 +47,16 @@ impl MemberHost {
     /// Encrypts the root key for `node`, to the public `keys` that the node generated.
     fn encrypt_root_key(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
         let bound = root_key_aad(self.region.node().status().cluster_identity.cluster, node);
-        let letter = self.region.keyring().seal_root_for_receiver(keys, &bound);
+        let letter = self.region.keyring().encrypt_root_key_for(keys, &bound);
         letter.map_err(|error| error.to_string())
     }
 }
 
 #[tonic::async_trait]
-impl JoinHost for MemberHost {
+impl JoinHost for MemberJoinHost {
     fn greet(&self) -> Greeting {
         // A node is a member even while its cluster has no leader.
-        Greeting { name: self.name.clone(), member: true, life: 0 }
+        Greeting { name: self.name.clone(), is_member: true, instance_id: 0 }
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<Secret> {
@@ -68,32 +68,42 @@ impl JoinHost for MemberHost {
         applicant: JoiningNode,
         token: Option<&[u8]>,
     ) -> Result<Admission, String> {
-        let JoiningNode { node, public_key, letter_keys } = applicant;
+        let JoiningNode { node, public_key, recipient_public_keys: letter_keys } = applicant;
         let region = &self.region;
         let Some(token) = token else {
             // Require a quorum: a member that is cut off must not admit a node to a dead cluster.
             let led = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
             led.map_err(|error| error.to_string())?;
-            return admission(region, node, &public_key);
+            return issue_admission(region, node, &public_key);
         };
         let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
         self.consume_token(used).await?;
-        let mut admission = admission(region, node, &public_key)?;
+        let mut admission = issue_admission(region, node, &public_key)?;
         if !letter_keys.is_empty() {
-            admission.encrypted_key = self.encrypt_root_key(node, &letter_keys)?;
+            admission.encrypted_root_key = self.encrypt_root_key(node, &letter_keys)?;
         }
         Ok(admission)
     }
 
-    async fn add_seal(&self, node: NodeId, token: &[u8], root: SealedRoot) -> Result<(), String> {
+    async fn add_seal(
+        &self,
+        node: NodeId,
+        token: &[u8],
+        root: WrappedRootKey,
+    ) -> Result<(), String> {
         let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
         if self.region.view().node_for_join_token(&used.id) != Some(node) {
             return Err("the join token let another node in".to_owned());
         }
-        seals::add_sealed_root(&self.region, root).await.map_err(|error| error.to_string())
+        seals::add_wrapped_root_key(&self.region, root).await.map_err(|error| error.to_string())
     }
 
-    async fn unseal(&self, node: NodeId, token: &[u8], keys: &[u8]) -> Result<Vec<u8>, String> {
+    async fn encrypt_root_key_for(
+        &self,
+        node: NodeId,
+        token: &[u8],
+        keys: &[u8],
+    ) -> Result<Vec<u8>, String> {
         let audit =
             self.unseal_audit.as_ref().ok_or("it unseals nobody: see cluster.unseal_members")?;
         let used =
@@ -118,7 +128,7 @@ impl JoinHost for MemberHost {
 ///
 /// # Errors
 /// A message that explains why the node cannot be admitted.
-pub fn admission(
+pub fn issue_admission(
     region: &RegionServer,
     node: NodeId,
     public_key: &[u8],
@@ -127,15 +137,16 @@ pub fn admission(
     if !view.is_initialised() {
         return Err("this member has not learnt its state yet".to_owned());
     }
-    let authority = load_authority(region).map_err(|error| error.to_string())?;
-    let certificate = authority.sign(node, public_key).map_err(|error| error.to_string())?;
+    let authority = load_ca(region).map_err(|error| error.to_string())?;
+    let certificate =
+        authority.issue_certificate(node, public_key).map_err(|error| error.to_string())?;
     tracing::info!(%node, "a certificate was signed for a new node");
     Ok(Admission {
         cluster_identity: region.node().status().cluster_identity,
         region: region.name().clone(),
         certificate,
-        authority: authority.certificate().to_vec(),
-        roots: view.sealed_roots().to_vec(),
-        encrypted_key: Vec::new(),
+        ca_certificate: authority.certificate().to_vec(),
+        wrapped_root_keys: view.wrapped_root_keys().to_vec(),
+        encrypted_root_key: Vec::new(),
     })
 }

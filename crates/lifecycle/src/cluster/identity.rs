@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
-use keystead_raft::peer::{ClusterIdentity, IdentityError, PeerIdentity};
+use keystead_raft::peer::{ClusterIdentity, IdentityError, NodeTlsIdentity};
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
@@ -18,8 +18,8 @@ use keystead_types::{NodeId, UnixMillis};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use zeroize::Zeroizing;
 
-use super::authority::{self, Authority, AuthorityError};
-use crate::cluster::authority::load_authority;
+use super::ca::{self, CaError, ClusterCa};
+use crate::cluster::ca::load_ca;
 
 const IDENTITY_DIR: &str = "peer";
 const CA_FILE: &str = "authority.crt";
@@ -37,17 +37,17 @@ pub enum IdentityFileError {
     #[error("cannot use {path}: {cause}")]
     Io { path: PathBuf, cause: io::Error },
     /// The files are damaged, or contain something else.
-    #[error("{cause}; move the folder {folder} away to have this node make new files")]
-    Identity { folder: PathBuf, cause: IdentityError },
+    #[error("{cause}; move the folder {dir} away to have this node make new files")]
+    InvalidFiles { dir: PathBuf, cause: IdentityError },
     /// The renewed certificate is not valid for this node.
     #[error(transparent)]
-    Renewal(#[from] IdentityError),
+    InvalidRenewedCertificate(#[from] IdentityError),
     /// The certificate could not be created.
     #[error(transparent)]
-    Authority(#[from] AuthorityError),
+    CreateCertificate(#[from] CaError),
     /// The CA could not be stored in the state.
     #[error(transparent)]
-    Boot(#[from] Box<RegionError>),
+    StoreCa(#[from] Box<RegionError>),
 }
 
 /// A node's id and key pair.
@@ -61,7 +61,7 @@ impl NodeKey {
     ///
     /// # Errors
     /// Key generation failed.
-    pub fn generate(node: NodeId) -> Result<Self, AuthorityError> {
+    pub fn generate(node: NodeId) -> Result<Self, CaError> {
         Ok(Self { key: KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?, node })
     }
 
@@ -69,8 +69,8 @@ impl NodeKey {
     ///
     /// # Errors
     /// The key cannot be parsed.
-    pub fn load(node: NodeId, key: &[u8]) -> Result<Self, AuthorityError> {
-        Ok(Self { key: authority::read_key(key)?, node })
+    pub fn load(node: NodeId, key: &[u8]) -> Result<Self, CaError> {
+        Ok(Self { key: ca::parse_private_key(key)?, node })
     }
 
     pub fn node(&self) -> NodeId {
@@ -83,7 +83,7 @@ impl NodeKey {
     }
 
     /// The private key, PKCS#8.
-    pub fn key(&self) -> Zeroizing<Vec<u8>> {
+    pub fn private_key_der(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.key.serialize_der())
     }
 
@@ -102,8 +102,12 @@ impl NodeKey {
         let failed = |path: PathBuf| move |cause| IdentityFileError::Io { path, cause };
         fs::create_dir_all(&folder).map_err(failed(folder.clone()))?;
         let key = Zeroizing::new(self.key.serialize_pem());
-        let trusted: String = authorities.iter().copied().map(pem).collect();
-        let files = [(CA_FILE, &*trusted), (KEY_FILE, &**key), (CERT_FILE, &*pem(certificate))];
+        let trusted: String = authorities.iter().copied().map(certificate_to_pem).collect();
+        let files = [
+            (CA_FILE, &*trusted),
+            (KEY_FILE, &**key),
+            (CERT_FILE, &*certificate_to_pem(certificate)),
+        ];
         for (name, text) in files {
             let path = folder.join(name);
             write_atomically(&path, text.as_bytes()).map_err(failed(path))?;
@@ -121,28 +125,27 @@ pub fn has_identity(data_dir: &Path) -> bool {
 
 /// Loads a member's identity from its files. If they are missing, creates them with a certificate
 /// from the CA in the state. A cluster that has no CA yet gets one.
-///
-/// # Errors
-/// See [`IdentityFileError`].
 pub fn ensure_identity<'a>(
     region: &'a RegionServer,
     data_dir: &'a Path,
-) -> BoxFuture<'a, Result<PeerIdentity, IdentityFileError>> {
+) -> BoxFuture<'a, Result<NodeTlsIdentity, IdentityFileError>> {
     Box::pin(async move {
         let status = region.node().status();
         let (cluster_identity, node) = (status.cluster_identity, status.node_id);
         if has_identity(data_dir) {
-            match load(cluster_identity, node, data_dir) {
+            match load_identity(cluster_identity, node, data_dir) {
                 // The files are from a join that failed before the directory was formatted.
-                Err(IdentityFileError::Identity { cause: IdentityError::OtherNode(_), .. }) => {}
+                Err(IdentityFileError::InvalidFiles {
+                    cause: IdentityError::OtherNode(_), ..
+                }) => {}
                 loaded => return loaded,
             }
         }
-        let authority = ensure_authority(region).await?;
+        let authority = ensure_ca(region).await?;
         let credentials = NodeKey::generate(node)?;
-        let certificate = authority.sign(node, credentials.public_key())?;
+        let certificate = authority.issue_certificate(node, credentials.public_key())?;
         credentials.store(data_dir, &certificate, &[authority.certificate()])?;
-        load(cluster_identity, node, data_dir)
+        load_identity(cluster_identity, node, data_dir)
     })
 }
 
@@ -150,7 +153,7 @@ pub fn ensure_identity<'a>(
 /// rotation.
 pub fn run_renewals<'a>(
     region: &'a RegionServer,
-    identity: &'a PeerIdentity,
+    identity: &'a NodeTlsIdentity,
     data_dir: &'a Path,
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
@@ -160,12 +163,12 @@ pub fn run_renewals<'a>(
             let now = clock::now();
             let due =
                 renewed.is_none_or(|at: UnixMillis| at.plus(RENEW_AFTER_MS) <= now || now < at);
-            let current = region.view().authority().map(|authority| authority.step);
+            let current = region.view().ca().map(|authority| authority.ca_rotation_step);
             if due || step != current {
                 match renew_certificate(region, identity, data_dir) {
                     Ok(()) => (renewed, step) = (Some(now), current),
                     // A node that has just joined receives the CA with the state, within seconds.
-                    Err(IdentityFileError::Authority(AuthorityError::Missing)) => {}
+                    Err(IdentityFileError::CreateCertificate(CaError::Missing)) => {}
                     Err(error) if error.to_string() == last_logged => {}
                     Err(error) => {
                         tracing::warn!(%error, "cannot renew the certificate of this node");
@@ -181,48 +184,48 @@ pub fn run_renewals<'a>(
 /// Signs a new certificate for this node's key, and updates the trusted CAs from the state.
 pub(super) fn renew_certificate(
     region: &RegionServer,
-    identity: &PeerIdentity,
+    identity: &NodeTlsIdentity,
     data_dir: &Path,
 ) -> Result<(), IdentityFileError> {
-    let (view, authority) = (region.view(), load_authority(region)?);
-    let stored = view.authority().ok_or(AuthorityError::Missing)?;
+    let (view, authority) = (region.view(), load_ca(region)?);
+    let stored = view.ca().ok_or(CaError::Missing)?;
     let path = data_dir.join(IDENTITY_DIR).join(CA_FILE);
     let before = fs::read_to_string(&path);
     let before = before.map_err(|cause| IdentityFileError::Io { path, cause })?;
-    if !stored.trusted_cas().iter().any(|one| before.contains(&pem(one))) {
+    if !stored.trusted_cas().iter().any(|one| before.contains(&certificate_to_pem(one))) {
         // The operator uses an external CA and renews its certificates.
-        region.node().set_authority_step(u64::MAX);
+        region.node().set_ca_rotation_step(u64::MAX);
         return Ok(());
     }
-    let credentials = NodeKey::load(region.node().id(), identity.key())?;
-    let certificate = authority.sign(credentials.node(), credentials.public_key())?;
+    let credentials = NodeKey::load(region.node().id(), identity.private_key())?;
+    let certificate = authority.issue_certificate(credentials.node(), credentials.public_key())?;
     // Update memory before the disk, so that a full disk does not disconnect the node.
-    identity.trust(&stored.trusted_cas())?;
+    identity.set_trusted_cas(&stored.trusted_cas())?;
     identity.renew(&certificate)?;
     credentials.store(data_dir, &certificate, &stored.trusted_cas())?;
-    region.node().set_authority_step(stored.step);
+    region.node().set_ca_rotation_step(stored.ca_rotation_step);
     Ok(())
 }
 
 /// Returns the cluster's CA, and creates it first if there is none.
-pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, IdentityFileError> {
-    let boot = |error| IdentityFileError::Boot(Box::new(error));
-    if region.view().authority().is_none() {
-        let new = Authority::generate(region.node().status().cluster_identity)?;
-        let sealed_key = authority::seal_key(region, &new).map_err(|error| boot(error.into()))?;
+pub async fn ensure_ca(region: &RegionServer) -> Result<ClusterCa, IdentityFileError> {
+    let boot = |error| IdentityFileError::StoreCa(Box::new(error));
+    if region.view().ca().is_none() {
+        let new = ClusterCa::generate(region.node().status().cluster_identity)?;
+        let sealed_key = ca::encrypt_ca_key(region, &new).map_err(|error| boot(error.into()))?;
         let certificate = new.certificate().to_vec();
         let operation = proto::CreateAuthority { certificate, sealed_key };
         let operation = command::Operation::CreateAuthority(operation);
         region.apply_system(operation).await.map_err(boot)?;
     }
-    Ok(load_authority(region)?)
+    Ok(load_ca(region)?)
 }
 
-fn load(
+fn load_identity(
     cluster_identity: ClusterIdentity,
     node: NodeId,
     data_dir: &Path,
-) -> Result<PeerIdentity, IdentityFileError> {
+) -> Result<NodeTlsIdentity, IdentityFileError> {
     let folder = data_dir.join(IDENTITY_DIR);
     let read = |name: &str| {
         let path = folder.join(name);
@@ -230,8 +233,8 @@ fn load(
     };
     let key = Zeroizing::new(read(KEY_FILE)?);
     let (authority, certificate) = (read(CA_FILE)?, read(CERT_FILE)?);
-    PeerIdentity::from_pem((cluster_identity, node), &authority, &certificate, &key)
-        .map_err(|cause| IdentityFileError::Identity { folder, cause })
+    NodeTlsIdentity::from_pem((cluster_identity, node), &authority, &certificate, &key)
+        .map_err(|cause| IdentityFileError::InvalidFiles { dir: folder, cause })
 }
 
 /// Writes a file atomically, accessible only to its owner.
@@ -245,7 +248,7 @@ fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Encodes a certificate as PEM (RFC 7468).
-fn pem(der: &[u8]) -> String {
+fn certificate_to_pem(der: &[u8]) -> String {
     let text = STANDARD.encode(der);
     let mut pem = String::from("-----BEGIN CERTIFICATE-----\n");
     let mut rest = text.as_str();

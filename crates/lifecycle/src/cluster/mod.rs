@@ -5,7 +5,7 @@
 //!             ─► initialised, with a member certificate ─► start ─► enrol: learner ─► voter
 //! ```
 
-mod authority;
+mod ca;
 mod ca_rotation;
 mod discovery;
 mod enrol;
@@ -14,13 +14,13 @@ mod identity;
 pub mod token;
 
 pub use crate::join_credential::JoinCredential;
-pub use authority::{Authority, AuthorityError};
+pub use ca::{CaError, ClusterCa};
 pub(crate) use ca_rotation::advance_ca_rotation;
-pub use ca_rotation::{ca_rotation_progress, rotate_authority};
+pub use ca_rotation::{ca_rotation_progress, start_ca_rotation};
 pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol};
-pub use host::{MemberHost, admission};
-pub use identity::ensure_authority;
+pub use host::{MemberJoinHost, issue_admission};
+pub use identity::ensure_ca;
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};

@@ -18,7 +18,7 @@ use keystead_types::{NodeId, UnixMillis};
 use zeroize::Zeroizing;
 
 use crate::cluster::JoinCredential;
-use crate::cluster::authority::{AuthorityError, load_authority};
+use crate::cluster::ca::{CaError, load_ca};
 use crate::join_credential::TOKEN_PREFIX;
 
 const ID_LEN: usize = 8;
@@ -31,11 +31,11 @@ pub fn issue(
     region: &RegionServer,
     expires: UnixMillis,
     sealed: Option<NodeId>,
-) -> Result<Zeroizing<String>, AuthorityError> {
+) -> Result<Zeroizing<String>, CaError> {
     let mut header = [random::bytes::<ID_LEN>()?, expires.0.to_be_bytes()].concat();
     header.extend(sealed.iter().flat_map(|node| node.0.to_be_bytes()));
     let secret = region.keyring().join_secret(&header)?;
-    let authority = sha256(load_authority(region)?.certificate());
+    let authority = sha256(load_ca(region)?.certificate());
     let token = Zeroizing::new([&header[..], &secret[..], &authority].concat());
     Ok(Zeroizing::new([TOKEN_PREFIX, &URL_SAFE_NO_PAD.encode(&token)].concat()))
 }
@@ -62,6 +62,6 @@ pub(super) fn usage_record(
 }
 
 /// Whether a token was issued for this CA certificate. A join secret names no CA, so it matches all.
-pub(super) fn matches_authority(ticket: &JoinCredential, authority: &[u8]) -> bool {
-    ticket.authority.is_none_or(|meant| sha256(authority) == meant)
+pub(super) fn matches_ca(ticket: &JoinCredential, authority: &[u8]) -> bool {
+    ticket.ca_fingerprint.is_none_or(|meant| sha256(authority) == meant)
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, file};
+use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, file};
 use keystead_hsm::{Pkcs11Error, Pkcs11Key};
 
 use super::kms::KmsKey;
@@ -42,20 +42,20 @@ impl AutomaticSeals {
     /// and take long to fail.
     pub(super) fn open_each(
         &self,
-        roots: &[SealedRoot],
+        roots: &[WrappedRootKey],
     ) -> impl Iterator<Item = Result<Seal, SealError>> {
         let files = self.files.iter().map(|path| file::open(path));
         files.chain(self.providers().flat_map(|provider| provider.open_all(roots)))
     }
 
     /// Counts the seal files that match one of `roots`.
-    pub(super) fn count_usable_files(&self, roots: &[SealedRoot]) -> usize {
+    pub(super) fn count_usable_files(&self, roots: &[WrappedRootKey]) -> usize {
         let seals = self.files.iter().filter_map(|path| file::open(path).ok());
         seals.filter(|seal| roots.iter().any(|root| seal.matches(root))).count()
     }
 
     /// Returns the seals that open, and the errors of those that do not.
-    pub fn open(&self, roots: &[SealedRoot]) -> (Vec<Seal>, Vec<SealError>) {
+    pub fn open(&self, roots: &[WrappedRootKey]) -> (Vec<Seal>, Vec<SealError>) {
         let (mut seals, mut failures) = (Vec::new(), Vec::new());
         for opened in self.open_each(roots) {
             match opened {
@@ -70,7 +70,7 @@ impl AutomaticSeals {
     ///
     /// # Errors
     /// At least one seal failed, and none opened.
-    pub fn open_any(&self, roots: &[SealedRoot]) -> Result<Vec<Seal>, SealError> {
+    pub fn open_any(&self, roots: &[WrappedRootKey]) -> Result<Vec<Seal>, SealError> {
         let (seals, failures) = self.open(roots);
         match failures.into_iter().next() {
             Some(failure) if seals.is_empty() => Err(failure),
@@ -83,7 +83,7 @@ impl AutomaticSeals {
     /// creates missing seal files.
     pub fn open_or_create(
         &self,
-        roots: &[SealedRoot],
+        roots: &[WrappedRootKey],
         make_files: bool,
     ) -> impl Iterator<Item = Result<Seal, SealError>> {
         let file = move |path: &PathBuf| {
@@ -140,8 +140,9 @@ impl KeyProvider<'_> {
     }
 
     /// Lazily opens the seals of this provider's kind.
-    fn open_all(self, roots: &[SealedRoot]) -> impl Iterator<Item = Result<Seal, SealError>> {
-        let own = roots.iter().filter(move |root| Kind::of(&root.seal_id) == Some(self.kind()));
+    fn open_all(self, roots: &[WrappedRootKey]) -> impl Iterator<Item = Result<Seal, SealError>> {
+        let own =
+            roots.iter().filter(move |root| Kind::from_seal_id(&root.seal_id) == Some(self.kind()));
         own.map(move |root| {
             let (parameters, id) = (&root.parameters, &root.seal_id);
             let key = match self {

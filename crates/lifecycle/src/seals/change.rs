@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::PoisonError;
 
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
-use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, file, passphrase};
+use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, file, passphrase};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::proto as state;
@@ -28,7 +28,7 @@ pub struct CreatedSeal {
     /// The seal's shares. This is the only copy.
     pub shares: Vec<Share>,
     /// Whether the seal takes effect only after [`confirm_seal`].
-    pub waits: bool,
+    pub needs_confirmation: bool,
 }
 
 /// The status of a seal on this node.
@@ -37,14 +37,11 @@ pub struct SealState {
     /// The threshold and the total number of shares.
     pub shares: Option<(u8, u8)>,
     /// Whether this node can open the seal automatically.
-    pub opens: bool,
+    pub opens_automatically: bool,
 }
 
 /// Wraps the root key with an additional seal. With `prepared`, a share-based seal takes effect only
 /// after [`confirm_seal`], because the shares may be lost before they reach their holders.
-///
-/// # Errors
-/// [`SealChangeError`].
 pub async fn add_seal(
     server: &RegionServer,
     new: NewSeal,
@@ -55,19 +52,19 @@ pub async fn add_seal(
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
     let made = tokio::task::spawn_blocking(move || create_seal(new, &automatic)).await;
     let (seal, shares) = made??;
-    if server.view().sealed_roots().iter().any(|root| seal.matches(root)) {
-        return Err(SealChangeError::Exists(seal.id().to_owned()));
+    if server.view().wrapped_root_keys().iter().any(|root| seal.matches(root)) {
+        return Err(SealChangeError::SealExists(seal.id().to_owned()));
     }
-    let (root, id) = (server.keyring().seal_root(&seal, cluster)?, seal.id().to_owned());
+    let (root, id) = (server.keyring().wrap_root_key(&seal, cluster)?, seal.id().to_owned());
     if let Some(prepared) = prepared.filter(|_| !shares.is_empty()) {
-        *prepared.seal.lock().unwrap_or_else(PoisonError::into_inner) = Some(root);
-        return Ok(CreatedSeal { id, shares, waits: true });
+        *prepared.unconfirmed_seal.lock().unwrap_or_else(PoisonError::into_inner) = Some(root);
+        return Ok(CreatedSeal { id, shares, needs_confirmation: true });
     }
-    add_sealed_root(server, root).await?;
+    add_wrapped_root_key(server, root).await?;
     if !seal.kind().is_manual() {
         server.keyring().add_open_seals(vec![seal]);
     }
-    Ok(CreatedSeal { id, shares, waits: false })
+    Ok(CreatedSeal { id, shares, needs_confirmation: false })
 }
 
 /// Adds the seal that was prepared on this node, after checking that `shares` open it. An empty
@@ -82,7 +79,7 @@ pub async fn confirm_seal(
     shares: &[String],
 ) -> Result<(), SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
-    let root = prepared.seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let root = prepared.unconfirmed_seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let root =
         root.filter(|root| root.seal_id == id).ok_or(SealChangeError::PreparedSealNotFound)?;
     if !shares.is_empty() {
@@ -95,8 +92,8 @@ pub async fn confirm_seal(
             return Err(SealChangeError::TooFewShares);
         }
     }
-    add_sealed_root(server, root).await?;
-    prepared.seal.lock().unwrap_or_else(PoisonError::into_inner).take();
+    add_wrapped_root_key(server, root).await?;
+    prepared.unconfirmed_seal.lock().unwrap_or_else(PoisonError::into_inner).take();
     Ok(())
 }
 
@@ -104,9 +101,9 @@ pub async fn confirm_seal(
 ///
 /// # Errors
 /// [`SealChangeError`]. Nothing has changed in that case.
-pub async fn add_sealed_root(
+pub async fn add_wrapped_root_key(
     server: &RegionServer,
-    root: SealedRoot,
+    root: WrappedRootKey,
 ) -> Result<(), SealChangeError> {
     let change = state::ChangeSeals { add: vec![root.into()], remove: Vec::new() };
     Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
@@ -117,11 +114,11 @@ pub async fn add_sealed_root(
 pub fn unverified_remaining_seals(
     server: &RegionServer,
     remove: &[String],
-) -> Option<Vec<SealedRoot>> {
+) -> Option<Vec<WrappedRootKey>> {
     let view = server.view();
-    let left = view.sealed_roots().iter().filter(|root| !remove.contains(&root.seal_id));
-    let left: Vec<SealedRoot> = left.cloned().collect();
-    let is_open = |root: &SealedRoot| server.keyring().has_open_seal(root);
+    let left = view.wrapped_root_keys().iter().filter(|root| !remove.contains(&root.seal_id));
+    let left: Vec<WrappedRootKey> = left.cloned().collect();
+    let is_open = |root: &WrappedRootKey| server.keyring().has_open_seal(root);
     (!left.is_empty() && !left.iter().any(is_open)).then_some(left)
 }
 
@@ -141,22 +138,22 @@ pub async fn remove_seals(
 }
 
 /// Describes the seals of `roots`, and whether the node's automatic seals open each of them.
-pub fn seal_states(roots: &[SealedRoot], automatic: &AutomaticSeals) -> Vec<SealState> {
+pub fn seal_states(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Vec<SealState> {
     let (open_seals, _) = automatic.open(roots);
-    let state = |root: &SealedRoot| SealState {
+    let state = |root: &WrappedRootKey| SealState {
         id: root.seal_id.clone(),
-        shares: match Kind::of(&root.seal_id) {
-            Some(Kind::Shares) => ShareScheme::read(root).ok().map(|of| (of.needed, of.count)),
+        shares: match Kind::from_seal_id(&root.seal_id) {
+            Some(Kind::Shares) => ShareScheme::parse(root).ok().map(|of| (of.needed, of.count)),
             _ => None,
         },
-        opens: open_seals.iter().any(|seal| seal.matches(root)),
+        opens_automatically: open_seals.iter().any(|seal| seal.matches(root)),
     };
     roots.iter().map(state).collect()
 }
 
 /// Whether one of these seals is manual: a passphrase or shares.
-pub fn has_manual_seal(roots: &[SealedRoot]) -> bool {
-    roots.iter().any(|root| Kind::of(&root.seal_id).is_some_and(Kind::is_manual))
+pub fn has_manual_seal(roots: &[WrappedRootKey]) -> bool {
+    roots.iter().any(|root| Kind::from_seal_id(&root.seal_id).is_some_and(Kind::is_manual))
 }
 
 /// Returns warnings about the seals for the operator.
@@ -165,10 +162,10 @@ pub fn warnings(seals: &[SealState]) -> Vec<&'static str> {
     if seals.len() < 2 {
         warnings.push("there is one seal: whoever loses it loses every key; add another one");
     }
-    if seals.iter().all(|seal| Kind::of(&seal.id) == Some(Kind::Kms)) {
+    if seals.iter().all(|seal| Kind::from_seal_id(&seal.id) == Some(Kind::Kms)) {
         warnings.push("no seal opens without another KMS; add one that does");
     }
-    if !seals.iter().any(|seal| seal.opens) {
+    if !seals.iter().any(|seal| seal.opens_automatically) {
         warnings.push("this node opens none of them by itself; see seal.path of its configuration");
     }
     warnings

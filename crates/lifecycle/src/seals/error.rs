@@ -27,7 +27,7 @@ pub enum SealChangeError {
     #[error(transparent)]
     Cancelled(#[from] JoinError),
     #[error("{0} is already a seal of the root key")]
-    Exists(String),
+    SealExists(String),
     /// The seal was prepared on another node, or before this node started.
     #[error("this seal no longer exists; nothing was changed: run the command again")]
     PreparedSealNotFound,
@@ -45,7 +45,7 @@ pub enum SealChangeError {
     Unavailable(#[from] Unavailable),
     /// The root key was prepared on another node, or before this node started.
     #[error("the root key has changed meanwhile; nothing was changed: run the command again")]
-    PreparedRootNotFound,
+    PreparedRootKeyNotFound,
     /// The membership changed after the preparation. A removed member may know the next root key.
     #[error("the members have changed meanwhile; nothing was changed: run the command again")]
     MembersChanged,
@@ -63,7 +63,7 @@ pub enum SealChangeError {
     OutcomeUnknown(keystead_api::Error),
     /// A domain key cannot be unwrapped with the root key.
     #[error("a domain key cannot be read")]
-    DomainKey,
+    UnreadableDomainKey,
     /// No member can wrap the next root key with one of the remaining seals.
     #[error(
         "no node that runs has opened {id} by itself{}: start one that does, or remove it first; \

@@ -8,9 +8,9 @@ use std::{fmt, io};
 
 use futures::future::BoxFuture;
 use keystead_crypto::keyring::RootKey;
-use keystead_crypto::region::Receiver;
-use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot};
-use keystead_raft::Format;
+use keystead_crypto::region::ReceiverKeys;
+use keystead_crypto::seal::{self, Kind, Seal, SealError, WrappedRootKey};
+use keystead_raft::NodeMetadata;
 use keystead_raft::peer::join::{self, JoinRequestError, root_key_aad};
 use keystead_types::ClusterId;
 use tokio::sync::{Notify, watch};
@@ -37,10 +37,10 @@ pub enum UnsealError {
     TooManyAttempts,
     /// The passphrase or share is wrong.
     #[error(transparent)]
-    Secret(#[from] SecretError),
+    WrongSecret(#[from] SecretError),
     /// No member supplied the root key.
     #[error("no member can unseal this node: {0}")]
-    Members(String),
+    NoMemberCanUnseal(String),
     /// The marker file could not be written or removed.
     #[error("cannot write to the data directory: {0}")]
     Io(#[from] io::Error),
@@ -49,7 +49,7 @@ pub enum UnsealError {
 /// The seals of a sealed node, and the progress of unsealing.
 #[derive(Debug, Clone)]
 pub struct SealedStatus {
-    pub roots: Vec<SealedRoot>,
+    pub wrapped_root_keys: Vec<WrappedRootKey>,
     pub progress: Option<UnsealProgress>,
 }
 
@@ -57,15 +57,15 @@ pub struct SealedStatus {
 pub struct OpenedSeal {
     pub seal: Seal,
     /// The root key wrapped by `seal`, if it came from another member and is not on this disk.
-    pub root: Option<SealedRoot>,
+    pub wrapped_root_key: Option<WrappedRootKey>,
 }
 
 /// Seals and unseals a node.
 pub struct UnsealGate {
-    folder: PathBuf,
+    data_dir: PathBuf,
     /// Addresses at which other members may be reached.
     seeds: Vec<String>,
-    automatic: AutomaticSeals,
+    automatic_seals: AutomaticSeals,
     state: Mutex<GateState>,
     secrets: Mutex<SecretCollector>,
     wake: Notify,
@@ -74,18 +74,18 @@ pub struct UnsealGate {
 
 #[derive(Default)]
 struct GateState {
-    sealed_format: Option<Format>,
+    metadata_while_sealed: Option<NodeMetadata>,
     failed_attempts: FailedAttempts,
-    opened: Option<OpenedSeal>,
+    opened_seal: Option<OpenedSeal>,
 }
 
 impl UnsealGate {
     /// Creates the gate for a node. `folder` is the node's data directory.
     pub fn new(folder: &Path, automatic: AutomaticSeals, seeds: &[String]) -> Self {
         Self {
-            folder: folder.to_owned(),
+            data_dir: folder.to_owned(),
             seeds: seeds.to_vec(),
-            automatic,
+            automatic_seals: automatic,
             state: Mutex::default(),
             secrets: Mutex::default(),
             wake: Notify::new(),
@@ -93,8 +93,8 @@ impl UnsealGate {
         }
     }
 
-    pub fn automatic(&self) -> &AutomaticSeals {
-        &self.automatic
+    pub fn automatic_seals(&self) -> &AutomaticSeals {
+        &self.automatic_seals
     }
 
     /// Waits for a seal that unwraps the root key. Tries the automatic seals, unless an operator
@@ -104,12 +104,14 @@ impl UnsealGate {
     /// No seal file opens the root key, and no manual seal or key provider could open it later.
     pub fn wait_until_unsealed<'a>(
         &'a self,
-        format: &'a Format,
+        format: &'a NodeMetadata,
     ) -> BoxFuture<'a, Result<OpenedSeal, SealError>> {
         Box::pin(async move {
-            let roots = &format.sealed_roots;
-            let later = |kind: Kind| kind.is_manual() || self.automatic.has_provider_for(kind);
-            let may_be_opened = roots.iter().any(|root| Kind::of(&root.seal_id).is_some_and(later));
+            let roots = &format.wrapped_root_keys;
+            let later =
+                |kind: Kind| kind.is_manual() || self.automatic_seals.has_provider_for(kind);
+            let may_be_opened =
+                roots.iter().any(|root| Kind::from_seal_id(&root.seal_id).is_some_and(later));
             let (mut last_logged, mut attempt) = (String::new(), None);
             loop {
                 let why = if self.has_sealed_marker() {
@@ -124,7 +126,9 @@ impl UnsealGate {
                     }
                     match done {
                         Ok(Ok(seal)) => {
-                            return Ok(self.finish_unseal(OpenedSeal { seal, root: None }));
+                            return Ok(
+                                self.finish_unseal(OpenedSeal { seal, wrapped_root_key: None })
+                            );
                         }
                         Ok(Err(error)) if !may_be_opened => return Err(error),
                         Ok(Err(error)) => error.to_string(),
@@ -138,11 +142,11 @@ impl UnsealGate {
                     );
                     last_logged = why;
                 }
-                lock(&self.state).sealed_format = Some(format.clone());
+                lock(&self.state).metadata_while_sealed = Some(format.clone());
                 // Wait until an operator unseals the node or the next retry is due.
                 let _ = tokio::time::timeout(RETRY_DELAY, self.wake.notified()).await;
                 lock(&self.secrets).expire_shares();
-                let opened = lock(&self.state).opened.take();
+                let opened = lock(&self.state).opened_seal.take();
                 if let Some(opened) = opened {
                     // A manual unseal also removes the marker that keeps the node sealed.
                     if let Err(error) = self.remove_sealed_marker() {
@@ -159,10 +163,10 @@ impl UnsealGate {
 
     fn open_automatic_seal(
         &self,
-        roots: &[SealedRoot],
+        roots: &[WrappedRootKey],
         cluster: ClusterId,
     ) -> BoxFuture<'static, Result<Seal, SealError>> {
-        let (automatic, roots) = (self.automatic.clone(), roots.to_vec());
+        let (automatic, roots) = (self.automatic_seals.clone(), roots.to_vec());
         let opening = move || first_working_seal(&automatic, &roots, cluster);
         Box::pin(async move {
             let opened = tokio::task::spawn_blocking(opening).await;
@@ -178,22 +182,19 @@ impl UnsealGate {
     }
 
     /// Whether the node is sealed and waiting to be unsealed.
-    pub fn is_waiting(&self) -> bool {
-        lock(&self.state).sealed_format.is_some()
+    pub fn is_awaiting_unseal(&self) -> bool {
+        lock(&self.state).metadata_while_sealed.is_some()
     }
 
     /// Returns the seals and the unsealing progress, or `None` if the node is not sealed.
     pub fn sealed_status(&self) -> Option<SealedStatus> {
-        let roots = lock(&self.state).sealed_format.clone()?.sealed_roots;
+        let roots = lock(&self.state).metadata_while_sealed.clone()?.wrapped_root_keys;
         let progress = lock(&self.secrets).progress(&roots);
-        Some(SealedStatus { roots, progress })
+        Some(SealedStatus { wrapped_root_keys: roots, progress })
     }
 
     /// Submits a passphrase or a share. Key derivation may make this call slow.
-    ///
-    /// # Errors
-    /// See [`UnsealError`].
-    pub fn submit(&self, secret: &str) -> Result<UnsealProgress, UnsealError> {
+    pub fn submit_secret(&self, secret: &str) -> Result<UnsealProgress, UnsealError> {
         // Serialise the attempts, so that concurrent ones cannot exceed the rate limit.
         let mut secrets = lock(&self.secrets);
         let format = {
@@ -201,12 +202,12 @@ impl UnsealGate {
             if state.failed_attempts.is_limit_reached() {
                 return Err(UnsealError::TooManyAttempts);
             }
-            state.sealed_format.clone().ok_or(UnsealError::NotSealed)?
+            state.metadata_while_sealed.clone().ok_or(UnsealError::NotSealed)?
         };
-        match secrets.submit(secret, &format.sealed_roots, format.cluster_id) {
+        match secrets.submit(secret, &format.wrapped_root_keys, format.cluster_id) {
             Ok((progress, opened)) => {
                 if let Some(seal) = opened {
-                    self.open(OpenedSeal { seal, root: None });
+                    self.deliver_opened_seal(OpenedSeal { seal, wrapped_root_key: None });
                 }
                 Ok(progress)
             }
@@ -217,25 +218,23 @@ impl UnsealGate {
         }
     }
 
-    fn open(&self, opened: OpenedSeal) {
-        lock(&self.state).opened = Some(opened);
+    fn deliver_opened_seal(&self, opened: OpenedSeal) {
+        lock(&self.state).opened_seal = Some(opened);
         self.wake.notify_one();
     }
 
     /// Requests the root key from the other members. The token in `join_credential` authorises this node.
-    ///
-    /// # Errors
-    /// See [`UnsealError`].
     pub async fn unseal_through_members(
         &self,
         ticket: &JoinCredential,
     ) -> Result<UnsealProgress, UnsealError> {
-        let format = lock(&self.state).sealed_format.clone().ok_or(UnsealError::NotSealed)?;
+        let format =
+            lock(&self.state).metadata_while_sealed.clone().ok_or(UnsealError::NotSealed)?;
         let mut failures = Vec::new();
         for seed in &self.seeds {
             match fetch_root_key(seed, ticket, &format).await {
                 Ok(opened) => {
-                    self.open(opened);
+                    self.deliver_opened_seal(opened);
                     let seal_id = format!("the member at {seed}");
                     return Ok(UnsealProgress { seal_id, given: 1, needed: 1 });
                 }
@@ -245,17 +244,14 @@ impl UnsealGate {
         if failures.is_empty() {
             failures.push("cluster.seeds names none".to_owned());
         }
-        Err(UnsealError::Members(failures.join("; ")))
+        Err(UnsealError::NoMemberCanUnseal(failures.join("; ")))
     }
 
     /// Lets automatic seals open the node again after an operator sealed it.
-    ///
-    /// # Errors
-    /// See [`UnsealError`].
     pub async fn unseal_automatically(&self) -> Result<(), UnsealError> {
-        let sealed_format = lock(&self.state).sealed_format.clone();
+        let sealed_format = lock(&self.state).metadata_while_sealed.clone();
         let format = sealed_format.ok_or(UnsealError::NotSealed)?;
-        self.open_automatic_seal(&format.sealed_roots, format.cluster_id)
+        self.open_automatic_seal(&format.wrapped_root_keys, format.cluster_id)
             .await
             .map_err(SecretError::from)?;
         self.remove_sealed_marker()?;
@@ -268,8 +264,8 @@ impl UnsealGate {
     /// # Errors
     /// [`UnsealError::Io`]. The node keeps running in that case.
     pub fn seal_node(&self) -> Result<(), UnsealError> {
-        File::create(self.folder.join(SEALED_MARKER))?.sync_all()?;
-        File::open(&self.folder)?.sync_all()?;
+        File::create(self.data_dir.join(SEALED_MARKER))?.sync_all()?;
+        File::open(&self.data_dir)?.sync_all()?;
         self.seal_requested.send_replace(true);
         Ok(())
     }
@@ -280,11 +276,11 @@ impl UnsealGate {
     }
 
     fn has_sealed_marker(&self) -> bool {
-        self.folder.join(SEALED_MARKER).exists()
+        self.data_dir.join(SEALED_MARKER).exists()
     }
 
     fn remove_sealed_marker(&self) -> io::Result<()> {
-        match fs::remove_file(self.folder.join(SEALED_MARKER)) {
+        match fs::remove_file(self.data_dir.join(SEALED_MARKER)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
@@ -295,18 +291,18 @@ impl UnsealGate {
 async fn fetch_root_key(
     seed: &str,
     ticket: &JoinCredential,
-    format: &Format,
+    format: &NodeMetadata,
 ) -> Result<OpenedSeal, JoinRequestError> {
     let failed = |error: &dyn fmt::Display| JoinRequestError::NoAnswer(error.to_string());
     let (cluster, node) = (format.cluster_id, format.node_id);
-    let receiver = Receiver::generate().map_err(|error| failed(&error))?;
+    let receiver = ReceiverKeys::generate().map_err(|error| failed(&error))?;
     let letter =
-        join::request_root_key(seed, &ticket.secret, node, receiver.public().to_vec()).await?;
-    let root = receiver.open(&root_key_aad(cluster, node), &letter);
+        join::request_root_key(seed, &ticket.secret, node, receiver.public_keys().to_vec()).await?;
+    let root = receiver.decrypt(&root_key_aad(cluster, node), &letter);
     let root = root.and_then(|root| RootKey::decode(&root)).map_err(|error| failed(&error))?;
     let seal = Seal::in_memory().map_err(|error| failed(&error))?;
     let root = seal.wrap(&root, cluster).map_err(|error| failed(&error))?;
-    Ok(OpenedSeal { seal, root: Some(root) })
+    Ok(OpenedSeal { seal, wrapped_root_key: Some(root) })
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -315,7 +311,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn first_working_seal(
     seals: &AutomaticSeals,
-    roots: &[SealedRoot],
+    roots: &[WrappedRootKey],
     cluster: ClusterId,
 ) -> Result<Seal, SealError> {
     let opens = |seal: &Seal| roots.iter().any(|root| seal.unwrap(root, cluster).is_ok());

@@ -18,7 +18,7 @@ use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
 
 /// The encryption context key that names the seal, so that the other KMS records it.
-const CONTEXT_KEY: &str = "keystead:seal";
+const ENCRYPTION_CONTEXT_KEY: &str = "keystead:seal";
 /// The timeout for a call to the other KMS, including retries.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -27,7 +27,7 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KmsKey {
     /// The key id or ARN.
-    key: String,
+    key_id: String,
     region: String,
     /// The endpoint of the Region; `None` for AWS itself.
     endpoint: Option<String>,
@@ -43,7 +43,7 @@ impl KmsKey {
         region: String,
         endpoint: Option<String>,
     ) -> Result<Self, &'static str> {
-        Ok(Self { key, region, endpoint })
+        Ok(Self { key_id: key, region, endpoint })
     }
 
     /// Encrypts the key of a seal.
@@ -53,8 +53,8 @@ impl KmsKey {
     pub(super) fn encrypt(&self, key: &[u8; 32], seal_id: &str) -> Result<Vec<u8>, SealError> {
         let plaintext = Blob::new(key.to_vec());
         let encrypted = self.block_on(async {
-            let call = self.client().await.encrypt().key_id(&self.key).plaintext(plaintext);
-            call.encryption_context(CONTEXT_KEY, seal_id).send().await
+            let call = self.client().await.encrypt().key_id(&self.key_id).plaintext(plaintext);
+            call.encryption_context(ENCRYPTION_CONTEXT_KEY, seal_id).send().await
         })?;
         encrypted
             .ciphertext_blob
@@ -73,8 +73,9 @@ impl KmsKey {
     ) -> Result<Zeroizing<[u8; 32]>, SealError> {
         let ciphertext = Blob::new(ciphertext);
         let decrypted = self.block_on(async {
-            let call = self.client().await.decrypt().key_id(&self.key).ciphertext_blob(ciphertext);
-            call.encryption_context(CONTEXT_KEY, seal_id).send().await
+            let call =
+                self.client().await.decrypt().key_id(&self.key_id).ciphertext_blob(ciphertext);
+            call.encryption_context(ENCRYPTION_CONTEXT_KEY, seal_id).send().await
         })?;
         let plaintext = decrypted.plaintext.map(Blob::into_inner).map(Zeroizing::new);
         let key = plaintext.and_then(|bytes| bytes.as_slice().try_into().ok());
@@ -116,7 +117,7 @@ impl KmsKey {
     }
 
     fn seal_error(&self, why: impl Display) -> SealError {
-        let Self { key, region, endpoint } = self;
+        let Self { key_id: key, region, endpoint } = self;
         let place = endpoint.as_deref().unwrap_or("AWS");
         SealError::External(format!("key {key} in Region {region} of {place}: {why}"))
     }

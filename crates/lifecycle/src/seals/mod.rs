@@ -20,15 +20,15 @@ mod secrets;
 pub use automatic::AutomaticSeals;
 pub use change::{NewSeal, SealState, has_manual_seal, seal_states, warnings};
 pub use change::{
-    add_seal, add_sealed_root, confirm_seal, remove_seals, unverified_remaining_seals,
+    add_seal, add_wrapped_root_key, confirm_seal, remove_seals, unverified_remaining_seals,
 };
 pub use error::SealChangeError;
 pub use gate::{OpenedSeal, UnsealError, UnsealGate};
 pub use keystead_hsm::Pkcs11Key;
 pub use kms::KmsKey;
-pub use open_seals::run_seals;
+pub use open_seals::keep_seals_open;
 pub use prepared::{NextRootKey, PreparedChanges};
 pub use root_rotation::ManualSeals;
-pub use root_rotation::{prepare_root, rotate_root};
+pub use root_rotation::{prepare_root_key, rotate_root_key};
 pub use secrets::FailedAttempts;
 pub use secrets::{SecretCollector, SecretError, UnsealProgress};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use keystead_crypto::seal::{Kind, SealedRoot};
+use keystead_crypto::seal::{Kind, WrappedRootKey};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use tokio::time::{Instant, sleep};
@@ -23,7 +23,10 @@ const STARTUP_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps open every seal that this node can open automatically, including seals that are added
 /// later or whose key provider was down. Runs forever.
-pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFuture<'static, ()> {
+pub fn keep_seals_open(
+    server: Arc<RegionServer>,
+    automatic: AutomaticSeals,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !server.view().is_initialised() {
             sleep(STARTUP_POLL_INTERVAL).await;
@@ -52,9 +55,9 @@ async fn report_usable_seals(
     automatic: &AutomaticSeals,
     last: &mut Option<usize>,
 ) {
-    let roots = server.view().sealed_roots().to_vec();
-    let kept = |root: &&SealedRoot| {
-        let kind = Kind::of(&root.seal_id);
+    let roots = server.view().wrapped_root_keys().to_vec();
+    let kept = |root: &&WrappedRootKey| {
+        let kind = Kind::from_seal_id(&root.seal_id);
         kind.is_some_and(|kind| automatic.has_provider_for(kind))
             && server.keyring().has_open_seal(root)
     };
@@ -73,9 +76,9 @@ async fn report_usable_seals(
 }
 
 /// Returns the automatic seals that this node has not opened.
-fn closed_seals(server: &RegionServer) -> Vec<SealedRoot> {
-    let mut roots = server.view().sealed_roots().to_vec();
-    roots.retain(|root| !Kind::of(&root.seal_id).is_some_and(Kind::is_manual));
+fn closed_seals(server: &RegionServer) -> Vec<WrappedRootKey> {
+    let mut roots = server.view().wrapped_root_keys().to_vec();
+    roots.retain(|root| !Kind::from_seal_id(&root.seal_id).is_some_and(Kind::is_manual));
     roots.retain(|root| !server.keyring().has_open_seal(root));
     roots
 }
@@ -83,7 +86,7 @@ fn closed_seals(server: &RegionServer) -> Vec<SealedRoot> {
 async fn try_open_seals(
     server: &RegionServer,
     automatic: AutomaticSeals,
-    closed: Vec<SealedRoot>,
+    closed: Vec<WrappedRootKey>,
     log_failures: bool,
 ) {
     let opening = tokio::task::spawn_blocking(move || automatic.open(&closed));

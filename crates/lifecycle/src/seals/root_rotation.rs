@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::random;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
-use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, passphrase};
+use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, passphrase};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -33,12 +33,9 @@ pub struct ManualSeals {
     pub passphrase: Option<Zeroizing<String>>,
 }
 
-/// Generates the next root key and returns it with its new shares. Call [`rotate_root`] on this
+/// Generates the next root key and returns it with its new shares. Call [`rotate_root_key`] on this
 /// node to activate it, once the share holders have received their shares.
-///
-/// # Errors
-/// [`SealChangeError`].
-pub async fn prepare_root(
+pub async fn prepare_root_key(
     server: &RegionServer,
     prepared: &PreparedChanges,
     manual: ManualSeals,
@@ -46,16 +43,17 @@ pub async fn prepare_root(
 ) -> Result<(Arc<NextRootKey>, Vec<Share>), SealChangeError> {
     let view = latest_view(server).await?;
     let cluster = view.cluster_id().ok_or(RegionError::NotInitialised)?;
-    let roots = view.sealed_roots().to_vec();
+    let roots = view.wrapped_root_keys().to_vec();
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
     let made = tokio::task::spawn_blocking(move || next_seals(&roots, manual, &automatic));
     let NextSeals { seals, shares, unopened_seal_ids, open_errors } = made.await??;
-    let (members, root) = (members(server), Arc::new(server.keyring().next_root()?));
+    let (members, root) =
+        (member_names(server), Arc::new(server.keyring().generate_next_root_key()?));
     let sealed = seals.iter().map(|seal| seal.wrap(&root, cluster));
     let mut sealed = sealed.collect::<Result<Vec<_>, _>>()?;
     if !unopened_seal_ids.is_empty() {
-        let (of_members, _) = server.node().send_next_root(&root, &sealed).await;
+        let (of_members, _) = server.node().send_next_root_key(&root, &sealed).await;
         for id in unopened_seal_ids {
             let known = of_members.iter().find(|known| known.seal_id == id);
             let Some(known) = known.cloned() else {
@@ -65,42 +63,49 @@ pub async fn prepare_root(
         }
     }
     let id = lower_hex(&random::bytes::<8>()?);
-    let next = Arc::new(NextRootKey { id, sealed, root, replaced, members });
-    *prepared.root.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&next));
+    let next = Arc::new(NextRootKey {
+        id,
+        wrapped_root_keys: sealed,
+        root_key: root,
+        replaced_seal_ids: replaced,
+        recipients: members,
+    });
+    *prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner) =
+        Some(Arc::clone(&next));
     Ok((next, shares))
 }
 
 /// Activates the root key that was prepared on this node. Returns the members that did not receive
 /// the key. Each keeps running if one of its open seals unwraps the key, and is sealed otherwise.
-///
-/// # Errors
-/// [`SealChangeError`].
-pub async fn rotate_root(
+pub async fn rotate_root_key(
     server: &RegionServer,
     prepared: &PreparedChanges,
     id: &str,
 ) -> Result<Vec<NodeId>, SealChangeError> {
-    let next = prepared.root.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootNotFound)?;
+    let next = prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootKeyNotFound)?;
     let view = latest_view(server).await?;
     // A member that was removed in the meantime may have received the key.
-    if next.members != members(server) {
+    if next.recipients != member_names(server) {
         return Err(SealChangeError::MembersChanged);
     }
-    let domain_keys = rewrap_domain_keys(&view, &next.root)?;
-    let (_, unreached) = server.node().send_next_root(&next.root, &next.sealed).await;
-    if !server.node().is_majority_without(&unreached) {
+    let domain_keys = rewrap_domain_keys(&view, &next.root_key)?;
+    let (_, unreached) =
+        server.node().send_next_root_key(&next.root_key, &next.wrapped_root_keys).await;
+    if !server.node().has_majority_without(&unreached) {
         return Err(SealChangeError::TooFewMembersReached);
     }
-    server.keyring().add_pending_root(Arc::clone(&next.root), next.sealed.clone());
+    server
+        .keyring()
+        .add_pending_root_key(Arc::clone(&next.root_key), next.wrapped_root_keys.clone());
     let rotate = proto::RotateRoot {
-        sealed_roots: next.sealed.iter().cloned().map(Into::into).collect(),
-        replaced: next.replaced.clone(),
+        sealed_roots: next.wrapped_root_keys.iter().cloned().map(Into::into).collect(),
+        replaced: next.replaced_seal_ids.clone(),
         domain_keys,
     };
     match server.apply_system(command::Operation::RotateRoot(rotate)).await {
         Ok(()) => {
-            prepared.root.lock().unwrap_or_else(PoisonError::into_inner).take();
+            prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner).take();
             Ok(unreached)
         }
         Err(RegionError::Unacknowledged(error)) => Err(SealChangeError::OutcomeUnknown(error)),
@@ -114,7 +119,7 @@ async fn latest_view(server: &RegionServer) -> Result<Arc<View>, SealChangeError
     Ok(server.node().strict_barrier((Instant::now() + BARRIER_TIMEOUT).into()).await?)
 }
 
-fn members(server: &RegionServer) -> BTreeMap<NodeId, String> {
+fn member_names(server: &RegionServer) -> BTreeMap<NodeId, String> {
     let members = server.node().status().members.into_iter();
     members.map(|known| (known.id, known.member.name)).collect()
 }
@@ -124,7 +129,7 @@ fn rewrap_domain_keys(
     view: &View,
     root: &RootKey,
 ) -> Result<Vec<proto::DomainKeyRecord>, SealChangeError> {
-    let unreadable = |_| SealChangeError::DomainKey;
+    let unreadable = |_| SealChangeError::UnreadableDomainKey;
     let keyring = Keyring::new(root)?;
     for key in view.domain_keys() {
         keyring.add_domain_key(key.epoch, &key.wrapped).map_err(unreadable)?;
@@ -152,7 +157,7 @@ struct NextSeals {
 
 /// Chooses the seals of the next root key: automatic seals stay, and manual seals are replaced.
 fn next_seals(
-    roots: &[SealedRoot],
+    roots: &[WrappedRootKey],
     manual: ManualSeals,
     automatic: &AutomaticSeals,
 ) -> Result<NextSeals, SealChangeError> {
@@ -162,9 +167,9 @@ fn next_seals(
     let (mut scheme, mut unopened_seal_ids) = (requested, Vec::new());
     for root in roots.iter().filter(|root| !seals.iter().any(|seal| seal.matches(root))) {
         let id = &root.seal_id;
-        let remedy = match Kind::of(id) {
+        let remedy = match Kind::from_seal_id(id) {
             Some(Kind::Shares) if scheme.is_none() => {
-                let before = ShareScheme::read(root)?;
+                let before = ShareScheme::parse(root)?;
                 scheme = Some((before.needed, before.count));
                 continue;
             }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::seal::shares::{self, Share, ShareError, ShareScheme};
-use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot, passphrase};
+use keystead_crypto::seal::{self, Kind, Seal, SealError, WrappedRootKey, passphrase};
 use keystead_types::ClusterId;
 
 /// How long an incomplete set of shares is kept.
@@ -40,7 +40,7 @@ impl FailedAttempts {
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error("this is no share, and no seal of the cluster is opened by a passphrase")]
-    NoPassphrase,
+    NoPassphraseSeal,
     /// The secret is wrong.
     #[error(transparent)]
     Seal(#[from] SealError),
@@ -72,12 +72,12 @@ impl SecretCollector {
     pub fn submit(
         &mut self,
         secret: &str,
-        roots: &[SealedRoot],
+        roots: &[WrappedRootKey],
         cluster: ClusterId,
     ) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
         self.expire_shares();
         let (progress, opened) = match Share::parse(secret) {
-            Ok(share) => self.add(share, roots)?,
+            Ok(share) => self.add_share(share, roots)?,
             // Do not report a mistyped share as a wrong passphrase.
             Err(error) => open_with_passphrase(secret, roots)
                 .map_err(|other| if looks_like_share(secret) { error.into() } else { other })?,
@@ -90,18 +90,18 @@ impl SecretCollector {
     }
 
     /// Returns the progress of opening a share-based seal, if a share has been submitted.
-    pub fn progress(&mut self, roots: &[SealedRoot]) -> Option<UnsealProgress> {
+    pub fn progress(&mut self, roots: &[WrappedRootKey]) -> Option<UnsealProgress> {
         self.expire_shares();
         let seal_id = self.shares.first()?.seal_id();
         let root = roots.iter().find(|root| root.seal_id == seal_id)?;
-        let needed = usize::from(ShareScheme::read(root).ok()?.needed);
+        let needed = usize::from(ShareScheme::parse(root).ok()?.needed);
         Some(UnsealProgress { seal_id: seal_id.to_owned(), given: self.shares.len(), needed })
     }
 
-    fn add(
+    fn add_share(
         &mut self,
         share: Share,
-        roots: &[SealedRoot],
+        roots: &[WrappedRootKey],
     ) -> Result<(UnsealProgress, Option<Seal>), SealError> {
         let root = roots.iter().find(|root| root.seal_id == share.seal_id());
         let root = root.ok_or_else(|| ShareError::OtherSeal(share.seal_id().to_owned()))?;
@@ -111,7 +111,7 @@ impl SecretCollector {
             .retain(|known| known.seal_id() == share.seal_id() && known.number() != share.number());
         self.shares.push(share);
         self.last_share_at = Some(Instant::now());
-        let (given, needed) = (self.shares.len(), usize::from(ShareScheme::read(root)?.needed));
+        let (given, needed) = (self.shares.len(), usize::from(ShareScheme::parse(root)?.needed));
         let seal = if given < needed { None } else { Some(shares::combine(&self.shares, root)?) };
         Ok((UnsealProgress { seal_id: root.seal_id.clone(), given, needed }, seal))
     }
@@ -127,10 +127,12 @@ impl SecretCollector {
 
 fn open_with_passphrase(
     text: &str,
-    roots: &[SealedRoot],
+    roots: &[WrappedRootKey],
 ) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
-    let mut failure = SecretError::NoPassphrase;
-    for root in roots.iter().filter(|root| Kind::of(&root.seal_id) == Some(Kind::Passphrase)) {
+    let mut failure = SecretError::NoPassphraseSeal;
+    for root in
+        roots.iter().filter(|root| Kind::from_seal_id(&root.seal_id) == Some(Kind::Passphrase))
+    {
         match passphrase::open(text, root) {
             Ok(seal) => {
                 let seal_id = root.seal_id.clone();

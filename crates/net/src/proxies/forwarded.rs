@@ -9,7 +9,7 @@ const HEADER: &str = "x-forwarded-for";
 /// Returns the last address in the chain that is not a trusted proxy. Entries to its left are
 /// untrusted. If all addresses are trusted, returns the first. If a trusted proxy wrote an invalid
 /// entry, returns the address of that proxy.
-pub(super) fn source(
+pub(super) fn client_address(
     connected: IpAddr,
     headers: &HeaderMap,
     trusts: impl Fn(IpAddr) -> bool,
@@ -18,7 +18,7 @@ pub(super) fn source(
     let mut entries = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','));
     let mut source = connected;
     while trusts(source) {
-        match entries.next().map(address) {
+        match entries.next().map(parse_address) {
             Some(Some(address)) => source = address,
             Some(None) | None => break,
         }
@@ -27,7 +27,7 @@ pub(super) fn source(
 }
 
 /// Parses an address as proxies write it: bare, in brackets, or with a port.
-fn address(entry: &[u8]) -> Option<IpAddr> {
+fn parse_address(entry: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(entry).ok()?.trim();
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     let address = bare.parse().or_else(|_| text.parse().map(|address: SocketAddr| address.ip()));
@@ -39,14 +39,14 @@ mod tests {
     use super::*;
 
     /// Returns the source of a request that came from a proxy in 10.0.0.0/8.
-    fn source(lines: &[&'static str]) -> String {
+    fn client_address_from(lines: &[&'static str]) -> String {
         let mut headers = HeaderMap::new();
         for line in lines {
             headers.append(HEADER, http::HeaderValue::from_static(line));
         }
         let trusted: keystead_types::Network = "10.0.0.0/8".parse().unwrap();
         let peer = "10.0.0.1".parse().unwrap();
-        super::source(peer, &headers, |address| trusted.contains(address)).to_string()
+        client_address(peer, &headers, |address| trusted.contains(address)).to_string()
     }
 
     #[test]
@@ -65,7 +65,7 @@ mod tests {
             (&["::ffff:203.0.113.7"], "203.0.113.7"),
             (&["203.0.113.7, ::ffff:10.0.0.9"], "203.0.113.7"),
         ] {
-            assert_eq!(source(lines), expected, "{lines:?}");
+            assert_eq!(client_address_from(lines), expected, "{lines:?}");
         }
     }
 
@@ -79,8 +79,8 @@ mod tests {
             &["203.0.113.7", "_hidden"],
             &["203.0.113.7 198.51.100.1"],
         ] {
-            assert_eq!(source(lines), "10.0.0.1", "{lines:?}");
+            assert_eq!(client_address_from(lines), "10.0.0.1", "{lines:?}");
         }
-        assert_eq!(source(&["203.0.113.7, secret, 10.0.0.9"]), "10.0.0.9");
+        assert_eq!(client_address_from(&["203.0.113.7, secret, 10.0.0.9"]), "10.0.0.9");
     }
 }

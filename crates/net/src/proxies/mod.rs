@@ -18,11 +18,11 @@ use tokio::io::AsyncRead;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProxyOptions {
     /// The networks of the trusted proxies.
-    pub trusted: Vec<Network>,
+    pub trusted_networks: Vec<Network>,
     /// Whether proxy connections start with a header of the PROXY protocol, version 2.
-    pub protocol: bool,
+    pub proxy_protocol: bool,
     /// Whether proxies send `X-Forwarded-For`, and `X-Forwarded-Proto` if they terminate TLS.
-    pub forwarded: bool,
+    pub forwarded_headers: bool,
 }
 
 /// The sender of a request.
@@ -30,7 +30,7 @@ pub struct ProxyOptions {
 pub struct Client {
     pub address: IpAddr,
     /// Whether a proxy reports that the request used TLS. If `None`, check the connection itself.
-    pub secure: Option<bool>,
+    pub used_tls: Option<bool>,
 }
 
 /// The [`ProxyOptions`] that all connections share.
@@ -46,32 +46,35 @@ impl Proxies {
     ///
     /// # Errors
     /// A trusted proxy's connection does not begin with a well-formed header.
-    pub(super) async fn originator(
+    pub(super) async fn read_client_address(
         &self,
         stream: &mut (impl AsyncRead + Unpin),
         peer: IpAddr,
     ) -> io::Result<IpAddr> {
-        if !self.0.protocol || !self.trusts(peer) {
+        if !self.0.proxy_protocol || !self.trusts(peer) {
             return Ok(peer);
         }
-        Ok(protocol::read(stream).await?.unwrap_or(peer))
+        Ok(protocol::read_header(stream).await?.unwrap_or(peer))
     }
 
     /// Returns the client of a request on a connection from `connected`, and whether it used TLS.
     pub fn client(&self, connected: IpAddr, headers: &HeaderMap) -> Client {
-        Client { address: self.source(connected, headers), secure: self.secure(connected, headers) }
+        Client {
+            address: self.client_address(connected, headers),
+            used_tls: self.used_tls(connected, headers),
+        }
     }
 
-    fn source(&self, connected: IpAddr, headers: &HeaderMap) -> IpAddr {
-        if !self.0.forwarded {
+    fn client_address(&self, connected: IpAddr, headers: &HeaderMap) -> IpAddr {
+        if !self.0.forwarded_headers {
             return connected;
         }
-        forwarded::source(connected, headers, |address| self.trusts(address))
+        forwarded::client_address(connected, headers, |address| self.trusts(address))
     }
 
     /// Returns whether the request reached the outermost proxy over TLS, if the proxies report it.
-    fn secure(&self, connected: IpAddr, headers: &HeaderMap) -> Option<bool> {
-        if !self.0.forwarded || !self.trusts(connected) {
+    fn used_tls(&self, connected: IpAddr, headers: &HeaderMap) -> Option<bool> {
+        if !self.0.forwarded_headers || !self.trusts(connected) {
             return None;
         }
         let told =
@@ -82,6 +85,6 @@ impl Proxies {
     }
 
     fn trusts(&self, address: IpAddr) -> bool {
-        self.0.trusted.iter().any(|network| network.contains(address))
+        self.0.trusted_networks.iter().any(|network| network.contains(address))
     }
 }

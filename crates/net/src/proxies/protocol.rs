@@ -23,7 +23,9 @@ const TCP6: u8 = 0x21;
 
 /// Reads exactly one header. Returns the client's address, or `None` if the connection has no
 /// client with an IP address.
-pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<IpAddr>> {
+pub(super) async fn read_header(
+    stream: &mut (impl AsyncRead + Unpin),
+) -> io::Result<Option<IpAddr>> {
     let mut fixed = [0; FIXED_LENGTH];
     stream.read_exact(&mut fixed).await?;
     let [rest @ .., command, family, high, low] = fixed;
@@ -63,9 +65,9 @@ mod tests {
         [&SIGNATURE[..], &[command, family], &len, addresses].concat()
     }
 
-    async fn read_all(bytes: &[u8]) -> (io::Result<Option<IpAddr>>, usize) {
+    async fn read_header_and_count_rest(bytes: &[u8]) -> (io::Result<Option<IpAddr>>, usize) {
         let mut left = bytes;
-        let read = read(&mut left).await;
+        let read = read_header(&mut left).await;
         (read, left.len())
     }
 
@@ -85,7 +87,7 @@ mod tests {
             (header(0x21, 0, &[]), None),
             (header(0x21, 0x31, &[b'/'; 216]), None),
         ] {
-            let (read, left) = read_all(&[&header[..], b"POST"].concat()).await;
+            let (read, left) = read_header_and_count_rest(&[&header[..], b"POST"].concat()).await;
             assert_eq!(read.unwrap(), expected.map(|text| text.parse().unwrap()), "{header:?}");
             assert_eq!(left, 4);
         }
@@ -95,12 +97,12 @@ mod tests {
     async fn truncated_and_malformed_headers_are_rejected() {
         let good = header(0x21, TCP4, &[203, 0, 113, 7, 10, 0, 0, 1, 0, 1, 0, 2]);
         for len in 0..good.len() {
-            assert!(read_all(&good[..len]).await.0.is_err(), "cut at {len}");
+            assert!(read_header_and_count_rest(&good[..len]).await.0.is_err(), "cut at {len}");
         }
         for at in 0..SIGNATURE.len() {
             let mut bad = good.clone();
             bad[at] ^= 1;
-            assert!(read_all(&bad).await.0.is_err(), "{at}");
+            assert!(read_header_and_count_rest(&bad).await.0.is_err(), "{at}");
         }
         for bad in [
             header(0x11, TCP4, &[0; 12]),
@@ -111,7 +113,7 @@ mod tests {
             header(0x21, TCP4, &vec![0; MAX_LENGTH + 1]),
             b"PROXY TCP4 203.0.113.7 10.0.0.1 1 2\r\nPOST / HTTP/1.1\r\n".to_vec(),
         ] {
-            assert!(read_all(&bad).await.0.is_err(), "{bad:?}");
+            assert!(read_header_and_count_rest(&bad).await.0.is_err(), "{bad:?}");
         }
     }
 }

@@ -11,7 +11,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_audit::RecentEvents;
 use keystead_net::listener::{Body, ResponseFuture, Service};
-use keystead_server::{Front, is_from_page};
+use keystead_server::{Frontend, is_from_web_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
 
@@ -25,14 +25,14 @@ const MAX_BODY_BYTES: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service for DevNode {
-    type ConnectionInfo = <Front as Service>::ConnectionInfo;
+    type ConnectionInfo = <Frontend as Service>::ConnectionInfo;
 
     fn connection_info(
         &self,
         peer: IpAddr,
         session: Option<&ServerConnection>,
     ) -> Self::ConnectionInfo {
-        self.current().running.front.connection_info(peer, session)
+        self.current_state().running.front.connection_info(peer, session)
     }
 
     fn answer(
@@ -42,13 +42,13 @@ impl Service for DevNode {
     ) -> ResponseFuture {
         Box::pin(async move {
             if !request.uri().path().starts_with(ROUTE_PREFIX) {
-                let front = self.current().running.front.clone();
+                let front = self.current_state().running.front.clone();
                 return front.answer(request, caller).await;
             }
             // These routes are unauthenticated, so reject web pages and persistent nodes.
-            let (status, reason) = if is_from_page(request.headers()) {
+            let (status, reason) = if is_from_web_page(request.headers()) {
                 (StatusCode::FORBIDDEN, "requests from web pages are refused".to_owned())
-            } else if self.config.folder.is_some() {
+            } else if self.config.data_dir.is_some() {
                 (StatusCode::NOT_FOUND, "this route needs `keystead dev --ephemeral`".to_owned())
             } else {
                 match Box::pin(handle_control_request(self, request)).await {
@@ -70,17 +70,19 @@ async fn handle_control_request(
     let body =
         body.map_err(|error| anyhow!("read a body of at most {MAX_BODY_BYTES} bytes: {error}"))?;
     let (head, _) = request.into_parts();
-    let regions = node.current();
+    let regions = node.current_state();
     let route = head.uri.path().trim_start_matches(ROUTE_PREFIX).trim_end_matches('/');
     match (head.method, route, head.uri.query().filter(|query| !query.is_empty())) {
         (Method::GET, "calls", query) => {
-            return Ok(json_response(recorded_calls_json(&regions.calls, query)?));
+            return Ok(json_response(recorded_calls_json(&regions.recent_events, query)?));
         }
         (_, _, Some(_)) => return Err(anyhow!("only GET /_keystead/calls takes a query")),
-        (Method::GET, "faults", _) => return Ok(json_response(faults::list(&regions.faults))),
+        (Method::GET, "faults", _) => {
+            return Ok(json_response(faults::list_as_json(&regions.faults)));
+        }
         (Method::POST, "faults", _) => faults::add(&regions.faults, &body)?,
-        (Method::DELETE, "faults", _) => regions.faults.list().clear(),
-        (Method::DELETE, "calls", _) => regions.calls.clear(),
+        (Method::DELETE, "faults", _) => regions.faults.lock().clear(),
+        (Method::DELETE, "calls", _) => regions.recent_events.clear(),
         (Method::POST, "reset", _) => {
             // A separate task finishes the reset even if the caller disconnects.
             let reset = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
@@ -108,7 +110,7 @@ fn recorded_calls_json(recent: &RecentEvents, query: Option<&str>) -> Result<Vec
     };
     let kept = recent.read();
     let lines: Vec<_> = kept.lines.iter().map(|line| &**line).filter(is_wanted).collect();
-    let start = format!(r#"{{"dropped":{},"calls":["#, kept.dropped);
+    let start = format!(r#"{{"dropped":{},"calls":["#, kept.evicted_count);
     Ok([start.as_bytes(), &lines.join(&b','), b"]}"].concat())
 }
 

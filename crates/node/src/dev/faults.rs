@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use keystead_api::{ErrorCode, iam_operations, operations, sts_operations};
+use keystead_api::{ErrorCode, iam_operations, kms_operations, sts_operations};
 use keystead_region::faults::{Fault, Faults};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -33,28 +33,28 @@ pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
         operation: parse_operation(&name)?,
         delay: Duration::from_millis(delay_ms.unwrap_or(0)),
         error: error.as_deref().map(parse_error_code).transpose()?,
-        times,
+        remaining_requests: times,
     };
-    let mut list = faults.list();
+    let mut list = faults.lock();
     ensure!(list.len() < MAX_FAULTS, "there are {MAX_FAULTS} faults; delete them first");
     list.push(fault);
     Ok(())
 }
 
-pub fn list(faults: &Faults) -> String {
+pub fn list_as_json(faults: &Faults) -> String {
     let written = |fault: &Fault| Written {
         operation: fault.operation.unwrap_or("*").into(),
         error: fault.error.map(|code| code.as_str().into()),
         delay_ms: fault.delay.as_millis().try_into().ok(),
-        times: fault.times,
+        times: fault.remaining_requests,
     };
-    json!({ "faults": faults.list().iter().map(written).collect::<Vec<_>>() }).to_string()
+    json!({ "faults": faults.lock().iter().map(written).collect::<Vec<_>>() }).to_string()
 }
 
 /// Parses an operation name; `*` gives `None`. Rejects unknown names, so that a typo cannot make a
 /// test pass.
 pub fn parse_operation(name: &str) -> Result<Option<&'static str>> {
-    let all = operations().iter().chain(iam_operations()).chain(sts_operations());
+    let all = kms_operations().iter().chain(iam_operations()).chain(sts_operations());
     let found = all.map(|operation| operation.name).find(|known| *known == name);
     ensure!(
         found.is_some() || name == "*",

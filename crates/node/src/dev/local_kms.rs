@@ -58,7 +58,8 @@ pub fn parse(text: &str) -> Result<Seed> {
     }
     let mut seed = Seed::default();
     for key in file.keys.into_values().flat_map(BTreeMap::into_values).flatten() {
-        let material = material(&key).with_context(|| format!("key {}", key.metadata.key_id))?;
+        let material =
+            key_material(&key).with_context(|| format!("key {}", key.metadata.key_id))?;
         let Metadata { key_id: id, key_spec: spec, key_usage: usage, description } = key.metadata;
         let (aliases, description) =
             (aliases.remove(&id).unwrap_or_default(), description.unwrap_or_default());
@@ -72,7 +73,7 @@ pub fn parse(text: &str) -> Result<Seed> {
 
 /// Returns the key material. Ignores all but the last backing key, because older ones decrypt only
 /// ciphertexts in the format of local-kms.
-fn material(key: &Key) -> Result<String> {
+fn key_material(key: &Key) -> Result<String> {
     match (key.backing_keys.last(), &key.private_key_pem) {
         (Some(digits), None) => {
             Ok(STANDARD.encode(hex::decode(digits).context("a backing key is not hexadecimal")?))

@@ -27,7 +27,7 @@ use seed::Seed;
 pub use directory::refuse_server_directory;
 pub use regions::DevConfig;
 
-const OPERATIONS_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
+const MONITORING_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
@@ -50,21 +50,22 @@ pub async fn run(
     let listener = Listener::bind(address, None).await?;
     let node = Arc::new(DevNode::start(config).await?);
     let serving = async {
-        let DevConfig { folder, accounts, regions, .. } = &node.config;
+        let DevConfig { data_dir: folder, accounts, regions, .. } = &node.config;
         if let Some(folder) = folder {
             let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
-            let current = node.current();
+            let current = node.current_state();
             let (readiness, audit) = (current.running.readiness.clone(), current.audit.clone());
             tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
         }
-        let (address, readiness) = (OPERATIONS_ADDRESS.into(), node.readiness.subscribe());
-        let operations = serve::start_operations_listener(address, true, readiness, None).await?;
+        let (address, readiness) = (MONITORING_ADDRESS.into(), node.readiness.subscribe());
+        let operations = serve::start_monitoring_listener(address, true, readiness, None).await?;
         if let Some((account, region)) = accounts.first().zip(regions.first()) {
             announce(account, region, listener.address(), operations)?;
         }
         let (running, guard) = (node.regions.subscribe(), CancellationToken::new().drop_guard());
-        serve::until_stopped(listener, node.clone(), running, SHUTDOWN_GRACE, signals, guard).await
+        serve::serve_until_stopped(listener, node.clone(), running, SHUTDOWN_GRACE, signals, guard)
+            .await
     };
     let outcome = serving.await;
-    serve::shut_down(node.current().running.front.regions(), outcome).await
+    serve::shut_down(node.current_state().running.front.regions(), outcome).await
 }

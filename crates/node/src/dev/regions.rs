@@ -9,12 +9,12 @@ use keystead_admin_api::proto::DeclaredState;
 use keystead_audit::{AuditTrail, RecentEvents, Sink};
 use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
-use keystead_lifecycle::boot::{self, DataLocation, NewKey, Setup};
+use keystead_lifecycle::boot::{self, DataLocation, NewKey, NodeSetup};
 use keystead_peers::LocalRegionTransport;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::faults::Faults;
 use keystead_region::region::{RegionServer, RequestSettings};
-use keystead_server::{Front, FrontOptions, Readiness, RegionOptions, ServedRegion};
+use keystead_server::{Frontend, FrontendOptions, Readiness, RegionOptions, ServedRegion};
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
@@ -26,25 +26,25 @@ use crate::setup::kms_options;
 /// The node's initial state. The files are read once, so each reset gives the same state.
 pub struct DevConfig {
     /// The data directory. `None` for an ephemeral node.
-    pub folder: Option<PathBuf>,
+    pub data_dir: Option<PathBuf>,
     pub regions: Vec<Region>,
     pub accounts: Vec<NewAccount>,
     pub keys: Vec<NewKey>,
-    pub declared: Option<(PathBuf, DeclaredState)>,
-    pub external: ExternalConfig,
+    pub declared_state: Option<(PathBuf, DeclaredState)>,
+    pub external_config: ExternalConfig,
     /// Shows the access keys of the accounts that `declared` creates.
     pub show_accounts: fn(&[NewAccount]) -> Result<()>,
 }
 
 /// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
-pub struct Regions {
+pub struct ResettableState {
     pub running: RunningRegions,
     pub audit: Arc<AuditTrail>,
-    pub calls: Arc<RecentEvents>,
+    pub recent_events: Arc<RecentEvents>,
     pub faults: Arc<Faults>,
 }
 
-impl Borrow<RunningRegions> for Regions {
+impl Borrow<RunningRegions> for ResettableState {
     fn borrow(&self) -> &RunningRegions {
         &self.running
     }
@@ -52,7 +52,7 @@ impl Borrow<RunningRegions> for Regions {
 
 pub struct DevNode {
     pub config: DevConfig,
-    pub regions: watch::Sender<Arc<Regions>>,
+    pub regions: watch::Sender<Arc<ResettableState>>,
     /// The readiness of the current Regions.
     pub readiness: watch::Sender<Arc<Readiness>>,
     reset_lock: Mutex<()>,
@@ -70,7 +70,7 @@ impl DevNode {
         })
     }
 
-    pub fn current(&self) -> Arc<Regions> {
+    pub fn current_state(&self) -> Arc<ResettableState> {
         watch::Sender::borrow(&self.regions).clone()
     }
 
@@ -84,7 +84,7 @@ impl DevNode {
 }
 
 impl DevConfig {
-    async fn start(&self) -> Result<Arc<Regions>> {
+    async fn start(&self) -> Result<Arc<ResettableState>> {
         let mut opened = Vec::new();
         let started = Box::pin(self.start_all(&mut opened)).await;
         if started.is_err() {
@@ -94,22 +94,24 @@ impl DevConfig {
         started.map(Arc::new)
     }
 
-    async fn start_all(&self, regions: &mut Vec<Arc<ServedRegion>>) -> Result<Regions> {
+    async fn start_all(&self, regions: &mut Vec<Arc<ServedRegion>>) -> Result<ResettableState> {
         let (calls, faults) = (Arc::<RecentEvents>::default(), Arc::<Faults>::default());
         let mut sinks: Vec<Arc<dyn Sink>> = vec![Arc::new(std::io::stderr())];
-        if self.folder.is_none() {
+        if self.data_dir.is_none() {
             sinks.insert(0, calls.clone());
         }
         let audit = Arc::new(AuditTrail::new(sinks));
         for name in &self.regions {
-            let options =
-                RegionOptions { kms: kms_options(&self.external, name)?, ..Default::default() };
+            let options = RegionOptions {
+                kms: kms_options(&self.external_config, name)?,
+                ..Default::default()
+            };
             let settings =
                 RequestSettings { dev_faults: Some(faults.clone()), ..Default::default() };
-            let region = self.open(name).await.with_context(|| format!("start {name}"))?;
+            let region = self.open_region(name).await.with_context(|| format!("start {name}"))?;
             regions.push(ServedRegion::new(region.with_settings(settings), audit.clone(), options));
         }
-        let exchanges: Vec<_> = regions.iter().map(|region| region.exchange.clone()).collect();
+        let exchanges: Vec<_> = regions.iter().map(|region| region.peer_exchange.clone()).collect();
         LocalRegionTransport::connect(&exchanges).await?;
         for region in regions.iter() {
             self.seed_region(&region.server, &audit).await?;
@@ -119,13 +121,18 @@ impl DevConfig {
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);
         let options =
-            FrontOptions { accept_access_keys: true, reject_browsers: true, jwks_account };
-        let front = Front::new(regions.clone(), readiness.clone(), options);
-        Ok(Regions { running: RunningRegions::start(front, readiness), audit, calls, faults })
+            FrontendOptions { accept_access_keys: true, reject_browsers: true, jwks_account };
+        let front = Frontend::new(regions.clone(), readiness.clone(), options);
+        Ok(ResettableState {
+            running: RunningRegions::start(front, readiness),
+            audit,
+            recent_events: calls,
+            faults,
+        })
     }
 
-    async fn open(&self, region: &Region) -> Result<RegionServer> {
-        let (place, seal) = match &self.folder {
+    async fn open_region(&self, region: &Region) -> Result<RegionServer> {
+        let (place, seal) = match &self.data_dir {
             None => (DataLocation::Memory, Seal::in_memory()?),
             Some(all) => {
                 let folder = all.join(region.as_str());
@@ -137,7 +144,7 @@ impl DevConfig {
                 (DataLocation::Folder(folder), seal(&path)?)
             }
         };
-        Ok(Setup::alone(region, &place, &[seal]).open_or_initialise().await?)
+        Ok(NodeSetup::single_node(region, &place, &[seal]).open_or_initialise().await?)
     }
 
     /// Creates the accounts and keys that do not exist yet, and applies the declared state.
@@ -149,7 +156,7 @@ impl DevConfig {
             let created = boot::ensure_key(region, key.clone()).await;
             created.with_context(|| format!("seed key {}", key.id))?;
         }
-        if let Some((path, state)) = &self.declared {
+        if let Some((path, state)) = &self.declared_state {
             (self.show_accounts)(&declared::apply(region, audit, state, path).await?)?;
         }
         Ok(())

@@ -98,7 +98,7 @@ impl Seed {
 
 impl KeySeed {
     fn to_new_key(&self, owner: AccountId) -> Result<NewKey> {
-        let material = self.material()?;
+        let material = self.parse_material()?;
         let spec = material.spec();
         let usage = match (&self.usage, &material) {
             (Some(usage), _) => usage.parse()?,
@@ -118,7 +118,7 @@ impl KeySeed {
         })
     }
 
-    fn material(&self) -> Result<KeyMaterial> {
+    fn parse_material(&self) -> Result<KeyMaterial> {
         let named: Option<KeySpec> = self.spec.as_deref().map(str::parse).transpose()?;
         if self.material.contains("-----BEGIN") {
             let key = parse_private_key(&self.material).context(
@@ -142,6 +142,6 @@ impl KeySeed {
 fn parse_private_key(pem: &str) -> Option<KeyMaterial> {
     let unindented: Vec<_> = pem.lines().map(str::trim).collect();
     let der = PrivateKeyDer::from_pem_slice(unindented.join("\n").as_bytes()).ok()?;
-    let mut specs = KeySpec::ALL.iter().filter(|spec| spec::of(**spec).public_key);
+    let mut specs = KeySpec::ALL.iter().filter(|spec| spec::of(**spec).has_public_key);
     specs.find_map(|spec| KeyMaterial::from_fixture(*spec, der.secret_der()).ok())
 }

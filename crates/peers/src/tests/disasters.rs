@@ -12,7 +12,10 @@ use keystead_region::region::RegionServer;
 use keystead_state::RegionPeer;
 use keystead_types::{KeyId, KeyState};
 
-use super::fixture::{REGION_A, REGION_B, TwoRegions, fail_over, promote, replicate, rotate};
+use super::fixture::{
+    REGION_A, REGION_B, TwoRegions, create_replicated_key, fail_over, rotate_key,
+    update_primary_region,
+};
 use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
@@ -22,7 +25,7 @@ const RUNS: u64 = 3;
 const OUTAGES: usize = 4;
 const KEYS: usize = 3;
 /// The number of operations before each outage, and again during the outage.
-const STEPS: usize = 8;
+const STEPS_PER_PHASE: usize = 8;
 
 struct BreakableTransport {
     inner: LocalRegionTransport,
@@ -50,8 +53,12 @@ impl RegionTransport for BreakableTransport {
         self.link().map(|_| receipt)
     }
 
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.link()?.ask(peer, question).await
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError> {
+        self.link()?.ask_about_replica(peer, question).await
     }
 }
 
@@ -60,7 +67,7 @@ fn encrypt(region: &RegionServer, id: KeyId) -> Option<Vec<u8>> {
     let view = region.view();
     let key = view.key(&id).filter(|key| is_usable(key.state))?;
     let record = key.current_material()?;
-    let material = region.material(&view, key, record).unwrap();
+    let material = region.unwrapped_material(&view, key, record).unwrap();
     Some(blob::encrypt(&material, &id, &record.id, &CanonicalContext::empty(), b"kept").unwrap())
 }
 
@@ -73,7 +80,7 @@ fn decrypts(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
     let key = view.key(&id).unwrap();
     let parsed = ParsedBlob::parse(ciphertext).unwrap();
     let Some(record) = key.material_by_prefix(parsed.material_id_prefix()) else { return false };
-    let material = region.material(&view, key, record).unwrap();
+    let material = region.unwrapped_material(&view, key, record).unwrap();
     blob::decrypt(&material, &parsed, &CanonicalContext::empty()).is_ok()
 }
 
@@ -85,10 +92,10 @@ async fn random_operation(
     kept: &mut Vec<(KeyId, Vec<u8>)>,
 ) {
     match random.usize(0..6) {
-        0 => drop(rotate(region, id).await),
+        0 => drop(rotate_key(region, id).await),
         1 => {
             let to = if region.name().as_str() == REGION_A { REGION_B } else { REGION_A };
-            promote(region, id, &to.parse().unwrap()).await;
+            update_primary_region(region, id, &to.parse().unwrap()).await;
         }
         _ => kept.extend(encrypt(region, id).map(|ciphertext| (id, ciphertext))),
     }
@@ -117,13 +124,13 @@ async fn run_seed(seed: u64) -> usize {
     let regions = [&*world.a, &*world.b];
     let mut keys = Vec::new();
     for _ in 0..KEYS {
-        keys.push(replicate(&world.a, REGION_B).await);
+        keys.push(create_replicated_key(&world.a, REGION_B).await);
     }
     world.wait_until_settled().await;
 
     let (mut random, mut kept) = (Rng::with_seed(seed), Vec::new());
     for disaster in 0..OUTAGES {
-        for _ in 0..STEPS {
+        for _ in 0..STEPS_PER_PHASE {
             random_operation(
                 regions[random.usize(0..2)],
                 random.choice(&keys).copied().unwrap(),
@@ -142,8 +149,8 @@ async fn run_seed(seed: u64) -> usize {
         // A Region that is declared lost may still be running, unaware of the failover.
         let is_dead = random.bool();
         let before = kept.len();
-        for step in 0..STEPS {
-            if step == STEPS / 2 && disaster % 4 != 3 {
+        for step in 0..STEPS_PER_PHASE {
+            if step == STEPS_PER_PHASE / 2 && disaster % 4 != 3 {
                 let lost = regions[1 - survivor].name();
                 assert!(fail_over(regions[survivor], lost).await);
             }

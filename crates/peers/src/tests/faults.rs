@@ -9,7 +9,9 @@ use keystead_region::region::RegionServer;
 use keystead_state::{Key, RegionPeer};
 use keystead_types::{KeyId, KeyState};
 
-use super::fixture::{REGION_A, REGION_B, TwoRegions, promote, replicate, rotate};
+use super::fixture::{
+    REGION_A, REGION_B, TwoRegions, create_replicated_key, rotate_key, update_primary_region,
+};
 use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
@@ -18,7 +20,7 @@ use crate::wire::Signed;
 const RUNS: u64 = 3;
 /// The number of operations in each run.
 const STEPS: usize = 60;
-const KEYS: usize = 4;
+const KEY_COUNT: usize = 4;
 
 /// A transport that drops, duplicates and delays messages until `faults_disabled` is set.
 struct UnreliableTransport {
@@ -85,8 +87,12 @@ impl RegionTransport for UnreliableTransport {
         self.inner.deliver(peer, delivery).await
     }
 
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.inner.ask(peer, question).await
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError> {
+        self.inner.ask_about_replica(peer, question).await
     }
 }
 
@@ -136,19 +142,20 @@ async fn run_seed(seed: u64) -> (usize, usize) {
     .await;
     world.start_exchanges();
     let mut keys = Vec::new();
-    for _ in 0..KEYS {
-        keys.push((replicate(&world.a, REGION_B).await, 1));
+    for _ in 0..KEY_COUNT {
+        keys.push((create_replicated_key(&world.a, REGION_B).await, 1));
     }
     let mut random = Rng::with_seed(seed);
     let mut promotions = 0;
     for _ in 0..STEPS {
-        let (id, materials) = &mut keys[random.usize(0..KEYS)];
+        let (id, materials) = &mut keys[random.usize(0..KEY_COUNT)];
         let Some(region) = primary(&world, *id) else { continue };
         if random.usize(0..3) == 0 {
             let to = if region.name() == world.a.name() { REGION_B } else { REGION_A };
-            promotions += usize::from(promote(region, *id, &to.parse().unwrap()).await);
+            promotions +=
+                usize::from(update_primary_region(region, *id, &to.parse().unwrap()).await);
         } else {
-            *materials += usize::from(rotate(region, *id).await);
+            *materials += usize::from(rotate_key(region, *id).await);
         }
         tokio::time::sleep(Duration::from_millis(random.u64(0..40))).await;
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use keystead_audit::AuditTrail;
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command, outcome};
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
-use crate::{Exchange, ExchangeError};
+use crate::{ExchangeError, PeerExchange};
 
 pub(super) const REGION_A: &str = "us-east-1";
 pub(super) const REGION_B: &str = "eu-west-1";
@@ -30,8 +30,8 @@ pub(super) struct TwoRegions {
     pub(super) a: Arc<RegionServer>,
     pub(super) b: Arc<RegionServer>,
     /// The exchange of each Region.
-    pub(super) exchange_a: Arc<Exchange>,
-    pub(super) exchange_b: Arc<Exchange>,
+    pub(super) exchange_a: Arc<PeerExchange>,
+    pub(super) exchange_b: Arc<PeerExchange>,
     /// The tasks that run the exchanges. They are aborted when the fixture is dropped.
     tasks: Mutex<JoinSet<()>>,
 }
@@ -82,21 +82,25 @@ impl RegionTransport for RecordingTransport {
         Ok(receipt)
     }
 
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError> {
         self.transcript.record(MessageKind::Question, &question);
-        let answer = self.inner.ask(peer, question).await?;
+        let answer = self.inner.ask_about_replica(peer, question).await?;
         self.transcript.record(MessageKind::Answer, &answer);
         Ok(answer)
     }
 }
 
 pub(super) fn null_audit_trail() -> Arc<AuditTrail> {
-    Arc::new(AuditTrail::file("/dev/null".as_ref()).unwrap())
+    Arc::new(AuditTrail::open_file("/dev/null".as_ref()).unwrap())
 }
 
-pub(super) async fn region(name: &str) -> Arc<RegionServer> {
+pub(super) async fn start_region(name: &str) -> Arc<RegionServer> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
+    let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
     let region = Arc::new(setup.open_or_initialise().await.unwrap());
     let account = NewAccount {
         account: ACCOUNT.parse().unwrap(),
@@ -114,9 +118,9 @@ impl TwoRegions {
     pub(super) async fn new(
         transport: impl Fn(LocalRegionTransport) -> Arc<dyn RegionTransport>,
     ) -> Self {
-        let (a, b) = (region(REGION_A).await, region(REGION_B).await);
+        let (a, b) = (start_region(REGION_A).await, start_region(REGION_B).await);
         let exchanges =
-            [&a, &b].map(|region| Exchange::new(Arc::clone(region), null_audit_trail()));
+            [&a, &b].map(|region| PeerExchange::new(Arc::clone(region), null_audit_trail()));
         for exchange in &exchanges {
             // Set this transport first, because `connect` does not replace an existing one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));
@@ -195,7 +199,7 @@ pub(super) async fn create_key(region: &RegionServer, multi_region: bool) -> Key
 }
 
 /// Creates a key with a replica in another Region.
-pub(super) async fn replicate(from: &RegionServer, to: &str) -> KeyId {
+pub(super) async fn create_replicated_key(from: &RegionServer, to: &str) -> KeyId {
     let id = create_key(from, true).await;
     let command = proto::ReplicateKey {
         key: Some(id.into()),
@@ -208,16 +212,16 @@ pub(super) async fn replicate(from: &RegionServer, to: &str) -> KeyId {
 }
 
 /// Rotates a key. Returns whether the command was accepted.
-pub(super) async fn rotate(region: &RegionServer, id: KeyId) -> bool {
+pub(super) async fn rotate_key(region: &RegionServer, id: KeyId) -> bool {
     let view = region.view();
     let Some(key) = view.key(&id) else { return false };
-    let material = region.next_material(&view, key).await.unwrap();
+    let material = region.new_material_for_key(&view, key).await.unwrap();
     let command = proto::RotateKey { key: Some(id.into()), material: Some(material) };
     propose(region, command::Operation::RotateKey(command)).await
 }
 
 /// Asks another Region to become the primary. Returns whether the command was accepted.
-pub(super) async fn promote(region: &RegionServer, id: KeyId, to: &Region) -> bool {
+pub(super) async fn update_primary_region(region: &RegionServer, id: KeyId, to: &Region) -> bool {
     let command = proto::UpdatePrimaryRegion { key: Some(id.into()), region: to.to_string() };
     propose(region, command::Operation::UpdatePrimaryRegion(command)).await
 }

@@ -8,13 +8,13 @@ use keystead_types::{KeyId, KeyState};
 use prost::Message;
 
 use super::fixture::{
-    MessageKind, REGION_B, RecordingTransport, Transcript, TwoRegions, peer_of, region, replicate,
-    rotate,
+    MessageKind, REGION_B, RecordingTransport, Transcript, TwoRegions, create_replicated_key,
+    peer_of, rotate_key, start_region,
 };
 use crate::tests::fixture::null_audit_trail;
 use crate::transport::RegionTransport;
 use crate::wire::{Between, Delivery, Greeting, Receipt, Signed, Welcome};
-use crate::{Exchange, ExchangeError, ensure_identity};
+use crate::{ExchangeError, PeerExchange, ensure_identity};
 
 /// The number of forgeries tried. `KEYSTEAD_FORGERIES` overrides it.
 const FORGERIES: usize = 3_000;
@@ -56,14 +56,14 @@ fn flip_bit(random: &mut Rng, bytes: &mut [u8]) {
 /// A transport that returns a prepared response once.
 struct ForgingTransport {
     recorder: RecordingTransport,
-    welcome: Mutex<Option<Signed>>,
-    receipt: Mutex<Option<Signed>>,
+    forged_welcome: Mutex<Option<Signed>>,
+    forged_receipt: Mutex<Option<Signed>>,
 }
 
 #[async_trait::async_trait]
 impl RegionTransport for ForgingTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
-        let lie = self.welcome.lock().unwrap().take();
+        let lie = self.forged_welcome.lock().unwrap().take();
         match lie {
             Some(lie) => Ok(lie),
             None => self.recorder.greet(peer, greeting).await,
@@ -71,7 +71,7 @@ impl RegionTransport for ForgingTransport {
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
-        let lie = self.receipt.lock().unwrap().take();
+        let lie = self.forged_receipt.lock().unwrap().take();
         match lie {
             // The delivery never reaches the peer.
             Some(lie) => Ok(lie),
@@ -79,8 +79,12 @@ impl RegionTransport for ForgingTransport {
         }
     }
 
-    async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.recorder.ask(peer, question).await
+    async fn ask_about_replica(
+        &self,
+        peer: &RegionPeer,
+        question: Signed,
+    ) -> Result<Signed, ExchangeError> {
+        self.recorder.ask_about_replica(peer, question).await
     }
 }
 
@@ -100,15 +104,15 @@ async fn forged_and_replayed_requests_are_rejected() {
         Arc::new(RecordingTransport { inner, transcript: Arc::clone(&transcript) })
     })
     .await;
-    let id = replicate(&world.a, REGION_B).await;
+    let id = create_replicated_key(&world.a, REGION_B).await;
     world.deliver_all().await;
     for _ in 0..5 {
-        assert!(rotate(&world.a, id).await);
+        assert!(rotate_key(&world.a, id).await);
         world.deliver_all().await;
     }
-    assert!(rotate(&world.a, id).await);
+    assert!(rotate_key(&world.a, id).await);
     let (view, peer) = (world.a.view(), peer_of(&world.a, &world.b));
-    let standing = world.exchange_a.ask(&view, &peer, id).await.unwrap();
+    let standing = world.exchange_a.query_replica(&view, &peer, id).await.unwrap();
     assert_eq!(standing.state, KeyState::Enabled);
     let recorded = transcript.all();
     let before = replicated_state(&world.b.view(), "us-east-1", id);
@@ -146,16 +150,20 @@ async fn forged_and_replayed_responses_are_rejected() {
     let world = TwoRegions::new(|inner| {
         let recorder = RecordingTransport { inner, transcript: Arc::clone(&transcript) };
         let (welcome, receipt) = (Mutex::default(), Mutex::default());
-        let liar = Arc::new(ForgingTransport { recorder, welcome, receipt });
+        let liar = Arc::new(ForgingTransport {
+            recorder,
+            forged_welcome: welcome,
+            forged_receipt: receipt,
+        });
         liars.lock().unwrap().push(Arc::clone(&liar));
         liar
     })
     .await;
-    let id = replicate(&world.a, REGION_B).await;
+    let id = create_replicated_key(&world.a, REGION_B).await;
     world.deliver_all().await;
     let recorded = transcript.all();
     let liar = Arc::clone(&liars.lock().unwrap()[0]);
-    assert!(rotate(&world.a, id).await);
+    assert!(rotate_key(&world.a, id).await);
     let peer = peer_of(&world.a, &world.b);
     let before = replicated_state(&world.a.view(), REGION_B, id);
     let mut random = seeded_rng();
@@ -168,7 +176,7 @@ async fn forged_and_replayed_responses_are_rejected() {
         let signed = &answers[random.usize(0..answers.len())].1;
         let replayed = random.usize(0..4) == 0;
         let lie = if replayed { signed.clone() } else { forge(&mut random, &recorded, signed) };
-        let place = if random.bool() { &liar.welcome } else { &liar.receipt };
+        let place = if random.bool() { &liar.forged_welcome } else { &liar.forged_receipt };
         *place.lock().unwrap() = Some(lie);
         believed += usize::from(world.exchange_a.exchange(&peer).await.is_ok());
     }
@@ -182,9 +190,9 @@ async fn forged_and_replayed_responses_are_rejected() {
 #[tokio::test]
 async fn messages_from_a_non_peer_region_are_rejected() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
-    let stranger = region("ap-south-1").await;
+    let stranger = start_region("ap-south-1").await;
     ensure_identity(&stranger).await.unwrap();
-    let exchange = Exchange::new(Arc::clone(&stranger), null_audit_trail());
+    let exchange = PeerExchange::new(Arc::clone(&stranger), null_audit_trail());
     let view = stranger.view();
     let to = world.b.view().cluster_id().unwrap().bytes().to_vec();
     let own = view.cluster_id().unwrap().bytes().to_vec();

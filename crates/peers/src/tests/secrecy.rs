@@ -5,7 +5,8 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::fixture::{
-    REGION_B, RecordingTransport, Transcript, TwoRegions, create_key, promote, replicate, rotate,
+    REGION_B, RecordingTransport, Transcript, TwoRegions, create_key, create_replicated_key,
+    rotate_key, update_primary_region,
 };
 
 /// Whether `needle` occurs in `bytes`.
@@ -21,13 +22,13 @@ async fn peer_traffic_leaks_no_key_material_or_metadata() {
     })
     .await;
     let own = create_key(&world.a, false).await;
-    let shared = replicate(&world.a, REGION_B).await;
+    let shared = create_replicated_key(&world.a, REGION_B).await;
     world.deliver_all().await;
     for _ in 0..3 {
-        assert!(rotate(&world.a, shared).await);
+        assert!(rotate_key(&world.a, shared).await);
         world.deliver_all().await;
     }
-    assert!(promote(&world.a, shared, world.b.name()).await);
+    assert!(update_primary_region(&world.a, shared, world.b.name()).await);
     world.deliver_all().await;
 
     let recorded = transcript.all();
@@ -36,7 +37,7 @@ async fn peer_traffic_leaks_no_key_material_or_metadata() {
     let key = view.key(&shared).unwrap();
     assert_eq!(key.materials.len(), 4);
     for material in &key.materials {
-        let plain = world.b.material(&view, key, material).unwrap().encode();
+        let plain = world.b.unwrapped_material(&view, key, material).unwrap().encode();
         assert!(!recorded.iter().any(|bytes| occurs_in(&plain, bytes)), "material is said");
         assert!(
             !recorded.iter().any(|bytes| occurs_in(&material.wrapped, bytes)),
@@ -54,11 +55,11 @@ async fn peer_traffic_leaks_no_key_material_or_metadata() {
     assert!(!recorded.iter().any(|bytes| occurs_in(description.as_bytes(), bytes)));
 
     // Positive control: the search does find the key material in a message before encryption.
-    assert!(rotate(&world.b, shared).await);
+    assert!(rotate_key(&world.b, shared).await);
     let view = world.b.view();
     let (_, message) = view.outbox(world.a.name()).next().unwrap();
     let open = world.exchange_b.unwrap_message(&view, message).unwrap().encode_to_vec();
     let key = view.key(&shared).unwrap();
-    let newest = world.b.material(&view, key, key.materials.last().unwrap()).unwrap();
+    let newest = world.b.unwrapped_material(&view, key, key.materials.last().unwrap()).unwrap();
     assert!(occurs_in(&newest.encode(), &open) && occurs_in(shared.bytes(), &open));
 }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use keystead_region::peer_status::PeerTracker;
 
-use super::fixture::{REGION_B, TwoRegions, replicate, rotate};
+use super::fixture::{REGION_B, TwoRegions, create_replicated_key, rotate_key};
 
 #[tokio::test]
 async fn view_from_before_the_first_peer_response_is_stale() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
-    let id = replicate(&world.a, REGION_B).await;
+    let id = create_replicated_key(&world.a, REGION_B).await;
     world.deliver_all().await;
     let before = world.a.view();
-    assert!(rotate(&world.a, id).await);
+    assert!(rotate_key(&world.a, id).await);
     let after = world.a.view();
     let (old, new) = (before.key(&id).unwrap(), after.key(&id).unwrap());
 

@@ -1,15 +1,17 @@
 //! Tests of `explain`, and of checks built on `decide`, such as the lockout check.
 
 use keystead_policy::{
-    Attached, By, Caller, Context, Document, Effect, Kind, Mismatch, Missing, Policies, Query,
-    Rules, Source, StatementRef, Verdict, can_put_key_policy, decide, explain,
+    Caller, Context, DecidedBy, Document, Effect, Kind, Mismatch, MissingPermission, NamedDocument,
+    Policies, PolicySource, Query, Rules, StatementRef, Verdict, can_put_key_policy, decide,
+    explain,
 };
 
-use crate::{KEY, alice, key, statement};
+use crate::{KEY, alice, parse_key_policy, policy_with_statement};
 
 #[test]
 fn explanations_name_the_statement_and_the_reasons() {
-    let key = key(r#"{"Version": "2012-10-17", "Statement": [
+    let key = parse_key_policy(
+        r#"{"Version": "2012-10-17", "Statement": [
         {"Sid": "inert", "Effect": "Allow", "Principal": "*", "Action": "kms:*"},
         {"Sid": "others", "Effect": "Allow", "Principal": {"AWS": "444455556666"},
          "Action": "kms:*", "Resource": "*"},
@@ -18,13 +20,14 @@ fn explanations_name_the_statement_and_the_reasons() {
         {"Effect": "Allow", "Principal": {"AWS": "111122223333"}, "Action": "kms:Decrypt",
          "Resource": "*"},
         {"Sid": "all", "Effect": "Allow", "Principal": {"AWS": "111122223333"},
-         "Action": "kms:*", "Resource": "*"}]}"#);
+         "Action": "kms:*", "Resource": "*"}]}"#,
+    );
     let own = Document::parse(
         Kind::Identity,
-        &statement(r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#),
+        &policy_with_statement(r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#),
     )
     .unwrap();
-    let identity = [Attached { name: "admin", document: &own }];
+    let identity = [NamedDocument { name: "admin", document: &own }];
     let context = Context::new();
     let caller = alice();
     let query = Query {
@@ -36,22 +39,27 @@ fn explanations_name_the_statement_and_the_reasons() {
         encryption_context: &[],
         rules: Rules::Current,
     };
-    let policies = Policies { key: Some(&key), identity: &identity, ..Policies::default() };
+    let policies = Policies { resource: Some(&key), identity: &identity, ..Policies::default() };
     let (verdict, steps) = explain(&query, &policies);
     assert_eq!(verdict, decide(&query, &policies));
-    let all = StatementRef { source: Source::Key, document: "", index: 4, sid: Some("all") };
-    let admin = StatementRef { source: Source::Identity, document: "admin", index: 0, sid: None };
-    let expected = Verdict::Allow { by: By::Statement(all), also_by: Some(By::Statement(admin)) };
+    let all =
+        StatementRef { source: PolicySource::Key, policy_name: "", index: 4, sid: Some("all") };
+    let admin =
+        StatementRef { source: PolicySource::Identity, policy_name: "admin", index: 0, sid: None };
+    let expected = Verdict::Allow {
+        by: DecidedBy::Statement(all),
+        also_by: Some(DecidedBy::Statement(admin)),
+    };
     assert_eq!(verdict, expected);
     let condition = Mismatch::Condition { operator: "StringEquals", key: "kms:ViaService" };
-    let misses: Vec<_> = steps.iter().map(|step| step.miss).collect();
+    let misses: Vec<_> = steps.iter().map(|step| step.mismatch).collect();
     let (inert, principal) = (Some(Mismatch::Incomplete), Some(Mismatch::Principal));
     let expected = [None, inert, principal, Some(condition), Some(Mismatch::Action), None];
     assert_eq!(misses, expected);
     assert!(steps.iter().all(|step| step.effect == Effect::Allow));
 
     let policies = Policies { identity: &[], ..policies };
-    assert_eq!(decide(&query, &policies), Verdict::ImplicitDeny(Missing::Identity));
+    assert_eq!(decide(&query, &policies), Verdict::ImplicitDeny(MissingPermission::Identity));
     assert!(!can_put_key_policy(&query, &policies));
     assert!(can_put_key_policy(&query, &Policies { identity: &identity, ..policies }));
     let root = Caller::root("111122223333".parse().unwrap());
@@ -60,7 +68,7 @@ fn explanations_name_the_statement_and_the_reasons() {
 
 #[test]
 fn lockout_check_uses_the_policy_name_default() {
-    let key = key(&statement(
+    let key = parse_key_policy(&policy_with_statement(
         r#""Effect": "Allow", "Principal": "*", "Action": "kms:PutKeyPolicy", "Resource": "*",
         "Condition": {"StringEquals": {"kms:PolicyName": "default"}}"#,
     ));
@@ -76,19 +84,19 @@ fn lockout_check_uses_the_policy_name_default() {
         encryption_context: &[],
         rules: Rules::Current,
     };
-    assert!(can_put_key_policy(&query, &Policies { key: Some(&key), ..Policies::default() }));
+    assert!(can_put_key_policy(&query, &Policies { resource: Some(&key), ..Policies::default() }));
 }
 
 #[test]
 fn without_a_key_policy_only_the_owning_account_is_allowed() {
     let own = Document::parse(
         Kind::Identity,
-        &statement(r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#),
+        &policy_with_statement(r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#),
     )
     .unwrap();
-    let identity = [Attached { name: "admin", document: &own }];
+    let identity = [NamedDocument { name: "admin", document: &own }];
     let context = Context::new();
-    let ask = |caller: &Caller, identity: &[Attached<'_>], owner: &str| {
+    let ask = |caller: &Caller, identity: &[NamedDocument<'_>], owner: &str| {
         let query = Query {
             caller,
             action: "kms:DescribeKey",
@@ -124,7 +132,7 @@ fn benchmark_time_per_decision() {
         })
         .collect();
     let policy = serde_json::json!({"Version": "2012-10-17", "Statement": statements});
-    let document = key(&policy.to_string());
+    let document = parse_key_policy(&policy.to_string());
     let caller = Caller::session("111122223333".parse().unwrap(), "app", "s");
     let mut context = Context::new();
     context.add("kms:EncryptionContext:App", "a9");
@@ -138,7 +146,7 @@ fn benchmark_time_per_decision() {
         encryption_context: &[],
         rules: Rules::Current,
     };
-    let policies = Policies { key: Some(&document), ..Policies::default() };
+    let policies = Policies { resource: Some(&document), ..Policies::default() };
     const ROUNDS: u32 = 1_000_000;
     let start = std::time::Instant::now();
     let allowed = (0..ROUNDS)

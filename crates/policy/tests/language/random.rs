@@ -101,7 +101,7 @@ proptest! {
             let query = Query { caller: &caller, action: &given, resource: &given,
                 owner: "111122223333".parse().unwrap(), context: &context,
                 encryption_context: &[], rules: Rules::Current };
-            let _ = decide(&query, &Policies { key: Some(&document), ..Policies::default() });
+            let _ = decide(&query, &Policies { resource: Some(&document), ..Policies::default() });
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use keystead_policy::{Document, Kind, NamedPrincipal, Reason};
 
-use crate::{key, statement};
+use crate::{parse_key_policy, policy_with_statement};
 
 #[test]
 fn parse_errors_report_the_json_path() {
     let allow = r#""Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*""#;
     let whole = |text: &str| text.to_owned();
-    let with = |rest: &str| statement(&format!("{allow}, {rest}"));
+    let with = |rest: &str| policy_with_statement(&format!("{allow}, {rest}"));
     for (text, place) in [
         (whole(""), "policy"),
         (whole("[]"), "policy"),
@@ -26,27 +26,35 @@ fn parse_errors_report_the_json_path() {
         (with(r#""Sid": 1"#), "Statement[0].Sid"),
         (with(r#""NotAction": "kms:*""#), "Statement[0].NotAction"),
         (with(r#""NotPrincipal": "*""#), "Statement[0].NotPrincipal"),
-        (statement(r#""Effect": "allow", "Principal": "*""#), "Statement[0].Effect"),
-        (statement(r#""Effect": "Allow""#), "Statement[0].Principal"),
-        (statement(r#""Effect": "Allow", "NotPrincipal": "*""#), "Statement[0].NotPrincipal"),
-        (statement(r#""Effect": "Allow", "Principal": {}"#), "Statement[0].Principal"),
-        (statement(r#""Effect": "Allow", "Principal": {"AWS": []}"#), "Statement[0].Principal.AWS"),
+        (policy_with_statement(r#""Effect": "allow", "Principal": "*""#), "Statement[0].Effect"),
+        (policy_with_statement(r#""Effect": "Allow""#), "Statement[0].Principal"),
         (
-            statement(r#""Effect": "Allow", "Principal": {"Aws": "*"}"#),
+            policy_with_statement(r#""Effect": "Allow", "NotPrincipal": "*""#),
+            "Statement[0].NotPrincipal",
+        ),
+        (policy_with_statement(r#""Effect": "Allow", "Principal": {}"#), "Statement[0].Principal"),
+        (
+            policy_with_statement(r#""Effect": "Allow", "Principal": {"AWS": []}"#),
+            "Statement[0].Principal.AWS",
+        ),
+        (
+            policy_with_statement(r#""Effect": "Allow", "Principal": {"Aws": "*"}"#),
             "Statement[0].Principal.Aws",
         ),
         (
-            statement(
+            policy_with_statement(
                 r#""Effect": "Allow", "Principal": {"AWS": ["*", "arn:aws:iam::111122223333:user/*"]}"#,
             ),
             "Statement[0].Principal.AWS[1]",
         ),
         (
-            statement(r#""Effect": "Allow", "Principal": "*", "Action": ["kms:*", "Encrypt"]"#),
+            policy_with_statement(
+                r#""Effect": "Allow", "Principal": "*", "Action": ["kms:*", "Encrypt"]"#,
+            ),
             "Statement[0].Action[1]",
         ),
         (
-            statement(r#""Effect": "Allow", "Principal": "*", "Resource": "key/1""#),
+            policy_with_statement(r#""Effect": "Allow", "Principal": "*", "Resource": "key/1""#),
             "Statement[0].Resource",
         ),
         (with(r#""Condition": []"#), "Statement[0].Condition"),
@@ -61,8 +69,8 @@ fn parse_errors_report_the_json_path() {
         ),
     ] {
         let error = Document::parse(Kind::Key, &text).expect_err(&text);
-        assert!(error.at.starts_with(place), "{text}: {error}");
-        assert!(place.contains("Condition.S") || error.at == place, "{text}: {error}");
+        assert!(error.position.starts_with(place), "{text}: {error}");
+        assert!(place.contains("Condition.S") || error.position == place, "{text}: {error}");
     }
 }
 
@@ -73,7 +81,7 @@ fn condition_operators_keys_and_value_types_are_validated() {
             r#""Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*",
             "Condition": {{"{operator}": {{"{key}": {value}}}}}"#
         );
-        Document::parse(Kind::Key, &statement(&rest)).map_err(|error| error.reason)
+        Document::parse(Kind::Key, &policy_with_statement(&rest)).map_err(|error| error.reason)
     };
     for (operator, value) in [
         ("NumericEquals", r#""x""#),
@@ -121,18 +129,21 @@ fn condition_operators_keys_and_value_types_are_validated() {
 fn identity_policies_are_validated_differently_from_key_policies() {
     let parse = |text: &str| Document::parse(Kind::Identity, text);
     let allow = r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#;
-    assert!(parse(&statement(allow)).is_ok());
+    assert!(parse(&policy_with_statement(allow)).is_ok());
     for extra in [r#""Principal": "*""#, r#""NotPrincipal": "*""#, r#""Sid": "two words""#] {
-        assert!(parse(&statement(&format!("{allow}, {extra}"))).is_err(), "{extra}");
+        assert!(parse(&policy_with_statement(&format!("{allow}, {extra}"))).is_err(), "{extra}");
     }
     let twice = format!(r#"{{"Statement": [{{"Sid": "a", {allow}}}, {{"Sid": "a", {allow}}}]}}"#);
-    assert_eq!(parse(&twice).unwrap_err().at, "Statement[1].Sid");
+    assert_eq!(parse(&twice).unwrap_err().position, "Statement[1].Sid");
     for lacking in [r#""Effect": "Allow", "Action": "*""#, r#""Effect": "Allow", "Resource": "*""#]
     {
-        assert_eq!(parse(&statement(lacking)).unwrap_err().reason, Reason::Missing);
+        assert_eq!(
+            parse(&policy_with_statement(lacking)).unwrap_err().reason,
+            Reason::MissingElement
+        );
     }
     // White space counts towards the size limit only in key policies.
-    let padded = format!("{}{}", statement(allow), " ".repeat(33_000));
+    let padded = format!("{}{}", policy_with_statement(allow), " ".repeat(33_000));
     assert!(parse(&padded).is_ok());
     let padded = Document::parse(Kind::Key, &padded).unwrap_err();
     assert_eq!(padded.reason, Reason::TooLarge(32_768));
@@ -148,7 +159,7 @@ fn deep_nesting_is_rejected() {
 
 #[test]
 fn principals_are_listed_and_malformed_ones_are_rejected() {
-    let document = key(&statement(
+    let document = parse_key_policy(&policy_with_statement(
         r#""Effect": "Allow", "Principal": {"AWS": ["111122223333",
         "arn:aws:iam::444455556666:user/team/bob", "AIDAEXAMPLEUSER00001"]}"#,
     ));
@@ -180,6 +191,6 @@ fn principals_are_listed_and_malformed_ones_are_rejected() {
 #[test]
 fn default_key_policy_parses_and_names_the_account() {
     let account = "111122223333".parse().unwrap();
-    let document = key(&keystead_policy::default_key_policy(account));
+    let document = parse_key_policy(&keystead_policy::default_key_policy(account));
     assert!(document.principals().eq([&NamedPrincipal::Account(account)]));
 }

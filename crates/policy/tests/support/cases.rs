@@ -131,37 +131,41 @@ const REQUEST_ARNS: [&str; 8] = [
 ];
 
 /// A source of random choices.
-pub trait Draw {
+pub trait RandomSource {
     /// Returns a number in `0..count`.
     fn below(&mut self, count: usize) -> usize;
 }
 
-impl Draw for Rng {
+impl RandomSource for Rng {
     fn below(&mut self, count: usize) -> usize {
         self.usize(..count)
     }
 }
 
-fn pick<T: Copy>(rng: &mut dyn Draw, pool: &[T]) -> T {
+fn pick<T: Copy>(rng: &mut dyn RandomSource, pool: &[T]) -> T {
     pool[rng.below(pool.len())]
 }
 
-fn chance(rng: &mut dyn Draw, percent: usize) -> bool {
+fn chance(rng: &mut dyn RandomSource, percent: usize) -> bool {
     rng.below(100) < percent
 }
 
 /// Returns the wildcard `likely` 50% of the time, so that statements often match a request.
-fn pick_biased(rng: &mut dyn Draw, likely: &'static str, pool: &[&'static str]) -> &'static str {
+fn pick_biased(
+    rng: &mut dyn RandomSource,
+    likely: &'static str,
+    pool: &[&'static str],
+) -> &'static str {
     if chance(rng, 50) { likely } else { pick(rng, pool) }
 }
 
 /// Generates the case for a seed.
-pub fn case(seed: u64) -> Case {
-    drawn(&mut Rng::with_seed(seed))
+pub fn case_from_seed(seed: u64) -> Case {
+    random_case(&mut Rng::with_seed(seed))
 }
 
 /// Generates a case from a source of choices.
-pub fn drawn(rng: &mut dyn Draw) -> Case {
+pub fn random_case(rng: &mut dyn RandomSource) -> Case {
     let who = random_caller(rng);
     let unique_id = match who {
         TestCaller::User(..) => Some(USER_ID),
@@ -169,30 +173,32 @@ pub fn drawn(rng: &mut dyn Draw) -> Case {
         _ => None,
     };
     let trust = chance(rng, 15);
-    let (own, of_resource) =
-        (PolicyKind { resource: false, trust }, PolicyKind { resource: true, trust });
-    let identities = |rng: &mut dyn Draw, most: usize| {
+    let (own, of_resource) = (
+        PolicyKind { is_resource_policy: false, resource_is_role: trust },
+        PolicyKind { is_resource_policy: true, resource_is_role: trust },
+    );
+    let identities = |rng: &mut dyn RandomSource, most: usize| {
         let count = rng.below(most + 1);
-        (0..count).map(|_| document(rng, own)).collect::<Vec<_>>()
+        (0..count).map(|_| random_document(rng, own)).collect::<Vec<_>>()
     };
     Case {
         unique_id: unique_id.filter(|_| chance(rng, 50)),
         action: if trust { pick(rng, &TRUST_ACTIONS) } else { pick(rng, &ACTIONS) },
         resource: if trust { ROLE } else { pick(rng, &RESOURCES) },
-        trust,
+        is_trust_policy: trust,
         owner: if chance(rng, 85) { OWN_ACCOUNT } else { OTHER_ACCOUNT },
-        context: context(rng),
-        encryption_context: encryption_context(rng),
-        key: (trust || chance(rng, 90)).then(|| document(rng, of_resource)),
-        identity: identities(rng, 2),
-        boundary: chance(rng, 25).then(|| document(rng, own)),
-        session: if chance(rng, 25) { identities(rng, 2) } else { vec![] },
-        grants: (0..rng.below(3)).map(|_| grant(rng)).collect(),
-        who,
+        context: random_context(rng),
+        encryption_context: random_encryption_context(rng),
+        key_policy: (trust || chance(rng, 90)).then(|| random_document(rng, of_resource)),
+        identity_policies: identities(rng, 2),
+        boundary: chance(rng, 25).then(|| random_document(rng, own)),
+        session_policies: if chance(rng, 25) { identities(rng, 2) } else { vec![] },
+        grants: (0..rng.below(3)).map(|_| random_grant(rng)).collect(),
+        caller: who,
     }
 }
 
-fn random_caller(rng: &mut dyn Draw) -> TestCaller {
+fn random_caller(rng: &mut dyn RandomSource) -> TestCaller {
     let account = if chance(rng, 75) { OWN_ACCOUNT } else { OTHER_ACCOUNT };
     match rng.below(16) {
         0 | 1 => TestCaller::Root(account),
@@ -200,34 +206,34 @@ fn random_caller(rng: &mut dyn Draw) -> TestCaller {
         7 => TestCaller::Role(account, pick(rng, &ROLES)),
         8..=12 => TestCaller::Session(account, pick(rng, &ROLES), pick(rng, &SESSIONS)),
         13 => TestCaller::Service(pick(rng, &SERVICES)),
-        14 => TestCaller::Provider(pick(rng, &PROVIDERS)),
+        14 => TestCaller::FederatedProvider(pick(rng, &PROVIDERS)),
         _ => TestCaller::Anonymous,
     }
 }
 
-fn encryption_context(rng: &mut dyn Draw) -> Vec<(&'static str, &'static str)> {
+fn random_encryption_context(rng: &mut dyn RandomSource) -> Vec<(&'static str, &'static str)> {
     let pool = [("App", "a"), ("app", "a"), ("App", "b"), ("Tier", "x")];
     (0..rng.below(3)).map(|_| pick(rng, &pool)).collect()
 }
 
-fn grant(rng: &mut dyn Draw) -> TestGrant {
+fn random_grant(rng: &mut dyn RandomSource) -> TestGrant {
     let pool = ["Encrypt", "Decrypt", "ReEncryptFrom", "DescribeKey", "RetireGrant"];
     let account = if chance(rng, 75) { OWN_ACCOUNT } else { OTHER_ACCOUNT };
     let grantee = match rng.below(10) {
-        0..=6 => aws_principal(rng, account),
+        0..=6 => random_aws_principal(rng, account),
         7 => account.to_owned(),
         _ => pick(rng, &SERVICES).to_owned(),
     };
     TestGrant {
         grantee: if grantee == "*" { account.to_owned() } else { grantee },
         operations: (0..=rng.below(3)).map(|_| pick(rng, &pool)).collect(),
-        equals: chance(rng, 30).then(|| encryption_context(rng)),
-        subset: chance(rng, 30).then(|| encryption_context(rng)),
+        context_equals: chance(rng, 30).then(|| random_encryption_context(rng)),
+        context_subset: chance(rng, 30).then(|| random_encryption_context(rng)),
         source_arn: chance(rng, 25).then(|| pick(rng, &REQUEST_ARNS[3..5])),
     }
 }
 
-fn aws_principal(rng: &mut dyn Draw, account: &str) -> String {
+fn random_aws_principal(rng: &mut dyn RandomSource, account: &str) -> String {
     match rng.below(12) {
         0 => "*".to_owned(),
         1 => account.to_owned(),
@@ -244,7 +250,11 @@ fn aws_principal(rng: &mut dyn Draw, account: &str) -> String {
 }
 
 /// Generates a single value or a list of values.
-fn one_or_many(rng: &mut dyn Draw, most: usize, make: impl Fn(&mut dyn Draw) -> Value) -> Value {
+fn one_or_many(
+    rng: &mut dyn RandomSource,
+    most: usize,
+    make: impl Fn(&mut dyn RandomSource) -> Value,
+) -> Value {
     if chance(rng, 50) {
         return make(rng);
     }
@@ -252,15 +262,15 @@ fn one_or_many(rng: &mut dyn Draw, most: usize, make: impl Fn(&mut dyn Draw) -> 
     Value::Array((0..count).map(|_| make(rng)).collect())
 }
 
-fn principal(rng: &mut dyn Draw) -> Value {
+fn random_principal(rng: &mut dyn RandomSource) -> Value {
     if chance(rng, 15) {
         return json!("*");
     }
     let mut element = Map::new();
     if chance(rng, 85) {
-        let make = |rng: &mut dyn Draw| {
+        let make = |rng: &mut dyn RandomSource| {
             let account = if chance(rng, 75) { OWN_ACCOUNT } else { pick(rng, &ACCOUNTS) };
-            json!(aws_principal(rng, account))
+            json!(random_aws_principal(rng, account))
         };
         element.insert("AWS".to_owned(), one_or_many(rng, 5, make));
     }
@@ -276,9 +286,9 @@ fn principal(rng: &mut dyn Draw) -> Value {
 }
 
 /// Generates a `NotPrincipal` element, often with the account, role and session of one caller.
-fn not_principal(rng: &mut dyn Draw) -> Value {
+fn random_not_principal(rng: &mut dyn RandomSource) -> Value {
     if chance(rng, 30) {
-        return principal(rng);
+        return random_principal(rng);
     }
     json!({"AWS": [
         OWN_ACCOUNT,
@@ -292,12 +302,11 @@ fn not_principal(rng: &mut dyn Draw) -> Value {
 #[derive(Clone, Copy)]
 struct PolicyKind {
     /// Whether it is the resource's policy, which names principals.
-    resource: bool,
-    /// Whether the resource is a role.
-    trust: bool,
+    is_resource_policy: bool,
+    resource_is_role: bool,
 }
 
-fn document(rng: &mut dyn Draw, of: PolicyKind) -> Value {
+fn random_document(rng: &mut dyn RandomSource, of: PolicyKind) -> Value {
     let mut document = Map::new();
     match rng.below(10) {
         0 => {}
@@ -308,13 +317,13 @@ fn document(rng: &mut dyn Draw, of: PolicyKind) -> Value {
             document.insert("Version".to_owned(), json!("2012-10-17"));
         }
     }
-    let statements = one_or_many(rng, 3, |rng| statement(rng, of));
+    let statements = one_or_many(rng, 3, |rng| random_statement(rng, of));
     document.insert("Statement".to_owned(), statements);
     Value::Object(document)
 }
 
-fn statement(rng: &mut dyn Draw, of: PolicyKind) -> Value {
-    let key = of.resource;
+fn random_statement(rng: &mut dyn RandomSource, of: PolicyKind) -> Value {
+    let key = of.is_resource_policy;
     let mut statement = Map::new();
     let mut put = |name: &str, value| {
         statement.insert(name.to_owned(), value);
@@ -322,37 +331,37 @@ fn statement(rng: &mut dyn Draw, of: PolicyKind) -> Value {
     let deny = chance(rng, 15);
     put("Effect", json!(if deny { "Deny" } else { "Allow" }));
     if key && deny && chance(rng, 30) {
-        put("NotPrincipal", not_principal(rng));
+        put("NotPrincipal", random_not_principal(rng));
     } else if key {
-        put("Principal", principal(rng));
+        put("Principal", random_principal(rng));
     }
-    if of.trust {
+    if of.resource_is_role {
         put("Action", one_or_many(rng, 3, |rng| json!(pick_biased(rng, "sts:*", &TRUST_PATTERNS))));
     } else if !key || chance(rng, 95) {
         let name = if chance(rng, 88) { "Action" } else { "NotAction" };
         put(name, one_or_many(rng, 3, |rng| json!(pick_biased(rng, "kms:*", &ACTION_PATTERNS))));
     }
-    if !key || (!of.trust && chance(rng, 95)) {
+    if !key || (!of.resource_is_role && chance(rng, 95)) {
         let name = if chance(rng, 88) { "Resource" } else { "NotResource" };
         put(name, one_or_many(rng, 3, |rng| json!(pick_biased(rng, "*", &RESOURCE_PATTERNS))));
     }
     if chance(rng, 35) {
-        put("Condition", conditions(rng));
+        put("Condition", random_conditions(rng));
     }
     Value::Object(statement)
 }
 
-fn conditions(rng: &mut dyn Draw) -> Value {
+fn random_conditions(rng: &mut dyn RandomSource) -> Value {
     let mut operators = Map::new();
     for _ in 0..=rng.below(2) {
-        let (operator, key, values) = condition(rng);
+        let (operator, key, values) = random_condition(rng);
         let block = operators.entry(operator).or_insert_with(|| json!({}));
         block.as_object_mut().unwrap().insert(key, values);
     }
     Value::Object(operators)
 }
 
-fn condition(rng: &mut dyn Draw) -> (String, String, Value) {
+fn random_condition(rng: &mut dyn RandomSource) -> (String, String, Value) {
     let not = if chance(rng, 35) { "Not" } else { "" };
     let order =
         pick(rng, &["Equals", "LessThan", "LessThanEquals", "GreaterThan", "GreaterThanEquals"]);
@@ -384,7 +393,7 @@ fn condition(rng: &mut dyn Draw) -> (String, String, Value) {
     (operator, key, values)
 }
 
-fn add_operator_qualifiers(rng: &mut dyn Draw, operator: String, key: &str) -> String {
+fn add_operator_qualifiers(rng: &mut dyn RandomSource, operator: String, key: &str) -> String {
     if operator == "Null" {
         return operator;
     }
@@ -397,15 +406,16 @@ fn add_operator_qualifiers(rng: &mut dyn Draw, operator: String, key: &str) -> S
     format!("{prefix}{operator}{suffix}")
 }
 
-fn context(rng: &mut dyn Draw) -> Vec<(String, Vec<String>, bool)> {
+fn random_context(rng: &mut dyn RandomSource) -> Vec<(String, Vec<String>, bool)> {
     let mut context = vec![];
-    let mut put = |rng: &mut dyn Draw, key: &str, pool: &[&str], most: usize, default: bool| {
-        if chance(rng, 60) {
-            let count = rng.below(most + 1);
-            let values = (0..count).map(|_| pick(rng, pool).to_owned()).collect();
-            context.push((key.to_owned(), values, default));
-        }
-    };
+    let mut put =
+        |rng: &mut dyn RandomSource, key: &str, pool: &[&str], most: usize, default: bool| {
+            if chance(rng, 60) {
+                let count = rng.below(most + 1);
+                let values = (0..count).map(|_| pick(rng, pool).to_owned()).collect();
+                context.push((key.to_owned(), values, default));
+            }
+        };
     for key in STRING_KEYS {
         let multi =
             matches!(key, "kms:EncryptionContextKeys" | "kms:GrantOperations" | "aws:TagKeys");

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::{Answer, Case, TestCaller, TestGrant};
 
-const OWNER: &str = "111122223333";
-const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
+const OWNER_ACCOUNT: &str = "111122223333";
+const KEY_ARN: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 
 /// Leaks a string, because cases hold static strings. The leak is harmless in a test.
 fn leak(text: &str) -> &'static str {
@@ -13,7 +13,7 @@ fn leak(text: &str) -> &'static str {
 }
 
 /// Returns a JSON string as a static string.
-pub fn text(value: &Value) -> &'static str {
+pub fn to_static_str(value: &Value) -> &'static str {
     leak(value.as_str().expect("a string"))
 }
 
@@ -37,7 +37,7 @@ fn parse_caller(name: &str) -> TestCaller {
 }
 
 /// Converts a single value or an array to a list.
-pub fn list(value: &Value) -> Vec<Value> {
+pub fn to_list(value: &Value) -> Vec<Value> {
     match value {
         Value::Null => vec![],
         Value::Array(items) => items.clone(),
@@ -45,39 +45,40 @@ pub fn list(value: &Value) -> Vec<Value> {
     }
 }
 
-fn pairs(value: &Value) -> Option<Vec<(&'static str, &'static str)>> {
+fn parse_pairs(value: &Value) -> Option<Vec<(&'static str, &'static str)>> {
     let pairs = value.as_array()?;
-    Some(pairs.iter().map(|pair| (text(&pair[0]), text(&pair[1]))).collect())
+    Some(pairs.iter().map(|pair| (to_static_str(&pair[0]), to_static_str(&pair[1]))).collect())
 }
 
-fn grant(value: &Value) -> TestGrant {
+fn parse_grant(value: &Value) -> TestGrant {
     TestGrant {
-        grantee: text(&value["grantee"]).to_owned(),
-        operations: list(&value["operations"]).iter().map(text).collect(),
-        equals: pairs(&value["equals"]),
-        subset: pairs(&value["subset"]),
-        source_arn: value.get("source_arn").map(text),
+        grantee: to_static_str(&value["grantee"]).to_owned(),
+        operations: to_list(&value["operations"]).iter().map(to_static_str).collect(),
+        context_equals: parse_pairs(&value["equals"]),
+        context_subset: parse_pairs(&value["subset"]),
+        source_arn: value.get("source_arn").map(to_static_str),
     }
 }
 
 /// Builds the case for one decision in a file under `tests/policies`.
-pub fn case(file: &Value, decision: &Value) -> Case {
+pub fn parse_case(file: &Value, decision: &Value) -> Case {
     let context = decision["context"].as_object().cloned().unwrap_or_default();
-    let values = |value| list(value).iter().map(|value| text(value).to_owned()).collect();
+    let values =
+        |value| to_list(value).iter().map(|value| to_static_str(value).to_owned()).collect();
     Case {
-        trust: false,
-        who: parse_caller(text(&decision["who"])),
-        unique_id: decision.get("unique_id").map(text),
-        action: text(&decision["action"]),
-        resource: decision.get("resource").map_or(KEY, text),
-        owner: file.get("owner").map_or(OWNER, text),
+        is_trust_policy: false,
+        caller: parse_caller(to_static_str(&decision["who"])),
+        unique_id: decision.get("unique_id").map(to_static_str),
+        action: to_static_str(&decision["action"]),
+        resource: decision.get("resource").map_or(KEY_ARN, to_static_str),
+        owner: file.get("owner").map_or(OWNER_ACCOUNT, to_static_str),
         context: context.iter().map(|(key, value)| (key.clone(), values(value), false)).collect(),
-        encryption_context: pairs(&decision["encryption_context"]).unwrap_or_default(),
-        key: file.get("key").cloned(),
-        identity: list(&file["identity"]),
+        encryption_context: parse_pairs(&decision["encryption_context"]).unwrap_or_default(),
+        key_policy: file.get("key").cloned(),
+        identity_policies: to_list(&file["identity"]),
         boundary: file.get("boundary").cloned(),
-        session: list(&file["session"]),
-        grants: list(&file["grants"]).iter().map(grant).collect(),
+        session_policies: to_list(&file["session"]),
+        grants: to_list(&file["grants"]).iter().map(parse_grant).collect(),
     }
 }
 

@@ -7,7 +7,7 @@ pub mod json_cases;
 pub mod naive;
 
 use keystead_policy::{
-    Attached, Caller, Context, Document, Grant, Kind, NamedPrincipal, Policies, Query, Rules,
+    Caller, Context, Document, Grant, Kind, NamedDocument, NamedPrincipal, Policies, Query, Rules,
     Verdict, decide,
 };
 use serde_json::Value;
@@ -20,7 +20,7 @@ pub enum TestCaller {
     Role(&'static str, &'static str),
     Session(&'static str, &'static str, &'static str),
     Service(&'static str),
-    Provider(&'static str),
+    FederatedProvider(&'static str),
     Anonymous,
 }
 
@@ -28,15 +28,15 @@ pub enum TestCaller {
 pub struct TestGrant {
     pub grantee: String,
     pub operations: Vec<&'static str>,
-    pub equals: Option<Vec<(&'static str, &'static str)>>,
-    pub subset: Option<Vec<(&'static str, &'static str)>>,
+    pub context_equals: Option<Vec<(&'static str, &'static str)>>,
+    pub context_subset: Option<Vec<(&'static str, &'static str)>>,
     pub source_arn: Option<&'static str>,
 }
 
 /// A request with all policies and grants that apply to it.
 #[derive(Debug, Clone)]
 pub struct Case {
-    pub who: TestCaller,
+    pub caller: TestCaller,
     pub unique_id: Option<&'static str>,
     pub action: &'static str,
     pub resource: &'static str,
@@ -44,12 +44,12 @@ pub struct Case {
     /// Each condition key, its values, and whether they are a parameter's default.
     pub context: Vec<(String, Vec<String>, bool)>,
     pub encryption_context: Vec<(&'static str, &'static str)>,
-    pub key: Option<Value>,
+    pub key_policy: Option<Value>,
     /// Whether the resource is a role, in which case `key` is a trust policy.
-    pub trust: bool,
-    pub identity: Vec<Value>,
+    pub is_trust_policy: bool,
+    pub identity_policies: Vec<Value>,
     pub boundary: Option<Value>,
-    pub session: Vec<Value>,
+    pub session_policies: Vec<Value>,
     pub grants: Vec<TestGrant>,
 }
 
@@ -61,39 +61,39 @@ pub enum Answer {
 }
 
 /// A case, compiled for the evaluator under test.
-pub struct Compiled {
-    key: Option<Document>,
-    identity: Vec<Document>,
+pub struct CompiledCase {
+    key_policy: Option<Document>,
+    identity_policies: Vec<Document>,
     boundary: Option<Document>,
-    session: Vec<Document>,
+    session_policies: Vec<Document>,
     grantees: Vec<NamedPrincipal>,
     caller: Caller,
     context: Context,
 }
 
-pub fn parse(kind: Kind, json: &Value) -> Document {
+pub fn parse_policy(kind: Kind, json: &Value) -> Document {
     Document::parse(kind, &json.to_string()).unwrap_or_else(|error| panic!("{error}: {json}"))
 }
 
-impl Compiled {
+impl CompiledCase {
     pub fn new(case: &Case) -> Self {
-        let identity = |json: &Value| parse(Kind::Identity, json);
-        let kind = if case.trust { Kind::Trust } else { Kind::Key };
+        let identity = |json: &Value| parse_policy(Kind::Identity, json);
+        let kind = if case.is_trust_policy { Kind::Trust } else { Kind::Key };
         Self {
-            key: case.key.as_ref().map(|json| parse(kind, json)),
-            identity: case.identity.iter().map(identity).collect(),
+            key_policy: case.key_policy.as_ref().map(|json| parse_policy(kind, json)),
+            identity_policies: case.identity_policies.iter().map(identity).collect(),
             boundary: case.boundary.as_ref().map(identity),
-            session: case.session.iter().map(identity).collect(),
-            grantees: case.grants.iter().map(grantee).collect(),
-            caller: caller(case),
-            context: context(case),
+            session_policies: case.session_policies.iter().map(identity).collect(),
+            grantees: case.grants.iter().map(parse_grantee).collect(),
+            caller: caller_of(case),
+            context: context_of(case),
         }
     }
 
     pub fn answer(&self, case: &Case) -> Answer {
-        self.with(case, |query, policies| match &self.key {
+        self.with_query(case, |query, policies| match &self.key_policy {
             // Roles have no grants.
-            Some(_) if case.trust => {
+            Some(_) if case.is_trust_policy => {
                 Answer::from(decide(query, &Policies { grants: &[], ..*policies }))
             }
             _ => Answer::from(decide(query, policies)),
@@ -102,17 +102,21 @@ impl Compiled {
 
     /// Evaluates the case under `rules`.
     pub fn answer_with_rules(&self, case: &Case, rules: Rules) -> Answer {
-        self.with(case, |query, policies| {
+        self.with_query(case, |query, policies| {
             Answer::from(decide(&Query { rules, ..*query }, policies))
         })
     }
 
     /// Calls `ask` with the query and the policies of the case.
-    pub fn with<T>(&self, case: &Case, ask: impl FnOnce(&Query<'_>, &Policies<'_>) -> T) -> T {
-        let attached = |document| Attached { name: "p", document };
-        let identity: Vec<_> = self.identity.iter().map(attached).collect();
-        let session: Vec<_> = self.session.iter().map(attached).collect();
-        let grants: Vec<_> = case.grants.iter().zip(&self.grantees).map(grant).collect();
+    pub fn with_query<T>(
+        &self,
+        case: &Case,
+        ask: impl FnOnce(&Query<'_>, &Policies<'_>) -> T,
+    ) -> T {
+        let attached = |document| NamedDocument { name: "p", document };
+        let identity: Vec<_> = self.identity_policies.iter().map(attached).collect();
+        let session: Vec<_> = self.session_policies.iter().map(attached).collect();
+        let grants: Vec<_> = case.grants.iter().zip(&self.grantees).map(to_grant).collect();
         let query = Query {
             caller: &self.caller,
             action: case.action,
@@ -123,7 +127,7 @@ impl Compiled {
             rules: Rules::Current,
         };
         let policies = Policies {
-            key: self.key.as_ref(),
+            resource: self.key_policy.as_ref(),
             identity: &identity,
             boundary: self.boundary.as_ref().map(attached),
             session: &session,
@@ -143,31 +147,31 @@ impl From<Verdict<'_>> for Answer {
     }
 }
 
-fn grantee(grant: &TestGrant) -> NamedPrincipal {
+fn parse_grantee(grant: &TestGrant) -> NamedPrincipal {
     NamedPrincipal::parse_aws(&grant.grantee)
         .unwrap_or_else(|_| NamedPrincipal::Service(grant.grantee.clone()))
 }
 
-fn grant<'a>((given, grantee): (&'a TestGrant, &'a NamedPrincipal)) -> Grant<'a> {
+fn to_grant<'a>((given, grantee): (&'a TestGrant, &'a NamedPrincipal)) -> Grant<'a> {
     Grant {
         id: "g",
         grantee,
         operations: &given.operations,
-        encryption_context_equals: given.equals.as_deref(),
-        encryption_context_subset: given.subset.as_deref(),
+        encryption_context_equals: given.context_equals.as_deref(),
+        encryption_context_subset: given.context_subset.as_deref(),
         source_arn: given.source_arn,
     }
 }
 
-pub fn caller(case: &Case) -> Caller {
+pub fn caller_of(case: &Case) -> Caller {
     let account = |text: &str| text.parse().unwrap();
-    let caller = match &case.who {
+    let caller = match &case.caller {
         TestCaller::Root(a) => Caller::root(account(a)),
         TestCaller::User(a, name) => Caller::user(account(a), name),
         TestCaller::Role(a, name) => Caller::role(account(a), name),
         TestCaller::Session(a, role, session) => Caller::session(account(a), role, session),
         TestCaller::Service(name) => Caller::service(name),
-        TestCaller::Provider(name) => Caller::federated_provider(name),
+        TestCaller::FederatedProvider(name) => Caller::federated_provider(name),
         TestCaller::Anonymous => Caller::anonymous(),
     };
     match case.unique_id {
@@ -176,7 +180,7 @@ pub fn caller(case: &Case) -> Caller {
     }
 }
 
-pub fn context(case: &Case) -> Context {
+pub fn context_of(case: &Case) -> Context {
     let mut context = Context::new();
     for (key, values, default) in &case.context {
         for value in values {

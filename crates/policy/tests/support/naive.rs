@@ -32,17 +32,17 @@ const CROSS_ACCOUNT_OPERATIONS: [&str; 22] = [
     "kms:VerifyMac",
 ];
 
-pub fn answer(case: &Case) -> Answer {
-    let identity: Vec<_> = case.identity.iter().collect();
-    let session: Vec<_> = case.session.iter().collect();
+pub fn evaluate(case: &Case) -> Answer {
+    let identity: Vec<_> = case.identity_policies.iter().collect();
+    let session: Vec<_> = case.session_policies.iter().collect();
     let boundary: Vec<_> = case.boundary.iter().collect();
-    let key: Vec<_> = case.key.iter().collect();
+    let key: Vec<_> = case.key_policy.iter().collect();
     // An explicit deny in any policy wins.
     let all = [&identity, &session, &boundary, &key];
     if all.iter().any(|documents| !matching_statements(case, documents, "Deny").is_empty()) {
         return Answer::ExplicitDeny;
     }
-    let home = account(&case.who) == Some(case.owner);
+    let home = account(&case.caller) == Some(case.owner);
     if !home && case.action.starts_with("kms:") && !CROSS_ACCOUNT_OPERATIONS.contains(&case.action)
     {
         return Answer::ImplicitDeny;
@@ -50,13 +50,13 @@ pub fn answer(case: &Case) -> Answer {
     // The boundary and the session policies must allow the request.
     let limits = (boundary.is_empty() || !matching_statements(case, &boundary, "Allow").is_empty())
         && (session.is_empty() || !matching_statements(case, &session, "Allow").is_empty());
-    let root = matches!(case.who, TestCaller::Root(_));
+    let root = matches!(case.caller, TestCaller::Root(_));
     let own = root || !matching_statements(case, &identity, "Allow").is_empty();
     // Callers without an account have no identity policies, so naming them is enough.
-    let service = matches!(case.who, TestCaller::Service(_))
-        || (case.trust && matches!(case.who, TestCaller::Provider(_)));
+    let service = matches!(case.caller, TestCaller::Service(_))
+        || (case.is_trust_policy && matches!(case.caller, TestCaller::FederatedProvider(_)));
     let yes = |condition| if condition { Answer::Allow } else { Answer::ImplicitDeny };
-    if case.key.is_none() {
+    if case.key_policy.is_none() {
         return yes(home && own && limits);
     }
     // Check the allows in the resource policy.
@@ -64,10 +64,10 @@ pub fn answer(case: &Case) -> Answer {
         let named =
             |test: &dyn Fn(&str, &str) -> bool| any_principal(&statement["Principal"], test);
         let everybody = named(&|kind, text| kind == "AWS" && text == "*");
-        let unlimited = (everybody && by_principal_arn(statement))
+        let unlimited = (everybody && has_principal_arn_condition(statement))
             || named(&|kind, text| kind == "AWS" && is_user_or_session(case, text));
         let direct = named(&|kind, text| match kind {
-            "AWS" if text == "*" => account(&case.who).is_some(),
+            "AWS" if text == "*" => account(&case.caller).is_some(),
             "AWS" => {
                 is_user_or_session(case, text)
                     || is_role(case, text)
@@ -84,7 +84,7 @@ pub fn answer(case: &Case) -> Answer {
         }
     }
     // Check the grants.
-    let granted = !case.trust
+    let granted = !case.is_trust_policy
         && case.grants.iter().filter(|grant| grant_covers(case, grant)).any(|grant| {
             let by_account = is_account(case, &grant.grantee) && !root;
             limits && (!by_account || own)
@@ -94,7 +94,7 @@ pub fn answer(case: &Case) -> Answer {
 
 /// Whether a condition names the statement's principals by ARN. See AWS's IAM User Guide, "Policy
 /// evaluation for requests within a single account".
-fn by_principal_arn(statement: &Value) -> bool {
+fn has_principal_arn_condition(statement: &Value) -> bool {
     let operators = statement["Condition"].as_object().into_iter().flatten();
     let positive = operators.filter(|(operator, _)| {
         !operator.contains("Not") && !operator.ends_with("IfExists") && *operator != "Null"
@@ -115,7 +115,7 @@ fn account(who: &TestCaller) -> Option<&'static str> {
 
 /// Whether `text` names exactly the calling user or session.
 fn is_user_or_session(case: &Case, text: &str) -> bool {
-    match &case.who {
+    match &case.caller {
         TestCaller::User(a, name) => {
             text == format!("arn:aws:iam::{a}:user/{name}") || Some(text) == case.unique_id
         }
@@ -128,7 +128,7 @@ fn is_user_or_session(case: &Case, text: &str) -> bool {
 }
 
 fn is_role(case: &Case, text: &str) -> bool {
-    match &case.who {
+    match &case.caller {
         TestCaller::Role(a, role) | TestCaller::Session(a, role, _) => {
             text == format!("arn:aws:iam::{a}:role/{role}") || Some(text) == case.unique_id
         }
@@ -137,18 +137,18 @@ fn is_role(case: &Case, text: &str) -> bool {
 }
 
 fn is_account(case: &Case, text: &str) -> bool {
-    account(&case.who).is_some_and(|a| text == a || text == format!("arn:aws:iam::{a}:root"))
+    account(&case.caller).is_some_and(|a| text == a || text == format!("arn:aws:iam::{a}:root"))
 }
 
 fn is_service_or_provider(case: &Case, kind: &str, text: &str) -> bool {
-    match &case.who {
+    match &case.caller {
         TestCaller::Service(name) => kind == "Service" && text == *name,
-        TestCaller::Provider(name) => kind == "Federated" && text == *name,
+        TestCaller::FederatedProvider(name) => kind == "Federated" && text == *name,
         _ => false,
     }
 }
 
-fn values(value: &Value) -> Vec<&Value> {
+fn as_list(value: &Value) -> Vec<&Value> {
     match value {
         Value::Array(items) => items.iter().collect(),
         Value::Null => vec![],
@@ -160,7 +160,7 @@ fn any_principal(element: &Value, test: &dyn Fn(&str, &str) -> bool) -> bool {
     match element {
         Value::String(text) => test("AWS", text),
         Value::Object(kinds) => kinds.iter().any(|(kind, list)| {
-            values(list).iter().any(|value| test(kind, value.as_str().unwrap()))
+            as_list(list).iter().any(|value| test(kind, value.as_str().unwrap()))
         }),
         _ => false,
     }
@@ -171,7 +171,7 @@ fn matching_statements<'a>(case: &Case, documents: &[&'a Value], effect: &str) -
     let mut found = vec![];
     for document in documents {
         let variables = document["Version"] == "2012-10-17";
-        for statement in values(&document["Statement"]) {
+        for statement in as_list(&document["Statement"]) {
             if statement["Effect"] == effect && applies(case, statement, variables) {
                 found.push(statement);
             }
@@ -183,7 +183,7 @@ fn matching_statements<'a>(case: &Case, documents: &[&'a Value], effect: &str) -
 fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
     let has = |name| statement.get(name).is_some();
     // A trust policy applies to its own role.
-    let of_role = case.trust && (has("Principal") || has("NotPrincipal"));
+    let of_role = case.is_trust_policy && (has("Principal") || has("NotPrincipal"));
     let somewhere = has("Resource") || has("NotResource") || of_role;
     if !(has("Action") || has("NotAction")) || !somewhere {
         return false;
@@ -207,17 +207,17 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
     }
     let action = |value: &&Value| {
         let pattern = value.as_str().unwrap().to_lowercase();
-        glob(&tokens(case, &pattern, true, false).unwrap(), &case.action.to_lowercase())
+        glob(&tokenise(case, &pattern, true, false).unwrap(), &case.action.to_lowercase())
     };
-    let acts = |name: &str| values(&statement[name]).iter().any(action);
+    let acts = |name: &str| as_list(&statement[name]).iter().any(action);
     if (has("Action") && !acts("Action")) || (has("NotAction") && acts("NotAction")) {
         return false;
     }
     let resource = |value: &&Value| {
-        tokens(case, &pad_arn(value.as_str().unwrap()), true, variables)
+        tokenise(case, &pad_arn(value.as_str().unwrap()), true, variables)
             .map(|pattern| glob(&pattern, case.resource))
     };
-    let results = |name: &str| values(&statement[name]).iter().map(resource).collect::<Vec<_>>();
+    let results = |name: &str| as_list(&statement[name]).iter().map(resource).collect::<Vec<_>>();
     if has("Resource") && !results("Resource").contains(&Some(true)) {
         return false;
     }
@@ -242,7 +242,7 @@ fn is_exempt(case: &Case, element: &Value) -> bool {
     if listed(&|_, text| text == "*") {
         return true;
     }
-    match &case.who {
+    match &case.caller {
         TestCaller::Root(_) => listed(&is_account),
         TestCaller::User(..) => listed(&is_account) && listed(&is_user_or_session),
         TestCaller::Role(..) => listed(&is_account) && listed(&is_role),
@@ -284,7 +284,7 @@ enum Token {
     AnyString,
 }
 
-fn tokens(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<Vec<Token>> {
+fn tokenise(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<Vec<Token>> {
     let mut out = vec![];
     let chars: Vec<char> = text.chars().collect();
     let mut i = 0;
@@ -294,7 +294,7 @@ fn tokens(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<V
             let inside: String = chars[i + 2..end].iter().collect();
             let value = match inside.as_str() {
                 "*" | "?" | "$" => inside,
-                _ => substitute(case, &inside)?,
+                _ => resolve_variable(case, &inside)?,
             };
             out.extend(value.chars().map(|c| Token::Literal(c, true)));
             i = end + 1;
@@ -310,17 +310,17 @@ fn tokens(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<V
     Some(out)
 }
 
-fn substitute(case: &Case, inside: &str) -> Option<String> {
+fn resolve_variable(case: &Case, inside: &str) -> Option<String> {
     let mut parts = inside.splitn(2, ',');
     let key = parts.next().unwrap().trim();
     let default = parts.next().map(|text| text.trim().trim_matches('\'').to_owned());
-    match lookup(case, key) {
+    match lookup_condition_key(case, key) {
         Some((values, _)) if values.len() == 1 => Some(values[0].clone()),
         _ => default,
     }
 }
 
-fn lookup(case: &Case, key: &str) -> Option<(Vec<String>, bool)> {
+fn lookup_condition_key(case: &Case, key: &str) -> Option<(Vec<String>, bool)> {
     let found: Vec<_> =
         case.context.iter().filter(|(k, ..)| k.to_lowercase() == key.to_lowercase()).collect();
     let values: Vec<String> = found.iter().flat_map(|(_, values, _)| values.clone()).collect();
@@ -347,14 +347,14 @@ fn glob_chars(pattern: &[Token], text: &[char]) -> bool {
 }
 
 fn condition_holds(case: &Case, operator: &str, key: &str, list: &Value, variables: bool) -> bool {
-    let texts: Vec<String> = values(list)
+    let texts: Vec<String> = as_list(list)
         .iter()
         .map(|value| match value {
             Value::String(text) => text.clone(),
             other => other.to_string(),
         })
         .collect();
-    let present = lookup(case, key);
+    let present = lookup_condition_key(case, key);
     if operator == "Null" {
         let hidden = ["kms:bypasspolicylockoutsafetycheck", "kms:expirationmodel"];
         let absent = match &present {
@@ -363,8 +363,8 @@ fn condition_holds(case: &Case, operator: &str, key: &str, list: &Value, variabl
         };
         return texts.iter().any(|text| text.eq_ignore_ascii_case(&absent.to_string()));
     }
-    let (for_all, rest) = strip(operator, "ForAllValues:");
-    let (for_any, rest) = strip(rest, "ForAnyValue:");
+    let (for_all, rest) = split_prefix(operator, "ForAllValues:");
+    let (for_any, rest) = split_prefix(rest, "ForAnyValue:");
     let if_exists = rest.ends_with("IfExists");
     let base = rest.trim_end_matches("IfExists");
     let negated = base.contains("Not");
@@ -373,7 +373,7 @@ fn condition_holds(case: &Case, operator: &str, key: &str, list: &Value, variabl
     // An unresolved value is "effectively null. There is no equal or like value."
     let known: Vec<&String> = texts
         .iter()
-        .filter(|text| !takes_variables || tokens(case, text, true, variables).is_some())
+        .filter(|text| !takes_variables || tokenise(case, text, true, variables).is_some())
         .collect();
     let Some((given, _)) = present else { return if_exists || for_all || (negated && !for_any) };
     let one = |given: &String| {
@@ -382,12 +382,12 @@ fn condition_holds(case: &Case, operator: &str, key: &str, list: &Value, variabl
     if for_all || (negated && !for_any) { given.iter().all(one) } else { given.iter().any(one) }
 }
 
-fn strip<'a>(text: &'a str, prefix: &str) -> (bool, &'a str) {
+fn split_prefix<'a>(text: &'a str, prefix: &str) -> (bool, &'a str) {
     text.strip_prefix(prefix).map_or((false, text), |rest| (true, rest))
 }
 
 fn compare(case: &Case, base: &str, given: &str, wanted: &str, variables: bool) -> bool {
-    let pattern = |wildcards| tokens(case, wanted, wildcards, variables).unwrap();
+    let pattern = |wildcards| tokenise(case, wanted, wildcards, variables).unwrap();
     let ordered = |a: Option<f64>, b: Option<f64>| {
         let (Some(a), Some(b)) = (a, b) else { return false };
         match base.trim_start_matches("Numeric").trim_start_matches("Date") {
@@ -416,7 +416,7 @@ fn compare(case: &Case, base: &str, given: &str, wanted: &str, variables: bool) 
         "BinaryEquals" => given == wanted,
         "IpAddress" => in_network(given, wanted),
         "ArnEquals" | "ArnLike" => arn_like(&pattern(true), given),
-        _ if base.starts_with("Numeric") => ordered(number(given), number(wanted)),
+        _ if base.starts_with("Numeric") => ordered(parse_number(given), parse_number(wanted)),
         _ if base.starts_with("Date") => ordered(parse_time(given), parse_time(wanted)),
         _ => panic!("{base}"),
     }
@@ -435,13 +435,13 @@ fn arn_like(pattern: &[Token], given: &str) -> bool {
     sections.len() == 6 && sections.iter().zip(parts).all(|(pattern, part)| glob(pattern, part))
 }
 
-fn number(text: &str) -> Option<f64> {
+fn parse_number(text: &str) -> Option<f64> {
     text.parse().ok()
 }
 
 /// Parses a time into seconds. Supports only the forms that the cases use.
 fn parse_time(text: &str) -> Option<f64> {
-    if let Some(seconds) = number(text) {
+    if let Some(seconds) = parse_number(text) {
         return Some(seconds);
     }
     let field = |from: usize, to: usize| text.get(from..to)?.parse::<i64>().ok();
@@ -510,16 +510,22 @@ fn grant_covers(case: &Case, grant: &TestGrant) -> bool {
         pairs
     };
     if operation != "DescribeKey" && operation != "RetireGrant" {
-        if grant.equals.as_ref().is_some_and(|pairs| sorted(lower(pairs)) != sorted(given.clone()))
+        if grant
+            .context_equals
+            .as_ref()
+            .is_some_and(|pairs| sorted(lower(pairs)) != sorted(given.clone()))
         {
             return false;
         }
-        if grant.subset.as_ref().is_some_and(|p| !lower(p).iter().all(|pair| given.contains(pair)))
+        if grant
+            .context_subset
+            .as_ref()
+            .is_some_and(|p| !lower(p).iter().all(|pair| given.contains(pair)))
         {
             return false;
         }
     }
-    let source = lookup(case, "aws:SourceArn").map(|(values, _)| values);
+    let source = lookup_condition_key(case, "aws:SourceArn").map(|(values, _)| values);
     operation == "RetireGrant"
         || grant.source_arn.is_none_or(|arn| source == Some(vec![arn.to_owned()]))
 }

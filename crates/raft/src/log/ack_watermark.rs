@@ -4,7 +4,7 @@
 //! cannot distinguish that from a disk that lost synced data. So the watermark is stored outside
 //! RocksDB, and a node whose log or vote is behind the watermark does not start.
 //!
-//! The watermark is not synced. It survives a process crash, but a power failure may leave an older
+//! An append does not sync the watermark. It survives a process crash, but a power failure may leave an older
 //! one. The other members then detect the loss (`crate::rollback_detection`).
 
 use std::io;
@@ -14,34 +14,40 @@ use prost::Message;
 
 use crate::traits::Store;
 use crate::types::{LogId, Vote};
-use crate::wire::{LogIdForm, VoteForm, Wire};
+use crate::wire::{LogIdProto, ProtoCodec, VoteProto};
 
 /// The last vote and log id that a node has acknowledged as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Watermark {
     pub(super) vote: Option<Vote>,
-    pub(super) last: Option<LogId>,
+    pub(super) last_log_id: Option<LogId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(super) struct WatermarkForm {
+pub(super) struct WatermarkProto {
     #[prost(message, optional, tag = "1")]
-    vote: Option<VoteForm>,
+    vote: Option<VoteProto>,
     #[prost(message, optional, tag = "2")]
-    last: Option<LogIdForm>,
+    last_log_id: Option<LogIdProto>,
 }
 
-impl Wire for Watermark {
-    type Form = WatermarkForm;
+impl ProtoCodec for Watermark {
+    type Proto = WatermarkProto;
 
-    fn to_form(&self) -> WatermarkForm {
-        let (vote, last) = (self.vote.as_ref(), self.last.as_ref());
-        WatermarkForm { vote: vote.map(Wire::to_form), last: last.map(Wire::to_form) }
+    fn to_proto(&self) -> WatermarkProto {
+        let (vote, last) = (self.vote.as_ref(), self.last_log_id.as_ref());
+        WatermarkProto {
+            vote: vote.map(ProtoCodec::to_proto),
+            last_log_id: last.map(ProtoCodec::to_proto),
+        }
     }
 
-    fn from_form(form: WatermarkForm) -> Option<Self> {
-        let WatermarkForm { vote, last } = form;
-        Some(Self { vote: vote.and_then(Vote::from_form), last: last.and_then(LogId::from_form) })
+    fn from_proto(form: WatermarkProto) -> Option<Self> {
+        let WatermarkProto { vote, last_log_id: last } = form;
+        Some(Self {
+            vote: vote.and_then(Vote::from_proto),
+            last_log_id: last.and_then(LogId::from_proto),
+        })
     }
 }
 
@@ -60,7 +66,7 @@ struct WatermarkState {
 /// The end of the log at some moment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogEnd {
-    last: Option<LogId>,
+    last_log_id: Option<LogId>,
     truncations: u64,
 }
 
@@ -71,7 +77,7 @@ impl WatermarkStore {
     /// The disk is behind the watermark: it lost synced data.
     pub(super) fn open(store: Arc<dyn Store>, found: Watermark) -> io::Result<Self> {
         if let Some(bytes) = store.read_watermark()? {
-            found.check(&Watermark::decode(bytes, "note of what was promised")?)?;
+            found.ensure_not_behind(&Watermark::decode(bytes, "note of what was promised")?)?;
         }
         let state = WatermarkState { watermark: found, truncations: 0 };
         Ok(Self { store, state: Mutex::new(state) })
@@ -79,11 +85,11 @@ impl WatermarkStore {
 
     /// Returns the current end of the log, which becomes the watermark once it is synced.
     pub(super) fn log_end(&self, last: Option<LogId>) -> LogEnd {
-        LogEnd { last, truncations: self.lock().truncations }
+        LogEnd { last_log_id: last, truncations: self.lock().truncations }
     }
 
     /// Advances the watermark to synced writes that are about to be acknowledged.
-    pub(super) fn record(
+    pub(super) fn advance(
         &self,
         ends: impl Iterator<Item = LogEnd>,
         vote: Option<Vote>,
@@ -93,17 +99,18 @@ impl WatermarkStore {
         // Ignore log ends from before the last truncation.
         let truncations = state.truncations;
         if let Some(end) = ends.filter(|end| end.truncations == truncations).last() {
-            watermark.last = end.last;
+            watermark.last_log_id = end.last_log_id;
         }
         watermark.vote = vote.or(watermark.vote);
         state.set(&*self.store, watermark, false)
     }
 
     /// Lowers the watermark before the log is truncated after `last`.
-    pub(super) fn truncate(&self, last: Option<LogId>) -> io::Result<()> {
+    pub(super) fn lower_before_truncation(&self, last: Option<LogId>) -> io::Result<()> {
         let mut state = self.lock();
         state.truncations += 1;
-        let watermark = Watermark { last: state.watermark.last.min(last), ..state.watermark };
+        let watermark =
+            Watermark { last_log_id: state.watermark.last_log_id.min(last), ..state.watermark };
         // Sync, or the truncation could reach the disk before the lowered watermark.
         state.set(&*self.store, watermark, true)
     }
@@ -124,11 +131,11 @@ impl WatermarkState {
 }
 
 impl Watermark {
-    fn check(&self, watermark: &Self) -> io::Result<()> {
+    fn ensure_not_behind(&self, watermark: &Self) -> io::Result<()> {
         let voted = |of: &Self| of.vote.map(|vote| (vote.leader_id.term, vote.leader_id.node_id));
         let term = |of: &Self| voted(of).map_or(0, |(term, _)| term);
-        let index = |of: &Self| of.last.map_or(0, |last| last.index);
-        let what = if self.last < watermark.last {
+        let index = |of: &Self| of.last_log_id.map_or(0, |last| last.index);
+        let what = if self.last_log_id < watermark.last_log_id {
             format!(
                 "the log up to entry {}, but has it only up to {}",
                 index(watermark),

@@ -17,7 +17,7 @@ use crate::types::{IoFlushed, Vote};
 /// A write that waits for a sync.
 pub(super) enum SyncWaiter {
     /// Entries that were appended.
-    Append { callback: IoFlushed, entry_count: usize, end: LogEnd },
+    Append { callback: IoFlushed, entry_count: usize, log_end: LogEnd },
     /// A vote that was saved.
     Vote { vote: Vote, waiter: oneshot::Sender<io::Result<()>> },
 }
@@ -130,9 +130,9 @@ impl Syncer {
         waiting: Vec<SyncWaiter>,
         sync: impl FnOnce() -> io::Result<()>,
     ) {
-        let synced = self.health.run("syncing the disk", sync);
+        let synced = self.health.run_or_fail("syncing the disk", sync);
         let synced = synced.and_then(|()| {
-            self.health.run("noting what is promised", || self.advance_watermark(&waiting))
+            self.health.run_or_fail("noting what is promised", || self.advance_watermark(&waiting))
         });
         let took = self.clock.monotonic().duration_since(began);
         let entry_count: usize = waiting.iter().map(SyncWaiter::entry_count).sum();
@@ -151,7 +151,7 @@ impl Syncer {
     /// Advances the watermark to the writes that are about to be acknowledged.
     fn advance_watermark(&self, waiting: &[SyncWaiter]) -> io::Result<()> {
         let vote = waiting.iter().rev().find_map(SyncWaiter::vote);
-        self.watermarks.record(waiting.iter().filter_map(SyncWaiter::log_end), vote)
+        self.watermarks.advance(waiting.iter().filter_map(SyncWaiter::log_end), vote)
     }
 }
 
@@ -165,7 +165,7 @@ impl SyncWaiter {
 
     fn log_end(&self) -> Option<LogEnd> {
         match self {
-            Self::Append { end, .. } => Some(*end),
+            Self::Append { log_end: end, .. } => Some(*end),
             Self::Vote { .. } => None,
         }
     }

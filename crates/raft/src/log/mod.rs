@@ -25,7 +25,7 @@ use crate::failpoint::{self, crash_point};
 use crate::health::Health;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
-use crate::wire::Wire;
+use crate::wire::ProtoCodec;
 
 pub(crate) use reader::LogReader;
 
@@ -55,7 +55,7 @@ struct Shared {
 struct State {
     purged: Option<LogId>,
     // The index of the first entry, or of the next one if the log is empty.
-    first: u64,
+    first_index: u64,
     last: Option<LogId>,
     vote: Option<Vote>,
     committed: Option<LogId>,
@@ -77,7 +77,7 @@ impl LogStore {
     ) -> io::Result<Self> {
         let state = State::read(&*store)?;
         state.check_rows(&*store)?;
-        let found = Watermark { vote: state.vote, last: state.last };
+        let found = Watermark { vote: state.vote, last_log_id: state.last };
         let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
         let flusher =
             Flusher::start(Arc::clone(&store), Arc::clone(&watermarks), health.clone(), clock)?;
@@ -164,7 +164,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         state.append(entries);
         let end = self.shared.watermarks.log_end(state.last);
-        self.shared.flusher.submit(SyncWaiter::Append { callback, entry_count: count, end });
+        self.shared.flusher.submit(SyncWaiter::Append {
+            callback,
+            entry_count: count,
+            log_end: end,
+        });
         Ok(())
     }
 
@@ -175,7 +179,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return self.shared.health.check();
         }
         let watermarks = &self.shared.watermarks;
-        self.shared.health.run("noting a shorter log", || watermarks.truncate(last_log_id))?;
+        self.shared.health.run_or_fail("noting a shorter log", || {
+            watermarks.lower_before_truncation(last_log_id)
+        })?;
         let mut batch = Batch::default();
         batch.delete_range(Column::RaftLog, log_key(next), LOG_END);
         self.shared.write("truncating the log", batch)?;
@@ -204,12 +210,12 @@ impl Shared {
     }
 
     fn write(&self, what: &str, batch: Batch) -> io::Result<()> {
-        self.health.run(what, || self.store.write(batch))
+        self.health.run_or_fail(what, || self.store.write(batch))
     }
 }
 
 /// Makes an empty log start after `last`, the last entry that the state includes.
-pub(crate) fn begin_after(batch: &mut Batch, last: LogId, vote: &Vote) {
+pub(crate) fn start_log_after(batch: &mut Batch, last: LogId, vote: &Vote) {
     batch.put(Column::RaftMeta, meta::PURGED, last.encode());
     batch.put(Column::RaftMeta, meta::VOTE, vote.encode());
 }
@@ -224,9 +230,11 @@ pub(crate) fn for_each_entry(
     mut each: impl FnMut(Entry) -> io::Result<()>,
 ) -> io::Result<()> {
     let (mut next, end) = indexes.into_inner();
-    let State { first, last, .. } = State::read(store)?;
+    let State { first_index: first, last, .. } = State::read(store)?;
     if last.is_some_and(|last| last.index >= next) && first > next {
-        return Err(damaged(format!("the log begins at {first}, the state ends before {next}")));
+        return Err(damaged_log_error(format!(
+            "the log begins at {first}, the state ends before {next}"
+        )));
     }
     while next <= end {
         let range =
@@ -238,7 +246,7 @@ pub(crate) fn for_each_entry(
         for row in rows {
             let entry = decode_row(row)?;
             if entry.log_id.index != next {
-                return Err(damaged(format!("entry {next} is missing")));
+                return Err(damaged_log_error(format!("entry {next} is missing")));
             }
             next += 1;
             each(entry)?;
@@ -259,11 +267,13 @@ impl State {
             && first.log_id.index != expected
         {
             let found = first.log_id.index;
-            return Err(damaged(format!("the log begins at {found} instead of {expected}")));
+            return Err(damaged_log_error(format!(
+                "the log begins at {found} instead of {expected}"
+            )));
         }
         let last = last.map(|entry| entry.log_id).or(purged);
         let cache = Cache::new(last.map_or(0, |log_id| log_id.index.saturating_add(1)));
-        Ok(Self { purged, first: expected, last, vote, committed, cache, removal_count: 0 })
+        Ok(Self { purged, first_index: expected, last, vote, committed, cache, removal_count: 0 })
     }
 
     /// Checks that all entries are readable, even applied ones. An unreadable entry would otherwise
@@ -272,7 +282,7 @@ impl State {
     /// # Errors
     /// An entry is missing or cannot be read.
     fn check_rows(&self, store: &dyn Store) -> io::Result<()> {
-        let mut next = self.first;
+        let mut next = self.first_index;
         loop {
             let range = (Bound::Included(log_key(next).to_vec()), Bound::Unbounded);
             let rows = store.scan(Column::RaftLog, range, Order::Ascending, ROWS_PER_SCAN)?;
@@ -281,7 +291,7 @@ impl State {
             }
             for (key, _) in rows {
                 if key != log_key(next) {
-                    return Err(damaged(format!("entry {next} is missing")));
+                    return Err(damaged_log_error(format!("entry {next} is missing")));
                 }
                 next += 1;
             }
@@ -298,7 +308,9 @@ impl State {
             if let Some(last) = last
                 && last.checked_add(1) != Some(index)
             {
-                return Err(damaged(format!("entry {index} does not follow entry {last}")));
+                return Err(damaged_log_error(format!(
+                    "entry {index} does not follow entry {last}"
+                )));
             }
             batch.put(Column::RaftLog, log_key(index), entry.encode());
             last = Some(index);
@@ -309,7 +321,7 @@ impl State {
     fn append(&mut self, entries: Vec<Entry>) {
         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
             if self.last.is_none() {
-                self.first = first.log_id.index;
+                self.first_index = first.log_id.index;
             }
             self.last = Some(last.log_id);
         }
@@ -324,7 +336,7 @@ impl State {
 
     fn purge(&mut self, upto: LogId) {
         self.purged = Some(upto);
-        self.first = upto.index.saturating_add(1);
+        self.first_index = upto.index.saturating_add(1);
         // A snapshot may cover more than the log ever held.
         if self.last.is_none_or(|last| last.index <= upto.index) {
             self.last = Some(upto);
@@ -349,7 +361,7 @@ fn log_key(index: u64) -> [u8; 8] {
     index.to_be_bytes()
 }
 
-fn read_meta<T: Wire>(store: &dyn Store, key: &[u8], what: &str) -> io::Result<Option<T>> {
+fn read_meta<T: ProtoCodec>(store: &dyn Store, key: &[u8], what: &str) -> io::Result<Option<T>> {
     store.get(Column::RaftMeta, key)?.map(|bytes| T::decode(bytes, what)).transpose()
 }
 
@@ -363,16 +375,16 @@ fn first_entry_in_order(store: &dyn Store, order: Order) -> io::Result<Option<En
 fn decode_row((key, value): crate::traits::Row) -> io::Result<Entry> {
     let key: [u8; 8] = key
         .try_into()
-        .map_err(|_| damaged("a key of the log is not eight bytes long".to_owned()))?;
+        .map_err(|_| damaged_log_error("a key of the log is not eight bytes long".to_owned()))?;
     let index = u64::from_be_bytes(key);
     let entry = Entry::decode(value, &format!("log entry {index}"))?;
     if entry.log_id.index != index {
         let found = entry.log_id.index;
-        return Err(damaged(format!("log entry {index} says that it is {found}")));
+        return Err(damaged_log_error(format!("log entry {index} says that it is {found}")));
     }
     Ok(entry)
 }
 
-fn damaged(why: String) -> io::Error {
+fn damaged_log_error(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the log is damaged: {why}"))
 }

@@ -9,7 +9,7 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::RaftLogReader;
 
 use super::cache::entry_bytes;
-use super::{Shared, damaged, decode_row, log_key};
+use super::{Shared, damaged_log_error, decode_row, log_key};
 use crate::blocking::run_blocking;
 use crate::traits::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
@@ -35,7 +35,7 @@ impl LogReader {
     async fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         self.shared.health.check()?;
         loop {
-            let part = CachedRange::take(&self.shared, start, end, max_bytes);
+            let part = CachedRange::read(&self.shared, start, end, max_bytes);
             if part.start == part.first_cached {
                 return Ok(part.entries);
             }
@@ -61,7 +61,7 @@ impl LogReader {
         let read = entries.last().map(|entry| entry.log_id.index.saturating_add(1));
         if read == Some(end) {
             let left = max_bytes.saturating_sub(entries.iter().map(entry_bytes).sum());
-            take_bytes(&mut entries, part.entries.into_iter(), left);
+            extend_within_budget(&mut entries, part.entries.into_iter(), left);
         }
         Ok(entries)
     }
@@ -72,7 +72,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     where
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let (start, end) = bounds(&range);
+        let (start, end) = half_open_bounds(&range);
         self.read(start, end, usize::MAX).await
     }
 
@@ -93,7 +93,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     where
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let (start, end) = bounds(&range);
+        let (start, end) = half_open_bounds(&range);
         let reader = self.clone();
         let pieces = stream::try_unfold(start, move |at| {
             let reader = reader.clone();
@@ -121,23 +121,27 @@ struct CachedRange {
 }
 
 impl CachedRange {
-    fn take(shared: &Shared, start: u64, end: u64, max_bytes: usize) -> Self {
+    fn read(shared: &Shared, start: u64, end: u64, max_bytes: usize) -> Self {
         let state = shared.lock();
-        let start = start.max(state.first);
+        let start = start.max(state.first_index);
         let end = end.min(state.next_index());
         let first_cached = state.cache.first_index().clamp(start, end.max(start));
         let mut entries = Vec::new();
         if start < end {
             let count = usize::try_from(end - first_cached).unwrap_or(usize::MAX);
             let cached = state.cache.entries_from(first_cached).take(count).cloned();
-            take_bytes(&mut entries, cached, max_bytes);
+            extend_within_budget(&mut entries, cached, max_bytes);
         }
         Self { start, first_cached, entries, removal_count: state.removal_count }
     }
 }
 
 /// Moves entries to `list` until the budget is spent. An empty list always gets one entry.
-fn take_bytes(list: &mut Vec<Entry>, entries: impl Iterator<Item = Entry>, mut budget: usize) {
+fn extend_within_budget(
+    list: &mut Vec<Entry>,
+    entries: impl Iterator<Item = Entry>,
+    mut budget: usize,
+) {
     for entry in entries {
         let bytes = entry_bytes(&entry);
         if bytes > budget && !list.is_empty() {
@@ -161,7 +165,7 @@ fn read_rows(shared: &Shared, start: u64, end: u64, max_bytes: usize) -> io::Res
         for row in shared.store.scan(Column::RaftLog, range, Order::Ascending, limit)? {
             let entry = decode_row(row)?;
             if entry.log_id.index != at {
-                return Err(damaged(format!("entry {at} is missing")));
+                return Err(damaged_log_error(format!("entry {at} is missing")));
             }
             bytes = bytes.saturating_add(entry_bytes(&entry));
             if bytes > max_bytes && !entries.is_empty() {
@@ -171,13 +175,13 @@ fn read_rows(shared: &Shared, start: u64, end: u64, max_bytes: usize) -> io::Res
             at += 1;
         }
         if at < stop {
-            return Err(damaged(format!("entry {at} is missing")));
+            return Err(damaged_log_error(format!("entry {at} is missing")));
         }
     }
     Ok(entries)
 }
 
-fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn half_open_bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
         Bound::Excluded(start) => start.saturating_add(1),

@@ -9,8 +9,8 @@ use super::snapshot::{self, SnapshotStore};
 use super::{AppliedPosition, rows};
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
-use crate::format;
 use crate::health::Health;
+use crate::node_metadata;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{Batch, Column, Store};
 use crate::types::SnapshotMeta;
@@ -39,23 +39,24 @@ impl Installation {
     /// A snapshot that is damaged or does not match `meta` changes nothing. A disk failure stops
     /// the node.
     pub(super) fn run(self, data: &SnapshotData) -> io::Result<View> {
-        self.switch_root(data)?;
+        self.switch_root_key(data)?;
         let view = snapshot::read(data, &self.meta, &self.codec)?;
-        self.health
-            .run("keeping a snapshot", || self.snapshots.store_received(self.meta.clone(), data))?;
-        self.health.run("installing a snapshot", || self.replace(&view))?;
+        self.health.run_or_fail("keeping a snapshot", || {
+            self.snapshots.store_received(self.meta.clone(), data)
+        })?;
+        self.health.run_or_fail("installing a snapshot", || self.replace_rows(&view))?;
         Ok(view)
     }
 
     /// Switches to the snapshot's root key, which may have been rotated while this node was down.
-    fn switch_root(&self, data: &SnapshotData) -> io::Result<()> {
-        let sealed_roots = snapshot::sealed_roots(data, self.codec.cluster_id())?;
-        let Err(error) = self.codec.switch_root(&sealed_roots) else { return Ok(()) };
+    fn switch_root_key(&self, data: &SnapshotData) -> io::Result<()> {
+        let sealed_roots = snapshot::read_wrapped_root_keys(data, self.codec.cluster_id())?;
+        let Err(error) = self.codec.switch_root_key(&sealed_roots) else { return Ok(()) };
         // The next start unseals the node with one of these wrapped root keys, so verify the
         // snapshot before they replace the stored ones.
         snapshot::verify_digest(data)?;
         let mut batch = Batch::default();
-        format::put_sealed_roots(&mut batch, &sealed_roots);
+        node_metadata::put_sealed_roots(&mut batch, &sealed_roots);
         self.store.write(batch)?;
         self.store.sync()?;
         Err(self.health.fail("installing a snapshot", error.into()))
@@ -63,7 +64,7 @@ impl Installation {
 
     /// Replaces the stored rows. The current snapshot must hold the same View, because a node that
     /// stops halfway installs that snapshot at its next start.
-    pub(super) fn replace(&self, view: &View) -> io::Result<()> {
+    pub(super) fn replace_rows(&self, view: &View) -> io::Result<()> {
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, INSTALLING_KEY, INSTALLING_VALUE);
         self.store.write(batch)?;
@@ -84,7 +85,7 @@ impl Installation {
         };
         let mut batch = Batch::default();
         rows::write_position(&mut batch, &position);
-        format::put_sealed_roots(&mut batch, view.sealed_roots());
+        node_metadata::put_sealed_roots(&mut batch, view.wrapped_root_keys());
         batch.delete(Column::RaftMeta, INSTALLING_KEY);
         self.store.write(batch)?;
         self.store.sync()?;

@@ -1,7 +1,7 @@
 //! The state machine: applies committed entries, publishes the View, makes and installs snapshots.
 //!
 //! ```text
-//! entries ─► state::apply ─► changed rows, sealed ┐
+//! entries ─► state::apply ─► changed rows, encrypted ┐
 //!                                                 ├─► one batch ─► publish the View ─► answer
 //!            last applied log id, membership ─────┘
 //! ```
@@ -30,8 +30,8 @@ use tokio::time::timeout;
 use crate::blocking::run_blocking;
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
-use crate::format;
 use crate::health::Health;
+use crate::node_metadata;
 use crate::removed_members::RemovedMembers;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{Batch, Store};
@@ -85,7 +85,7 @@ struct AppliedPosition {
 
 impl AppliedPosition {
     /// Returns the metadata of a snapshot at this position.
-    fn meta(&self) -> SnapshotMeta {
+    fn snapshot_meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
     }
 }
@@ -141,7 +141,7 @@ impl Machine {
             codec: self.codec.clone(),
             health: self.health.clone(),
             snapshots: Arc::clone(&self.snapshots),
-            publisher: self.publisher(),
+            view_publisher: self.publisher(),
             replace_lock: Arc::clone(&self.replace_lock),
         }
     }
@@ -158,13 +158,13 @@ impl Machine {
         let mut batch = Batch::default();
         pending.changes.write_to(&mut batch, &self.codec)?;
         rows::write_position(&mut batch, &pending.position);
-        for former in &pending.former {
-            self.removed_members.record(&mut batch, former, &pending.position.membership);
+        for former in &pending.replaced_memberships {
+            self.removed_members.record_removals(&mut batch, former, &pending.position.membership);
         }
-        if pending.view.sealed_roots() != self.publisher.view().sealed_roots() {
-            format::put_sealed_roots(&mut batch, pending.view.sealed_roots());
+        if pending.view.wrapped_root_keys() != self.publisher.view().wrapped_root_keys() {
+            node_metadata::put_sealed_roots(&mut batch, pending.view.wrapped_root_keys());
         }
-        self.health.run("writing the state", || {
+        self.health.run_or_fail("writing the state", || {
             crash_point(failpoint::APPLY_BEFORE_WRITE);
             self.store.write(batch)?;
             crash_point(failpoint::APPLY_AFTER_WRITE);
@@ -187,7 +187,7 @@ impl Machine {
             changes: Changes::default(),
             replies: Vec::new(),
             digests: Vec::new(),
-            former: Vec::new(),
+            replaced_memberships: Vec::new(),
         }
     }
 }
@@ -200,7 +200,7 @@ struct PendingBatch {
     replies: Vec<(Option<ApplyResponder<TypeConfig>>, Reply)>,
     digests: Vec<(u64, StateDigest)>,
     /// The memberships that entries of this batch replaced.
-    former: Vec<StoredMembership>,
+    replaced_memberships: Vec<StoredMembership>,
 }
 
 impl PendingBatch {
@@ -223,7 +223,8 @@ impl PendingBatch {
             EntryPayload::Blank => self.advance_to(index),
             EntryPayload::Membership(membership) => {
                 let new = StoredMembership::new(Some(entry.log_id), membership);
-                self.former.push(std::mem::replace(&mut self.position.membership, new));
+                self.replaced_memberships
+                    .push(std::mem::replace(&mut self.position.membership, new));
                 self.advance_to(index)
             }
         };
@@ -231,7 +232,7 @@ impl PendingBatch {
         self.replies.push((responder, reply));
         self.digests.push((index, self.view.digest()));
         // The entry stays applied even if this fails, so that the next start can use the new seals.
-        Ok(codec.switch_root(self.view.sealed_roots())?)
+        Ok(codec.switch_root_key(self.view.wrapped_root_keys())?)
     }
 
     /// Advances the View past an entry without a command. Right after an election, readers wait for
@@ -320,8 +321,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let view = run_blocking(blocks, move || installation.run(&snapshot)).await?;
         metrics::counter!("keystead_raft_snapshots_installed_total").increment(1);
         let mut batch = Batch::default();
-        self.removed_members.record(&mut batch, &self.position.membership, &meta.last_membership);
-        self.health.run("writing who has left", || self.store.write(batch))?;
+        self.removed_members.record_removals(
+            &mut batch,
+            &self.position.membership,
+            &meta.last_membership,
+        );
+        self.health.run_or_fail("writing who has left", || self.store.write(batch))?;
         self.position =
             AppliedPosition { applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.publisher.replace(view, self.position.applied);
@@ -350,7 +355,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> io::Result<Snapshot<SnapshotData>> {
         let (view, codec) = (Arc::clone(&self.view), self.codec.clone());
         let snapshots = Arc::clone(&self.snapshots);
-        let (meta, _in_use) = (self.position.meta(), self.replace_lock.take());
+        let (meta, _in_use) = (self.position.snapshot_meta(), self.replace_lock.take());
         let blocks = snapshots.is_blocking();
         run_blocking(blocks, move || snapshot::write(&snapshots, meta, &view, &codec)).await
     }

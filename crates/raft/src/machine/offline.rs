@@ -14,10 +14,10 @@ use openraft::vote::RaftLeaderId;
 use super::snapshot::SnapshotStore;
 use super::{AppliedPosition, apply_command, install, rows};
 use crate::codec::Codec;
-use crate::format::{Format, FormatError};
 use crate::health::Health;
 use crate::log;
 use crate::member::Member;
+use crate::node_metadata::{NodeMetadata, NodeMetadataError};
 use crate::traits::{Batch, Store};
 use crate::types::{LeaderId, LogId, Membership, StoredMembership, Vote};
 
@@ -32,7 +32,7 @@ pub struct StoredState {
     /// Raft's term of the last entry.
     pub term: u64,
     /// The addresses of the other members.
-    pub addresses: Vec<String>,
+    pub other_member_addresses: Vec<String>,
 }
 
 /// Reads the newest state on a disk. First installs the snapshot if it is newer than the state.
@@ -40,7 +40,7 @@ pub struct StoredState {
 /// # Errors
 /// The data is damaged, or was encrypted with another root key.
 pub fn read(
-    format: &Format,
+    format: &NodeMetadata,
     store: &Arc<dyn Store>,
     snapshots: SnapshotStore,
     keyring: Arc<Keyring>,
@@ -56,7 +56,7 @@ pub fn read(
         match &entry.payload {
             EntryPayload::Normal(proposal) => {
                 apply_command(&mut view, &codec, index, proposal)?;
-                codec.switch_root(view.sealed_roots())?;
+                codec.switch_root_key(view.wrapped_root_keys())?;
             }
             EntryPayload::Blank => view = view.at_index(index),
             EntryPayload::Membership(changed) => {
@@ -74,7 +74,7 @@ pub fn read(
         view,
         applied,
         term: last.map_or(0, |log_id| log_id.leader_id.term),
-        addresses,
+        other_member_addresses: addresses,
     })
 }
 
@@ -82,25 +82,25 @@ pub fn read(
 /// The log continues after the state, in a term later than `term`.
 ///
 /// # Errors
-/// See [`FormatError`]. The format is written last, so no node can start on a partial store.
+/// See [`NodeMetadataError`]. The format is written last, so no node can start on a partial store.
 pub fn write(
-    format: &Format,
+    format: &NodeMetadata,
     member: Member,
     store: &dyn Store,
     keyring: Arc<Keyring>,
     (view, term): (&View, u64),
-) -> Result<(), FormatError> {
+) -> Result<(), NodeMetadataError> {
     let codec = Codec::new(keyring, format.cluster_id);
     rows::put_all(store, &codec, view)?;
 
     let node = format.node_id.0;
-    let last = LogId::new(LeaderId::new(term, node), view.applied());
+    let last = LogId::new(LeaderId::new(term, node), view.applied_index());
     let (voters, nodes) = (vec![BTreeSet::from([node])], BTreeMap::from([(node, member)]));
     let membership = Membership::new(voters, nodes).map_err(io::Error::other)?;
     let membership = StoredMembership::new(Some(last), membership);
     let mut batch = Batch::default();
     rows::write_position(&mut batch, &AppliedPosition { applied: Some(last), membership });
-    log::begin_after(&mut batch, last, &Vote::new(term, node));
+    log::start_log_after(&mut batch, last, &Vote::new(term, node));
     store.write(batch)?;
     store.sync()?;
     format.write(store)
@@ -112,14 +112,14 @@ pub fn write(
 /// The store cannot be read or written, or the command is unknown.
 #[cfg(feature = "testkit")]
 pub fn tamper(
-    format: &Format,
+    format: &NodeMetadata,
     store: &dyn Store,
     keyring: Arc<Keyring>,
     command: &keystead_state::Command,
 ) -> io::Result<keystead_state::Outcome> {
     let codec = Codec::new(keyring, format.cluster_id);
     let (_, mut view) = rows::load(store, &codec)?;
-    let index = view.applied();
+    let index = view.applied_index();
     let applied = keystead_state::apply(&mut view, index, command).map_err(io::Error::other)?;
     let (mut changes, mut batch) = (rows::Changes::default(), Batch::default());
     changes.extend(applied.changes);

@@ -21,12 +21,12 @@ pub(crate) struct ViewPublisher {
 #[derive(Debug)]
 struct PublishedView {
     view: Arc<View>,
-    applied: Option<u64>,
+    applied_index: Option<u64>,
 }
 
 impl PublishedView {
     fn new(view: View, applied: Option<LogId>) -> Self {
-        Self { view: Arc::new(view), applied: applied.map(|log_id| log_id.index) }
+        Self { view: Arc::new(view), applied_index: applied.map(|log_id| log_id.index) }
     }
 }
 
@@ -45,8 +45,8 @@ impl ViewPublisher {
     }
 
     /// Index of the last applied entry. The View includes it.
-    pub(crate) fn applied(&self) -> Option<u64> {
-        self.current.load().applied
+    pub(crate) fn applied_index(&self) -> Option<u64> {
+        self.current.load().applied_index
     }
 
     /// Returns the state's digest at a log index, if this process applied that index recently.
@@ -75,7 +75,8 @@ impl ViewPublisher {
         digests.iter().for_each(|(index, digest)| recent.push(*index, *digest));
         drop(recent);
         let current = PublishedView::new(view, applied);
-        metrics::gauge!("keystead_raft_applied_index").set(current.applied.unwrap_or(0) as f64);
+        metrics::gauge!("keystead_raft_applied_index")
+            .set(current.applied_index.unwrap_or(0) as f64);
         self.current.store(Arc::new(current));
         self.changed.notify_waiters();
     }
@@ -86,7 +87,7 @@ impl ViewPublisher {
             // This future sees every later notification, even before it is polled.
             let changed = self.changed.notified();
             let current = self.current.load();
-            if current.applied.is_some_and(|applied| applied >= index) {
+            if current.applied_index.is_some_and(|applied| applied >= index) {
                 return Arc::clone(&current.view);
             }
             drop(current);

@@ -28,7 +28,7 @@ pub(crate) struct StateReplacer {
     pub(super) codec: Codec,
     pub(super) health: Health,
     pub(super) snapshots: Arc<SnapshotStore>,
-    pub(super) publisher: Arc<ViewPublisher>,
+    pub(super) view_publisher: Arc<ViewPublisher>,
     pub(super) replace_lock: Arc<RwLock<()>>,
 }
 
@@ -47,7 +47,7 @@ impl StateReplacer {
         let replacer = self.clone();
         run_blocking(blocks, move || {
             let _exclusive = exclusive;
-            replacer.store_view(view)
+            replacer.replay_log_and_install(view)
         })
         .await
     }
@@ -59,9 +59,10 @@ impl StateReplacer {
     /// The snapshot cannot be written.
     pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
         let exclusive = self.replace_lock.write().await;
-        let (view, meta) = (self.publisher.view(), rows::position(&*self.store)?.meta());
+        let (view, meta) =
+            (self.view_publisher.view(), rows::read_position(&*self.store)?.snapshot_meta());
         drop(exclusive);
-        let (codec, incoming) = (self.codec.clone(), self.snapshots.new_incoming()?);
+        let (codec, incoming) = (self.codec.clone(), self.snapshots.new_incoming_snapshot()?);
         run_blocking(self.snapshots.is_blocking(), move || {
             let header = snapshot::Header::new(codec.cluster_id(), meta, &view);
             let mut output = BufWriter::new(incoming);
@@ -72,12 +73,12 @@ impl StateReplacer {
         .await
     }
 
-    fn store_view(self, mut view: View) -> io::Result<u64> {
-        let Self { store, codec, health, snapshots, publisher, .. } = self;
+    fn replay_log_and_install(self, mut view: View) -> io::Result<u64> {
+        let Self { store, codec, health, snapshots, view_publisher: publisher, .. } = self;
         health.check()?;
-        let position = rows::position(&*store)?;
+        let position = rows::read_position(&*store)?;
         let applied = position.applied.map_or(0, |log_id| log_id.index);
-        log::for_each_entry(&*store, view.applied() + 1..=applied, |entry| {
+        log::for_each_entry(&*store, view.applied_index() + 1..=applied, |entry| {
             match &entry.payload {
                 EntryPayload::Normal(proposal) => {
                     apply_command(&mut view, &codec, entry.log_id.index, proposal)?;
@@ -86,13 +87,13 @@ impl StateReplacer {
             }
             Ok(())
         })?;
-        if view.applied() != applied {
+        if view.applied_index() != applied {
             return Err(io::Error::other("this node's log no longer reaches back to the snapshot"));
         }
-        let meta = position.meta();
+        let meta = position.snapshot_meta();
         snapshot::write(&snapshots, meta.clone(), &view, &codec)?;
         let installation = Installation { store, codec, health: health.clone(), snapshots, meta };
-        health.run("replacing the state", || installation.replace(&view))?;
+        health.run_or_fail("replacing the state", || installation.replace_rows(&view))?;
         publisher.replace(view, position.applied);
         Ok(applied)
     }

@@ -10,11 +10,11 @@ use super::AppliedPosition;
 use crate::codec::Codec;
 use crate::traits::{Batch, Column, Order, Row, Store};
 use crate::types::{LogId, StoredMembership};
-use crate::wire::Wire;
+use crate::wire::ProtoCodec;
 
-const LAST_APPLIED_KEY: [u8; 1] = [0x01];
+const LAST_APPLIED_ROW_KEY: [u8; 1] = [0x01];
 
-const MEMBERSHIP_KEY: [u8; 1] = [0x02];
+const MEMBERSHIP_ROW_KEY: [u8; 1] = [0x02];
 
 /// How many rows are read from the store at a time.
 const ROWS_PER_SCAN: usize = 1024;
@@ -72,7 +72,7 @@ pub(super) fn put_all(store: &dyn Store, codec: &Codec, view: &View) -> io::Resu
     let mut batch = Batch::default();
     for (key, value) in view.rows() {
         put_row(&mut batch, codec, key, &value)?;
-        if batch.bytes() >= BATCH_BYTES {
+        if batch.size_in_bytes() >= BATCH_BYTES {
             store.write(std::mem::take(&mut batch))?;
         }
     }
@@ -81,10 +81,10 @@ pub(super) fn put_all(store: &dyn Store, codec: &Codec, view: &View) -> io::Resu
 
 pub(super) fn write_position(batch: &mut Batch, position: &AppliedPosition) {
     match &position.applied {
-        Some(log_id) => batch.put(Column::State, LAST_APPLIED_KEY, log_id.encode()),
-        None => batch.delete(Column::State, LAST_APPLIED_KEY),
+        Some(log_id) => batch.put(Column::State, LAST_APPLIED_ROW_KEY, log_id.encode()),
+        None => batch.delete(Column::State, LAST_APPLIED_ROW_KEY),
     }
-    batch.put(Column::State, MEMBERSHIP_KEY, position.membership.encode());
+    batch.put(Column::State, MEMBERSHIP_ROW_KEY, position.membership.encode());
 }
 
 /// Removes all rows, including the last applied log id and the membership.
@@ -97,7 +97,7 @@ pub(super) fn wipe(batch: &mut Batch) {
 /// # Errors
 /// A row is damaged, is under the wrong key, or was encrypted with another root key.
 pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosition, View)> {
-    let position = position(store)?;
+    let position = read_position(store)?;
     let mut rows = StateRows::new(store, codec);
     let loaded = View::from_rows(&mut rows, position.applied.map_or(0, |log_id| log_id.index));
     rows.failure.map_or(Ok(()), Err)?;
@@ -109,9 +109,9 @@ pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosit
 ///
 /// # Errors
 /// A row is damaged.
-pub(super) fn position(store: &dyn Store) -> io::Result<AppliedPosition> {
+pub(super) fn read_position(store: &dyn Store) -> io::Result<AppliedPosition> {
     let membership = store
-        .get(Column::State, &MEMBERSHIP_KEY)?
+        .get(Column::State, &MEMBERSHIP_ROW_KEY)?
         .map(|bytes| StoredMembership::decode(bytes, "membership"))
         .transpose()?
         .unwrap_or_default();
@@ -123,7 +123,7 @@ pub(super) fn position(store: &dyn Store) -> io::Result<AppliedPosition> {
 /// # Errors
 /// The row is damaged.
 pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
-    let found = store.get(Column::State, &LAST_APPLIED_KEY)?;
+    let found = store.get(Column::State, &LAST_APPLIED_ROW_KEY)?;
     found.map(|bytes| LogId::decode(bytes, "last applied log id")).transpose()
 }
 
@@ -132,27 +132,27 @@ struct StateRows<'a> {
     store: &'a dyn Store,
     codec: &'a Codec,
     cursor: Bound<Vec<u8>>,
-    fetched: std::vec::IntoIter<Row>,
+    fetched_rows: std::vec::IntoIter<Row>,
     failure: Option<io::Error>,
 }
 
 impl<'a> StateRows<'a> {
     fn new(store: &'a dyn Store, codec: &'a Codec) -> Self {
         let cursor = Bound::Included(vec![*ROW_TAGS.start()]);
-        Self { store, codec, cursor, fetched: Vec::new().into_iter(), failure: None }
+        Self { store, codec, cursor, fetched_rows: Vec::new().into_iter(), failure: None }
     }
 
-    fn fetch(&mut self) -> io::Result<Option<Row>> {
-        if self.fetched.as_slice().is_empty() {
+    fn next_row(&mut self) -> io::Result<Option<Row>> {
+        if self.fetched_rows.as_slice().is_empty() {
             let end = Bound::Excluded(vec![ROW_TAGS.end().saturating_add(1)]);
             let range = (self.cursor.clone(), end);
             let rows = self.store.scan(Column::State, range, Order::Ascending, ROWS_PER_SCAN)?;
             if let Some((key, _)) = rows.last() {
                 self.cursor = Bound::Excluded(key.clone());
             }
-            self.fetched = rows.into_iter();
+            self.fetched_rows = rows.into_iter();
         }
-        let Some((key, sealed)) = self.fetched.next() else { return Ok(None) };
+        let Some((key, sealed)) = self.fetched_rows.next() else { return Ok(None) };
         let value = self.codec.decrypt_row(&key, &sealed)?;
         Ok(Some((key, value)))
     }
@@ -165,7 +165,7 @@ impl Iterator for StateRows<'_> {
         if self.failure.is_some() {
             return None;
         }
-        self.fetch().unwrap_or_else(|error| {
+        self.next_row().unwrap_or_else(|error| {
             self.failure = Some(error);
             None
         })

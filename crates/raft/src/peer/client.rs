@@ -12,7 +12,7 @@ use arc_swap::ArcSwapOption;
 use futures::future::{self, Either};
 use futures::{FutureExt, Stream, StreamExt, stream};
 use hyper_util::rt::TokioIo;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::{NodeId, UnixMillis};
 use openraft::errors::{NetworkError, Unreachable};
@@ -32,14 +32,17 @@ use super::proto::answer::Told;
 use super::proto::peer_client::PeerClient;
 use super::proto::question::Asked;
 use super::seeds::SeedSearch;
-use super::{MAX_MESSAGE_BYTES, PeerIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream};
+use super::{
+    MAX_MESSAGE_BYTES, NodeTlsIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream,
+};
 use crate::requests::{
-    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader, ProposeError,
+    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
+    NotLeader, ProposeError,
 };
 use crate::snapshot_data::IncomingSnapshot;
 use crate::traits::{
-    AppendRequests, AppendResponses, CancelSignal, Confirmation, NoAnswer, Peer, PeerSnapshot,
-    Pipeline, Traffic, Transport,
+    AppendRequests, AppendResponses, CancelSignal, ConnectionPurpose, LeadershipConfirmation,
+    NoAnswer, Peer, PeerSnapshot, Pipeline, Transport,
 };
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
@@ -53,7 +56,7 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The gRPC transport to other members. It cannot connect until its identity is set.
 #[derive(Default)]
 pub struct GrpcTransport {
-    identity: Arc<ArcSwapOption<PeerIdentity>>,
+    identity: Arc<ArcSwapOption<NodeTlsIdentity>>,
     seeds: Arc<[String]>,
 }
 
@@ -65,7 +68,7 @@ impl GrpcTransport {
     }
 
     /// Sets the certificate of this node.
-    pub fn set_identity(&self, identity: Arc<PeerIdentity>) {
+    pub fn set_identity(&self, identity: Arc<NodeTlsIdentity>) {
         self.identity.store(Some(identity));
     }
 }
@@ -77,13 +80,18 @@ impl fmt::Debug for GrpcTransport {
 }
 
 impl Transport for GrpcTransport {
-    fn peer(&self, node_id: Option<NodeId>, address: &str, _link: Traffic) -> Box<dyn Peer> {
+    fn peer(
+        &self,
+        node_id: Option<NodeId>,
+        address: &str,
+        _link: ConnectionPurpose,
+    ) -> Box<dyn Peer> {
         let (identity, seeds) = (Arc::clone(&self.identity), Arc::clone(&self.seeds));
         let (address, search) = (address.to_owned(), Arc::default());
-        let connect = Connector { identity, address, node_id, seeds, search };
+        let connect = Connector { identity, address, node_id, seeds, seed_search: search };
         Box::new(GrpcPeer {
             node_id,
-            client: connect.client(),
+            client: connect.into_client(),
             multiplexer: Multiplexer::default(),
         })
     }
@@ -92,15 +100,15 @@ impl Transport for GrpcTransport {
 /// Opens connections to one peer.
 #[derive(Clone)]
 struct Connector {
-    identity: Arc<ArcSwapOption<PeerIdentity>>,
+    identity: Arc<ArcSwapOption<NodeTlsIdentity>>,
     address: String,
     node_id: Option<NodeId>,
     seeds: Arc<[String]>,
-    search: Arc<SeedSearch>,
+    seed_search: Arc<SeedSearch>,
 }
 
 impl Connector {
-    fn client(self) -> Option<PeerClient<Channel>> {
+    fn into_client(self) -> Option<PeerClient<Channel>> {
         // The scheme is `http` because the connector adds TLS itself.
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address)).ok()?;
         let endpoint = endpoint
@@ -135,7 +143,7 @@ impl Connector {
         let Some(node) = self.node_id else { return known.await };
         let moved = async {
             sleep(SEED_SEARCH_DELAY).await;
-            self.search.find(node, &self.seeds, &identity).await
+            self.seed_search.connect_to_member(node, &self.seeds, &identity).await
         };
         match future::select(pin!(known), pin!(moved)).await {
             Either::Left((Ok(stream), _)) | Either::Right((Ok(stream), _)) => Ok(stream),
@@ -158,7 +166,7 @@ impl GrpcPeer {
     }
 
     /// Builds a request whose metadata names the target node.
-    fn request<T>(&self, message: T) -> Request<T> {
+    fn addressed_request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(id) = self.node_id
             && let Ok(value) = MetadataValue::try_from(id.to_string())
@@ -168,12 +176,12 @@ impl GrpcPeer {
         request
     }
 
-    async fn ask(&self, asked: Asked, limit: Duration) -> Result<Told, NoAnswer> {
+    async fn send_multiplexed(&self, asked: Asked, limit: Duration) -> Result<Told, NoAnswer> {
         let open = |questions| {
-            let (mut client, request) = (self.client()?, self.request(questions));
+            let (mut client, request) = (self.client()?, self.addressed_request(questions));
             Ok(async move { client.ask(request).await })
         };
-        self.multiplexer.ask(asked, limit, open).await
+        self.multiplexer.request(asked, limit, open).await
     }
 }
 
@@ -196,7 +204,7 @@ async fn await_response<T>(
 /// Calls a gRPC method of a peer with a timeout.
 macro_rules! call {
     ($peer:expr, $method:ident, $message:expr, $limit:expr) => {{
-        let (mut client, request) = ($peer.client()?, $peer.request($message));
+        let (mut client, request) = ($peer.client()?, $peer.addressed_request($message));
         await_response($limit, client.$method(request)).await
     }};
 }
@@ -232,9 +240,9 @@ impl Peer for GrpcPeer {
         request: AppendEntriesRequest<TypeConfig>,
         limit: Duration,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        let message = convert::append_request(&request);
+        let message = convert::encode_append_request(&request);
         let answer = call!(self, heartbeat, message, limit)?;
-        let answer = convert::decode_single_response(answer);
+        let answer = convert::decode_append_response(answer);
         Ok(answer.map_err(NoAnswer::from)?)
     }
 
@@ -248,19 +256,19 @@ impl Peer for GrpcPeer {
         pre: bool,
         limit: Duration,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let message = convert::vote_request(&request, pre);
+        let message = convert::encode_vote_request(&request, pre);
         let answer = call!(self, vote, message, limit)?;
         Ok(convert::decode_vote_response(answer).map_err(NoAnswer::from)?)
     }
 
-    async fn snapshot(
+    async fn send_snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
         cancel: CancelSignal,
         limit: Duration,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError> {
-        let parts = snapshot_stream::parts(convert::to_bytes(&vote), snapshot);
+        let parts = snapshot_stream::snapshot_messages(convert::to_bytes(&vote), snapshot);
         let sending = async { call!(self, snapshot, parts, limit) };
         match future::select(sending.boxed(), cancel).await {
             Either::Left((answer, _)) => {
@@ -276,7 +284,7 @@ impl Peer for GrpcPeer {
         request: TransferLeaderRequest<TypeConfig>,
         limit: Duration,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        let message = convert::transfer_request(&request);
+        let message = convert::encode_transfer_request(&request);
         let answer = call!(self, transfer_leader, message, limit)?;
         match answer.refusal {
             None => Ok(Ok(())),
@@ -284,17 +292,24 @@ impl Peer for GrpcPeer {
         }
     }
 
-    async fn confirm(&self, vote: Vote, limit: Duration) -> Result<Confirmation, NoAnswer> {
+    async fn confirm_leadership(
+        &self,
+        vote: Vote,
+        limit: Duration,
+    ) -> Result<LeadershipConfirmation, NoAnswer> {
         let asked = Asked::Confirm(proto::ConfirmRequest { vote: convert::to_bytes(&vote) });
-        let Told::Confirm(answer) = self.ask(asked, limit).await? else {
+        let Told::Confirm(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
-        Ok(Confirmation { follows: answer.follows, clock: UnixMillis(answer.clock_ms) })
+        Ok(LeadershipConfirmation {
+            follows_leader: answer.follows,
+            clock: UnixMillis(answer.clock_ms),
+        })
     }
 
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
         let asked = Asked::ReadIndex(proto::ReadIndexRequest { limit_ms: millis(limit) });
-        let Told::ReadIndex(answer) = self.ask(asked, limit).await? else {
+        let Told::ReadIndex(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
         Ok(convert::decode_read_index(answer)?)
@@ -302,7 +317,7 @@ impl Peer for GrpcPeer {
 
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer> {
         let asked = Asked::Understands(proto::UnderstandsRequest {});
-        let Told::Understands(answer) = self.ask(asked, limit).await? else {
+        let Told::Understands(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
         let proto::UnderstandsResponse { version, is_short_of_space, authority, has_diverged } =
@@ -311,13 +326,17 @@ impl Peer for GrpcPeer {
             max_cluster_version: version,
             is_short_of_space,
             has_diverged,
-            authority_step: authority,
+            ca_rotation_step: authority,
         })
     }
 
-    async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
+    async fn state_digest(
+        &self,
+        index: u64,
+        limit: Duration,
+    ) -> Result<Option<StateDigest>, NoAnswer> {
         let asked = Asked::Digest(proto::DigestRequest { index });
-        let Told::Digest(answer) = self.ask(asked, limit).await? else {
+        let Told::Digest(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
         let bytes = answer.digest.map(|bytes| bytes[..].try_into()).transpose();
@@ -331,7 +350,7 @@ impl Peer for GrpcPeer {
         limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer> {
         let mut client = self.client()?;
-        let request = self.request(proto::FetchSnapshotRequest { at_least });
+        let request = self.addressed_request(proto::FetchSnapshotRequest { at_least });
         let fetching = async move {
             let answer =
                 client.fetch_snapshot(request).await.map_err(|status| match status.code() {
@@ -348,7 +367,7 @@ impl Peer for GrpcPeer {
 
     async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
         let asked = Asked::Testify(proto::TestifyRequest {});
-        let Told::Testify(answer) = self.ask(asked, limit).await? else {
+        let Told::Testify(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
         Ok(convert::decode_ack_report(answer)?)
@@ -361,26 +380,28 @@ impl Peer for GrpcPeer {
         limit: Duration,
     ) -> Result<(), NoAnswer> {
         let asked = Asked::Remember(proto::RememberRequest { acknowledged, term });
-        let Told::Remember(_) = self.ask(asked, limit).await? else { return Err(wrong_response()) };
+        let Told::Remember(_) = self.send_multiplexed(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         Ok(())
     }
 
     async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer> {
         let asked = Asked::LetterKeys(proto::LetterKeysRequest {});
-        let Told::LetterKeys(answer) = self.ask(asked, limit).await? else {
+        let Told::LetterKeys(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
         Ok(answer.keys.into())
     }
 
-    async fn add_pending_root(
+    async fn add_pending_root_key(
         &self,
-        next: NextRoot,
+        next: NextRootKey,
         limit: Duration,
-    ) -> Result<Vec<SealedRoot>, NoAnswer> {
-        let sealed = next.sealed.into_iter().map(Into::into).collect();
+    ) -> Result<Vec<WrappedRootKey>, NoAnswer> {
+        let sealed = next.wrapped_root_keys.into_iter().map(Into::into).collect();
         let asked = proto::ExpectRootRequest { letter: next.encrypted_key.into(), sealed };
-        let answer = self.ask(Asked::ExpectRoot(asked), limit).await?;
+        let answer = self.send_multiplexed(Asked::ExpectRoot(asked), limit).await?;
         let Told::ExpectRoot(answer) = answer else { return Err(wrong_response()) };
         Ok(answer.sealed.into_iter().map(Into::into).collect())
     }
@@ -390,19 +411,19 @@ impl Peer for GrpcPeer {
         command: Proposal,
         limit: Duration,
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer> {
-        let asked = Asked::Propose(convert::propose_request(command, millis(limit)));
-        let Told::Propose(answer) = self.ask(asked, limit).await? else {
+        let asked = Asked::Propose(convert::encode_propose_request(command, millis(limit)));
+        let Told::Propose(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(wrong_response());
         };
         Ok(convert::decode_propose_response(answer)?)
     }
 
-    async fn change(
+    async fn change_membership(
         &self,
-        change: Change,
+        change: MembershipChange,
         limit: Duration,
-    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer> {
-        let message = convert::change_request(change);
+    ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer> {
+        let message = convert::encode_change_request(change);
         Ok(convert::decode_change_response(call!(self, change, message, limit)?)?)
     }
 }
@@ -414,7 +435,8 @@ impl Pipeline for GrpcPeer {
         requests: AppendRequests,
         limit: Duration,
     ) -> Result<AppendResponses, RpcError> {
-        let (mut client, request) = (self.client()?, self.request(EncodedAppends(requests)));
+        let (mut client, request) =
+            (self.client()?, self.addressed_request(EncodedAppends(requests)));
         let call = client.append(request);
         Ok(decode_append_responses(await_response(limit.max(APPEND_TIMEOUT), call).await?))
     }
@@ -429,7 +451,7 @@ impl Stream for EncodedAppends {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let next = self.0.poll_next_unpin(cx);
-        next.map(|request| request.map(|request| convert::append_request(&request)))
+        next.map(|request| request.map(|request| convert::encode_append_request(&request)))
     }
 }
 

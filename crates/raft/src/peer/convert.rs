@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::Outcome;
 use keystead_types::NodeId;
 use openraft::raft::{
@@ -14,19 +14,21 @@ use prost::Message;
 
 use super::proto;
 use crate::member::Member;
-use crate::requests::{AckReport, Change, ChangeError, MembershipStatus, NotLeader, ProposeError};
+use crate::requests::{
+    AckReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader, ProposeError,
+};
 use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
-use crate::wire::Wire;
+use crate::wire::ProtoCodec;
 
 pub(super) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("a peer's message is malformed: {what}"))
 }
 
-pub(super) fn to_bytes<T: Wire>(value: &T) -> Bytes {
+pub(super) fn to_bytes<T: ProtoCodec>(value: &T) -> Bytes {
     Bytes::from(value.encode())
 }
 
-fn log_id(bytes: Option<Bytes>) -> io::Result<Option<LogId>> {
+fn decode_log_id(bytes: Option<Bytes>) -> io::Result<Option<LogId>> {
     bytes.map(|bytes| LogId::decode(bytes, "log id of a peer")).transpose()
 }
 
@@ -34,15 +36,15 @@ pub(super) fn decode_vote(bytes: Bytes) -> io::Result<Vote> {
     Vote::decode(bytes, "vote of a peer")
 }
 
-impl From<SealedRoot> for proto::WrappedRoot {
-    fn from(root: SealedRoot) -> Self {
-        let SealedRoot { seal_id, parameters, check_value, blob } = root;
+impl From<WrappedRootKey> for proto::WrappedRoot {
+    fn from(root: WrappedRootKey) -> Self {
+        let WrappedRootKey { seal_id, parameters, check_value, blob } = root;
         let [parameters, check_value, blob] = [parameters, check_value, blob].map(Bytes::from);
         Self { seal_id, parameters, check_value, blob }
     }
 }
 
-impl From<proto::WrappedRoot> for SealedRoot {
+impl From<proto::WrappedRoot> for WrappedRootKey {
     fn from(root: proto::WrappedRoot) -> Self {
         let proto::WrappedRoot { seal_id, parameters, check_value, blob } = root;
         let [parameters, check_value, blob] = [parameters, check_value, blob].map(Vec::from);
@@ -50,7 +52,9 @@ impl From<proto::WrappedRoot> for SealedRoot {
     }
 }
 
-pub(super) fn append_request(request: &AppendEntriesRequest<TypeConfig>) -> proto::AppendRequest {
+pub(super) fn encode_append_request(
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> proto::AppendRequest {
     proto::AppendRequest {
         vote: to_bytes(&request.vote),
         previous: request.prev_log_id.as_ref().map(to_bytes),
@@ -65,49 +69,55 @@ pub(super) fn decode_append_request(
     let entries = request.entries.into_iter().map(|bytes| Entry::decode(bytes, "entry of a peer"));
     Ok(AppendEntriesRequest {
         vote: decode_vote(request.vote)?,
-        prev_log_id: log_id(request.previous)?,
+        prev_log_id: decode_log_id(request.previous)?,
         entries: entries.collect::<io::Result<_>>()?,
-        leader_commit: log_id(request.committed)?,
+        leader_commit: decode_log_id(request.committed)?,
     })
 }
 
-fn append_response(result: proto::append_response::Result) -> proto::AppendResponse {
+fn wrap_append_result(result: proto::append_response::Result) -> proto::AppendResponse {
     proto::AppendResponse { result: Some(result) }
 }
 
-fn accepted(whole: bool, last: Option<LogId>) -> proto::append_response::Result {
+fn accepted_result(whole: bool, last: Option<LogId>) -> proto::append_response::Result {
     let last = last.as_ref().map(to_bytes);
     proto::append_response::Result::Accepted(proto::Accepted { whole, last })
 }
 
 /// Encodes the response to a single append request.
-pub(super) fn single_response(answer: &AppendEntriesResponse<TypeConfig>) -> proto::AppendResponse {
+pub(super) fn encode_append_response(
+    answer: &AppendEntriesResponse<TypeConfig>,
+) -> proto::AppendResponse {
     use proto::append_response::Result;
-    append_response(match answer {
-        AppendEntriesResponse::Success => accepted(true, None),
-        AppendEntriesResponse::PartialSuccess(last) => accepted(false, *last),
+    wrap_append_result(match answer {
+        AppendEntriesResponse::Success => accepted_result(true, None),
+        AppendEntriesResponse::PartialSuccess(last) => accepted_result(false, *last),
         AppendEntriesResponse::Conflict => Result::Conflict(proto::Conflict { at: None }),
         AppendEntriesResponse::HigherVote(vote) => Result::HigherVote(to_bytes(vote)),
     })
 }
 
-pub(super) fn decode_single_response(
+pub(super) fn decode_append_response(
     answer: proto::AppendResponse,
 ) -> io::Result<AppendEntriesResponse<TypeConfig>> {
     use proto::append_response::Result;
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
         Result::Accepted(accepted) if accepted.whole => AppendEntriesResponse::Success,
-        Result::Accepted(accepted) => AppendEntriesResponse::PartialSuccess(log_id(accepted.last)?),
+        Result::Accepted(accepted) => {
+            AppendEntriesResponse::PartialSuccess(decode_log_id(accepted.last)?)
+        }
         Result::Conflict(_) => AppendEntriesResponse::Conflict,
         Result::HigherVote(bytes) => AppendEntriesResponse::HigherVote(decode_vote(bytes)?),
     })
 }
 
 /// Encodes the response to one append request of a pipeline.
-pub(super) fn pipeline_response(answer: &StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
+pub(super) fn encode_pipeline_response(
+    answer: &StreamAppendResult<TypeConfig>,
+) -> proto::AppendResponse {
     use proto::append_response::Result;
-    append_response(match answer {
-        Ok(last) => accepted(false, *last),
+    wrap_append_result(match answer {
+        Ok(last) => accepted_result(false, *last),
         Err(StreamAppendError::Conflict(at)) => {
             Result::Conflict(proto::Conflict { at: Some(to_bytes(at)) })
         }
@@ -120,16 +130,19 @@ pub(super) fn decode_pipeline_response(
 ) -> io::Result<StreamAppendResult<TypeConfig>> {
     use proto::append_response::Result;
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
-        Result::Accepted(accepted) => Ok(log_id(accepted.last)?),
+        Result::Accepted(accepted) => Ok(decode_log_id(accepted.last)?),
         Result::Conflict(conflict) => {
-            let at = log_id(conflict.at)?.ok_or_else(|| malformed("a conflict nowhere"))?;
+            let at = decode_log_id(conflict.at)?.ok_or_else(|| malformed("a conflict nowhere"))?;
             Err(StreamAppendError::Conflict(at))
         }
         Result::HigherVote(bytes) => Err(StreamAppendError::HigherVote(decode_vote(bytes)?)),
     })
 }
 
-pub(super) fn vote_request(request: &VoteRequest<TypeConfig>, pre: bool) -> proto::VoteRequest {
+pub(super) fn encode_vote_request(
+    request: &VoteRequest<TypeConfig>,
+    pre: bool,
+) -> proto::VoteRequest {
     proto::VoteRequest {
         vote: to_bytes(&request.vote),
         last: request.last_log_id.as_ref().map(to_bytes),
@@ -141,12 +154,12 @@ pub(super) fn vote_request(request: &VoteRequest<TypeConfig>, pre: bool) -> prot
 pub(super) fn decode_vote_request(
     request: proto::VoteRequest,
 ) -> io::Result<VoteRequest<TypeConfig>> {
-    let mut read = VoteRequest::new(decode_vote(request.vote)?, log_id(request.last)?);
+    let mut read = VoteRequest::new(decode_vote(request.vote)?, decode_log_id(request.last)?);
     read.leadership_transfer = request.leadership_transfer;
     Ok(read)
 }
 
-pub(super) fn vote_response(answer: &VoteResponse<TypeConfig>) -> proto::VoteResponse {
+pub(super) fn encode_vote_response(answer: &VoteResponse<TypeConfig>) -> proto::VoteResponse {
     proto::VoteResponse {
         vote: to_bytes(&answer.vote),
         granted: answer.vote_granted,
@@ -157,11 +170,11 @@ pub(super) fn vote_response(answer: &VoteResponse<TypeConfig>) -> proto::VoteRes
 pub(super) fn decode_vote_response(
     answer: proto::VoteResponse,
 ) -> io::Result<VoteResponse<TypeConfig>> {
-    Ok(VoteResponse::new(decode_vote(answer.vote)?, log_id(answer.last)?, answer.granted))
+    Ok(VoteResponse::new(decode_vote(answer.vote)?, decode_log_id(answer.last)?, answer.granted))
 }
 
-pub(super) fn ack_report_response(known: &AckReport) -> proto::TestifyResponse {
-    let AckReport { acknowledged, term, last, membership } = known;
+pub(super) fn encode_ack_report(known: &AckReport) -> proto::TestifyResponse {
+    let AckReport { acked_index: acknowledged, term, last_log_id: last, membership } = known;
     proto::TestifyResponse {
         acknowledged: *acknowledged,
         term: *term,
@@ -176,10 +189,10 @@ pub(super) fn decode_ack_report(answer: proto::TestifyResponse) -> io::Result<Ac
     let membership =
         membership.map(|bytes| StoredMembership::decode(bytes, "membership of a peer"));
     let membership = membership.transpose()?.unwrap_or_default();
-    Ok(AckReport { acknowledged, term, last: log_id(last)?, membership })
+    Ok(AckReport { acked_index: acknowledged, term, last_log_id: decode_log_id(last)?, membership })
 }
 
-pub(super) fn transfer_request(
+pub(super) fn encode_transfer_request(
     request: &TransferLeaderRequest<TypeConfig>,
 ) -> proto::TransferLeaderRequest {
     proto::TransferLeaderRequest {
@@ -192,10 +205,14 @@ pub(super) fn transfer_request(
 pub(super) fn decode_transfer_request(
     request: proto::TransferLeaderRequest,
 ) -> io::Result<TransferLeaderRequest<TypeConfig>> {
-    Ok(TransferLeaderRequest::new(decode_vote(request.from)?, request.to, log_id(request.last)?))
+    Ok(TransferLeaderRequest::new(
+        decode_vote(request.from)?,
+        request.to,
+        decode_log_id(request.last)?,
+    ))
 }
 
-pub(super) fn no_leader(leader: Option<NodeId>) -> proto::NoLeader {
+pub(super) fn encode_no_leader(leader: Option<NodeId>) -> proto::NoLeader {
     proto::NoLeader { leader: leader.map(|leader| leader.0) }
 }
 
@@ -207,7 +224,7 @@ pub(super) fn encode_read_index(answer: Result<u64, NotLeader>) -> proto::ReadIn
     use proto::read_index_response::Result;
     let result = match answer {
         Ok(index) => Result::Index(index),
-        Err(NotLeader { leader }) => Result::NoLeader(no_leader(leader)),
+        Err(NotLeader { leader }) => Result::NoLeader(encode_no_leader(leader)),
     };
     proto::ReadIndexResponse { result: Some(result) }
 }
@@ -222,7 +239,7 @@ pub(super) fn decode_read_index(
     })
 }
 
-pub(super) fn propose_request(command: Proposal, limit_ms: u32) -> proto::ProposeRequest {
+pub(super) fn encode_propose_request(command: Proposal, limit_ms: u32) -> proto::ProposeRequest {
     let Proposal { id, sealed } = command;
     proto::ProposeRequest { command: sealed, limit_ms, id: id.to_vec().into() }
 }
@@ -232,7 +249,7 @@ pub(super) fn decode_propose_request(request: proto::ProposeRequest) -> io::Resu
     Ok(Proposal { id, sealed: request.command })
 }
 
-pub(super) fn propose_response(
+pub(super) fn encode_propose_response(
     answer: Result<(Outcome, u64), ProposeError>,
 ) -> proto::ProposeResponse {
     use proto::propose_response::Result;
@@ -240,8 +257,8 @@ pub(super) fn propose_response(
         Ok((outcome, index)) => {
             Result::Applied(proto::Applied { outcome: outcome.encode_to_vec().into(), index })
         }
-        Err(ProposeError::NoLeader { leader }) => Result::NoLeader(no_leader(leader)),
-        Err(ProposeError::Diverged) => Result::NoLeader(no_leader(None)),
+        Err(ProposeError::NoLeader { leader }) => Result::NoLeader(encode_no_leader(leader)),
+        Err(ProposeError::Diverged) => Result::NoLeader(encode_no_leader(None)),
         Err(ProposeError::Timeout) => Result::Failure(proto::Failure::Timeout.into()),
         Err(ProposeError::Stopped) => Result::Failure(proto::Failure::Stopped.into()),
         Err(ProposeError::DiskFull) => Result::Failure(proto::Failure::DiskFull.into()),
@@ -273,53 +290,58 @@ pub(super) fn decode_propose_response(
     })
 }
 
-pub(super) fn change_request(change: Change) -> proto::ChangeRequest {
+pub(super) fn encode_change_request(change: MembershipChange) -> proto::ChangeRequest {
     use proto::change_request::Change as Wire;
     let change = match change {
-        Change::Enrol { id, member: Member { name, address }, learner, returning } => {
-            Wire::Enrol(proto::Enrol { node_id: id.0, name, address, learner, returning })
-        }
-        Change::CheckMembership(id) => Wire::Stay(id.0),
-        Change::Promote(id) => Wire::Promote(id.0),
-        Change::Remove(id) => Wire::Remove(id.0),
-        Change::TransferLeader(to) => {
+        MembershipChange::Enrol {
+            id,
+            member: Member { name, address },
+            learner,
+            was_member: returning,
+        } => Wire::Enrol(proto::Enrol { node_id: id.0, name, address, learner, returning }),
+        MembershipChange::CheckMembership(id) => Wire::Stay(id.0),
+        MembershipChange::Promote(id) => Wire::Promote(id.0),
+        MembershipChange::Remove(id) => Wire::Remove(id.0),
+        MembershipChange::TransferLeader(to) => {
             Wire::Transfer(proto::TransferLeadership { to: to.map(|to| to.0) })
         }
     };
     proto::ChangeRequest { change: Some(change) }
 }
 
-pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result<Change> {
+pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result<MembershipChange> {
     use proto::change_request::Change as Wire;
     Ok(match request.change.ok_or_else(|| malformed("an empty change"))? {
         Wire::Enrol(proto::Enrol { node_id, name, address, learner, returning }) => {
             let (id, member) = (NodeId(node_id), Member { name, address });
-            Change::Enrol { id, member, learner, returning }
+            MembershipChange::Enrol { id, member, learner, was_member: returning }
         }
-        Wire::Stay(id) => Change::CheckMembership(NodeId(id)),
-        Wire::Promote(id) => Change::Promote(NodeId(id)),
-        Wire::Remove(id) => Change::Remove(NodeId(id)),
-        Wire::Transfer(transfer) => Change::TransferLeader(transfer.to.map(NodeId)),
+        Wire::Stay(id) => MembershipChange::CheckMembership(NodeId(id)),
+        Wire::Promote(id) => MembershipChange::Promote(NodeId(id)),
+        Wire::Remove(id) => MembershipChange::Remove(NodeId(id)),
+        Wire::Transfer(transfer) => MembershipChange::TransferLeader(transfer.to.map(NodeId)),
     })
 }
 
-pub(super) fn change_response(
-    answer: Result<MembershipStatus, ChangeError>,
+pub(super) fn encode_change_response(
+    answer: Result<MembershipStatus, MembershipChangeError>,
 ) -> proto::ChangeResponse {
     use proto::change_response::Result;
     let result = match answer {
         Ok(MembershipStatus::Absent) => Result::Standing(proto::Standing::Absent.into()),
         Ok(MembershipStatus::Learner) => Result::Standing(proto::Standing::Learner.into()),
         Ok(MembershipStatus::Voter) => Result::Standing(proto::Standing::Voter.into()),
-        Err(ChangeError::NoLeader { leader }) => Result::NoLeader(no_leader(leader)),
-        Err(ChangeError::Refused(why)) => Result::Refusal(why),
+        Err(MembershipChangeError::NoLeader { leader }) => {
+            Result::NoLeader(encode_no_leader(leader))
+        }
+        Err(MembershipChangeError::Refused(why)) => Result::Refusal(why),
     };
     proto::ChangeResponse { result: Some(result) }
 }
 
 pub(super) fn decode_change_response(
     answer: proto::ChangeResponse,
-) -> io::Result<Result<MembershipStatus, ChangeError>> {
+) -> io::Result<Result<MembershipStatus, MembershipChangeError>> {
     use proto::change_response::Result;
     Ok(match answer.result.ok_or_else(|| malformed("an empty answer"))? {
         Result::Standing(standing) => Ok(match proto::Standing::try_from(standing) {
@@ -329,7 +351,9 @@ pub(super) fn decode_change_response(
                 MembershipStatus::Absent
             }
         }),
-        Result::NoLeader(answer) => Err(ChangeError::NoLeader { leader: decode_no_leader(answer) }),
-        Result::Refusal(why) => Err(ChangeError::Refused(why)),
+        Result::NoLeader(answer) => {
+            Err(MembershipChangeError::NoLeader { leader: decode_no_leader(answer) })
+        }
+        Result::Refusal(why) => Err(MembershipChangeError::Refused(why)),
     })
 }

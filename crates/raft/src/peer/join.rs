@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use keystead_crypto::constant_time_eq;
 use keystead_crypto::digest::hmac_sha256;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -29,7 +29,7 @@ use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::proto::join_client::JoinClient;
-use super::{ClusterIdentity, is_member, member_name, proto, tls};
+use super::{ClusterIdentity, is_member, member_dns_name, proto, tls};
 
 pub use crate::cluster_identity::root_key_aad;
 
@@ -49,7 +49,7 @@ const MIN_SECRET_LEN: usize = 32;
 pub struct Secret {
     bytes: Arc<Zeroizing<Vec<u8>>>,
     /// The public part of the token; empty for the join secret of the cluster.
-    token: Bytes,
+    token_header: Bytes,
 }
 
 /// The error for a secret that is too short.
@@ -67,17 +67,17 @@ impl Secret {
         if trimmed.len() < MIN_SECRET_LEN {
             return Err(WeakSecret);
         }
-        Ok(Self { bytes: Arc::new(Zeroizing::new(trimmed.to_vec())), token: Bytes::new() })
+        Ok(Self { bytes: Arc::new(Zeroizing::new(trimmed.to_vec())), token_header: Bytes::new() })
     }
 
     /// Creates the secret of a token whose public part is `about`.
     pub fn from_token(about: Vec<u8>, secret: &[u8; 32]) -> Self {
-        Self { bytes: Arc::new(Zeroizing::new(secret.to_vec())), token: about.into() }
+        Self { bytes: Arc::new(Zeroizing::new(secret.to_vec())), token_header: about.into() }
     }
 
     /// Whether this secret belongs to a token.
     pub fn is_token(&self) -> bool {
-        !self.token.is_empty()
+        !self.token_header.is_empty()
     }
 
     fn prove(&self, label: &[u8], binding: &ChannelBinding) -> Bytes {
@@ -112,9 +112,9 @@ pub struct Greeting {
     /// The name of the node.
     pub name: String,
     /// Whether the node belongs to a cluster.
-    pub member: bool,
+    pub is_member: bool,
     /// A random number that distinguishes two new nodes with the same name.
-    pub life: u64,
+    pub instance_id: u64,
 }
 
 /// The data that a new node needs to become a member.
@@ -127,11 +127,11 @@ pub struct Admission {
     /// The certificate of the new node, DER.
     pub certificate: Vec<u8>,
     /// The certificate of the CA that signed it, DER.
-    pub authority: Vec<u8>,
+    pub ca_certificate: Vec<u8>,
     /// The root key, wrapped by each seal.
-    pub roots: Vec<SealedRoot>,
+    pub wrapped_root_keys: Vec<WrappedRootKey>,
     /// The root key, encrypted for the new node; empty unless a token admitted the node.
-    pub encrypted_key: Vec<u8>,
+    pub encrypted_root_key: Vec<u8>,
 }
 
 /// A node that asks to join.
@@ -142,7 +142,7 @@ pub struct JoiningNode {
     /// The node's public key: an uncompressed point on P-256.
     pub public_key: Vec<u8>,
     /// The public keys for which to encrypt the root key; empty if the node does not need it.
-    pub letter_keys: Vec<u8>,
+    pub recipient_public_keys: Vec<u8>,
 }
 
 /// Handles the requests of joining nodes.
@@ -168,13 +168,23 @@ pub trait JoinHost: Send + Sync + 'static {
     ///
     /// # Errors
     /// Returns a sentence that explains the rejection.
-    async fn add_seal(&self, node: NodeId, token: &[u8], root: SealedRoot) -> Result<(), String>;
+    async fn add_seal(
+        &self,
+        node: NodeId,
+        token: &[u8],
+        root: WrappedRootKey,
+    ) -> Result<(), String>;
 
     /// Encrypts the root key for a member that is still sealed, if the token permits that.
     ///
     /// # Errors
     /// Returns a sentence that explains the rejection.
-    async fn unseal(&self, node: NodeId, token: &[u8], keys: &[u8]) -> Result<Vec<u8>, String>;
+    async fn encrypt_root_key_for(
+        &self,
+        node: NodeId,
+        token: &[u8],
+        keys: &[u8],
+    ) -> Result<Vec<u8>, String>;
 }
 
 /// A failed request of the join protocol.
@@ -192,29 +202,23 @@ pub enum JoinRequestError {
 }
 
 /// Asks the node at an address to describe itself.
-///
-/// # Errors
-/// See [`JoinRequestError`].
 pub fn greet<'a>(
     address: &'a str,
     secret: &'a Secret,
 ) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
-        let (proof, token) = (secret.prove(CALLER_LABEL, &binding), secret.token.clone());
+        let (proof, token) = (secret.prove(CALLER_LABEL, &binding), secret.token_header.clone());
         let request = proto::GreetRequest { proof, token };
         let answer = await_response(client.greet(request)).await?;
         if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
-        Ok(Greeting { name: answer.name, member: answer.member, life: answer.life })
+        Ok(Greeting { name: answer.name, is_member: answer.member, instance_id: answer.life })
     })
 }
 
 /// Asks the member at an address to admit a new node.
-///
-/// # Errors
-/// See [`JoinRequestError`].
 pub fn request_admission<'a>(
     address: &'a str,
     secret: &'a Secret,
@@ -226,8 +230,8 @@ pub fn request_admission<'a>(
             proof: secret.prove(CALLER_LABEL, &binding),
             node_id: applicant.node.0,
             public_key: applicant.public_key.into(),
-            token: secret.token.clone(),
-            letter_keys: applicant.letter_keys.into(),
+            token: secret.token_header.clone(),
+            letter_keys: applicant.recipient_public_keys.into(),
         };
         let answer = await_response(client.join(request)).await?;
         if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
@@ -239,20 +243,17 @@ pub fn request_admission<'a>(
 }
 
 /// Asks the member at an address to add a seal of a new node to the cluster's seals.
-///
-/// # Errors
-/// See [`JoinRequestError`].
 pub fn add_seal<'a>(
     address: &'a str,
     secret: &'a Secret,
     node: NodeId,
-    root: SealedRoot,
+    root: WrappedRootKey,
 ) -> BoxFuture<'a, Result<(), JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
         let request = proto::AddSealRequest {
             proof: secret.prove(CALLER_LABEL, &binding),
-            token: secret.token.clone(),
+            token: secret.token_header.clone(),
             node_id: node.0,
             root: Some(root.into()),
         };
@@ -265,9 +266,6 @@ pub fn add_seal<'a>(
 }
 
 /// Requests the root key for a member that is still sealed, encrypted for these public keys.
-///
-/// # Errors
-/// See [`JoinRequestError`].
 pub fn request_root_key<'a>(
     address: &'a str,
     secret: &'a Secret,
@@ -278,7 +276,7 @@ pub fn request_root_key<'a>(
         let (mut client, binding) = connect(address).await?;
         let request = proto::UnsealRequest {
             proof: secret.prove(CALLER_LABEL, &binding),
-            token: secret.token.clone(),
+            token: secret.token_header.clone(),
             node_id: node.0,
             letter_keys: letter_keys.into(),
         };
@@ -297,9 +295,9 @@ fn decode_admission(answer: proto::JoinResponse) -> Option<Admission> {
         cluster_identity: ClusterIdentity { cluster, incarnation },
         region: answer.region.parse().ok()?,
         certificate: answer.certificate.to_vec(),
-        authority: answer.authority.to_vec(),
-        roots: answer.roots.into_iter().map(Into::into).collect(),
-        encrypted_key: answer.letter.into(),
+        ca_certificate: answer.authority.to_vec(),
+        wrapped_root_keys: answer.roots.into_iter().map(Into::into).collect(),
+        encrypted_root_key: answer.letter.into(),
     })
 }
 
@@ -384,7 +382,7 @@ impl proto::join_server::Join for JoinService {
     ) -> Result<Response<proto::GreetResponse>, Status> {
         let proto::GreetRequest { proof, token } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
-        let Greeting { name, member, life } = self.host.greet();
+        let Greeting { name, is_member: member, instance_id: life } = self.host.greet();
         let proof = secret.prove(HOST_LABEL, &binding);
         Ok(Response::new(proto::GreetResponse { proof, name, member, life }))
     }
@@ -398,7 +396,8 @@ impl proto::join_server::Join for JoinService {
         let proto::JoinRequest { node_id, public_key, letter_keys, token, .. } =
             request.into_inner();
         let (public_key, letter_keys) = (public_key.into(), letter_keys.into());
-        let applicant = JoiningNode { node: NodeId(node_id), public_key, letter_keys };
+        let applicant =
+            JoiningNode { node: NodeId(node_id), public_key, recipient_public_keys: letter_keys };
         let token = (!token.is_empty()).then_some(&token[..]);
         let admission = self.host.admit(applicant, token).await;
         let admission = admission.map_err(Status::failed_precondition)?;
@@ -408,9 +407,9 @@ impl proto::join_server::Join for JoinService {
             incarnation: admission.cluster_identity.incarnation.0,
             region: admission.region.to_string(),
             certificate: admission.certificate.into(),
-            authority: admission.authority.into(),
-            roots: admission.roots.into_iter().map(Into::into).collect(),
-            letter: admission.encrypted_key.into(),
+            authority: admission.ca_certificate.into(),
+            roots: admission.wrapped_root_keys.into_iter().map(Into::into).collect(),
+            letter: admission.encrypted_root_key.into(),
         }))
     }
 
@@ -433,7 +432,7 @@ impl proto::join_server::Join for JoinService {
     ) -> Result<Response<proto::UnsealResponse>, Status> {
         let proto::UnsealRequest { proof, token, node_id, letter_keys } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
-        let letter = self.host.unseal(NodeId(*node_id), token, letter_keys).await;
+        let letter = self.host.encrypt_root_key_for(NodeId(*node_id), token, letter_keys).await;
         let letter = letter.map_err(Status::failed_precondition)?.into();
         Ok(Response::new(proto::UnsealResponse {
             proof: secret.prove(HOST_LABEL, &binding),
@@ -466,7 +465,7 @@ pub(super) enum JoinTlsError {
 
 /// Whether a member of any incarnation of `cluster` serves at an address, with a certificate signed
 /// by `authority` (DER). This check needs no secret.
-pub fn serves_member<'a>(
+pub fn is_member_at<'a>(
     address: &'a str,
     cluster: ClusterId,
     authority: &'a [u8],
@@ -474,7 +473,7 @@ pub fn serves_member<'a>(
     Box::pin(async move {
         let shown = async {
             let config = join_client_config().ok()?;
-            let name = ServerName::try_from(member_name(cluster)).ok()?;
+            let name = ServerName::try_from(member_dns_name(cluster)).ok()?;
             let stream = TcpStream::connect(address).await.ok()?;
             let stream = TlsConnector::from(config).connect(name, stream).await.ok()?;
             let chain = stream.get_ref().1.peer_certificates()?;
@@ -488,7 +487,7 @@ fn join_client_config() -> Result<Arc<ClientConfig>, rustls::Error> {
     let mut config = ClientConfig::builder_with_provider(tls::provider())
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyCertificate))
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
         .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
@@ -496,9 +495,9 @@ fn join_client_config() -> Result<Arc<ClientConfig>, rustls::Error> {
 
 /// Accepts any certificate, because the proofs of the secret authenticate these connections.
 #[derive(Debug)]
-struct AnyCertificate;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for AnyCertificate {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

@@ -25,7 +25,7 @@ use super::join::{self, JoinHost, JoinService, Secret};
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
 use super::service::{CallerNodeId, PeerService};
-use super::{MAX_MESSAGE_BYTES, PeerIdentity};
+use super::{MAX_MESSAGE_BYTES, NodeTlsIdentity};
 use crate::inbox::Inbox;
 
 /// How long the handshake may take.
@@ -73,7 +73,7 @@ impl PeerListener {
 
     /// Serves greeting requests until `stop` resolves, and then returns the listener. Used by a
     /// node that is not a member yet.
-    pub async fn greet(
+    pub async fn serve_greetings_until(
         self,
         secret: Secret,
         host: Arc<dyn JoinHost>,
@@ -95,7 +95,7 @@ impl PeerListener {
     /// Serves members and joining nodes forever. Joining needs a token, or the join secret if set.
     pub fn serve(
         self,
-        identity: Arc<PeerIdentity>,
+        identity: Arc<NodeTlsIdentity>,
         inbox: Inbox,
         joining: (Option<Secret>, Arc<dyn JoinHost>),
     ) -> BoxFuture<'static, ()> {
@@ -110,7 +110,7 @@ impl PeerListener {
 
     async fn accept_all(
         &self,
-        identity: Option<Arc<PeerIdentity>>,
+        identity: Option<Arc<NodeTlsIdentity>>,
         join_config: Arc<ServerConfig>,
         inbox: Option<Inbox>,
         (secret, host): (Option<Secret>, Arc<dyn JoinHost>),
@@ -149,7 +149,7 @@ impl PeerListener {
     }
 }
 
-type Slot = tokio::sync::OwnedSemaphorePermit;
+type ConnectionPermit = tokio::sync::OwnedSemaphorePermit;
 
 /// Rate-limits the logging of rejections: members of another cluster retry several times a second,
 /// indefinitely.
@@ -171,16 +171,16 @@ impl RejectionLog {
 
 /// Routes each connection to the member service or to the join service.
 struct ConnectionRouter {
-    identity: Option<Arc<PeerIdentity>>,
+    identity: Option<Arc<NodeTlsIdentity>>,
     join_config: Arc<ServerConfig>,
-    peers: mpsc::Sender<(Connection<CallerNodeId>, Slot)>,
-    joiners: mpsc::Sender<(Connection<join::ChannelBinding>, Slot)>,
+    peers: mpsc::Sender<(Connection<CallerNodeId>, ConnectionPermit)>,
+    joiners: mpsc::Sender<(Connection<join::ChannelBinding>, ConnectionPermit)>,
 }
 
 impl ConnectionRouter {
     /// # Errors
     /// The handshake failed, or the certificate is not a member's.
-    async fn route(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
+    async fn route(&self, stream: TcpStream, slot: ConnectionPermit) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
         let hello = with_timeout(HANDSHAKE_TIMEOUT, hello).await?;
@@ -200,7 +200,7 @@ impl ConnectionRouter {
         let stream =
             with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(identity.server_config())).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let caller = certificate.and_then(|found| identity.cluster_identity().node_of(found));
+        let caller = certificate.and_then(|found| identity.cluster_identity().node_id_of(found));
         let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
         let caller = CallerNodeId(caller);
         self.peers.send((Connection { stream, caller }, slot)).await.map_err(|_| listener_closed())
@@ -218,7 +218,10 @@ async fn with_timeout<T>(
     timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Connection<CallerNodeId>, Slot)>) {
+async fn serve_peers(
+    inbox: Inbox,
+    streams: mpsc::Receiver<(Connection<CallerNodeId>, ConnectionPermit)>,
+) {
     let service = PeerServer::new(PeerService::new(inbox))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
@@ -236,7 +239,7 @@ async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Connection<CallerNod
 async fn serve_joiners(
     secret: Option<Secret>,
     host: Arc<dyn JoinHost>,
-    streams: mpsc::Receiver<(Connection<join::ChannelBinding>, Slot)>,
+    streams: mpsc::Receiver<(Connection<join::ChannelBinding>, ConnectionPermit)>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
         .max_decoding_message_size(MAX_JOIN_BYTES as usize);
@@ -252,7 +255,7 @@ async fn serve_joiners(
 }
 
 fn incoming<C: Clone + Send + Sync + 'static>(
-    streams: mpsc::Receiver<(Connection<C>, Slot)>,
+    streams: mpsc::Receiver<(Connection<C>, ConnectionPermit)>,
 ) -> impl Stream<Item = io::Result<LimitedConnection<C>>> {
     stream::unfold(streams, |mut streams| async move {
         let (connection, slot) = streams.recv().await?;
@@ -263,7 +266,7 @@ fn incoming<C: Clone + Send + Sync + 'static>(
 /// A connection that holds one of the `MAX_CONNECTIONS` slots.
 struct LimitedConnection<C> {
     connection: Connection<C>,
-    _slot: Slot,
+    _slot: ConnectionPermit,
 }
 
 impl<C: Clone + Send + Sync + 'static> Connected for LimitedConnection<C> {

@@ -15,11 +15,11 @@ mod service;
 mod snapshot_stream;
 mod tls;
 
-pub use crate::cluster_identity::{ClusterIdentity, member_name};
+pub use crate::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use client::GrpcTransport;
 pub use listener::PeerListener;
-pub use seeds::addresses;
-pub use tls::{IdentityError, PeerIdentity, is_member};
+pub use seeds::resolve_addresses;
+pub use tls::{IdentityError, NodeTlsIdentity, is_member};
 
 /// The messages, the servers and the clients, generated from `proto/keystead/peer/v1`.
 #[allow(missing_docs, unused_qualifications, clippy::all, clippy::pedantic)]

@@ -30,13 +30,13 @@ pub(super) struct Multiplexer {
 struct OpenStream {
     outgoing: UnboundedSender<Question>,
     last_id: u64,
-    waiting: HashMap<u64, oneshot::Sender<Told>>,
+    pending_requests: HashMap<u64, oneshot::Sender<Told>>,
 }
 
 impl Multiplexer {
     /// Sends a request and waits at most `limit` for the response. `open` starts the gRPC call for
     /// the stream of requests that it receives.
-    pub(super) async fn ask<C>(
+    pub(super) async fn request<C>(
         &self,
         asked: Asked,
         limit: Duration,
@@ -68,16 +68,16 @@ impl Multiplexer {
             none => {
                 let (outgoing, questions) = unbounded();
                 let call = open(questions)?;
-                tokio::spawn(receive(call, Arc::clone(&self.stream)));
-                none.insert(OpenStream { outgoing, last_id: 0, waiting: HashMap::new() })
+                tokio::spawn(deliver_responses(call, Arc::clone(&self.stream)));
+                none.insert(OpenStream { outgoing, last_id: 0, pending_requests: HashMap::new() })
             }
         };
         let (answer, answered) = oneshot::channel();
         open.last_id += 1;
-        if open.waiting.len() >= PRUNE_THRESHOLD {
-            open.waiting.retain(|_, answer| !answer.is_closed());
+        if open.pending_requests.len() >= PRUNE_THRESHOLD {
+            open.pending_requests.retain(|_, answer| !answer.is_closed());
         }
-        open.waiting.insert(open.last_id, answer);
+        open.pending_requests.insert(open.last_id, answer);
         // If the stream has ended, all waiters are dropped and see an error.
         let _ = open.outgoing.unbounded_send(Question { id: open.last_id, asked: Some(asked) });
         Ok(answered)
@@ -92,7 +92,7 @@ impl Drop for Multiplexer {
 }
 
 /// Delivers responses until the stream ends, and then fails all pending requests.
-async fn receive(
+async fn deliver_responses(
     call: impl Future<Output = Result<Response<Streaming<Answer>>, Status>>,
     stream: Arc<Mutex<Option<OpenStream>>>,
 ) {
@@ -101,7 +101,8 @@ async fn receive(
     let ended = loop {
         match answers.next().await {
             Some(Ok(Answer { id, told: Some(told) })) => {
-                let waiting = lock(&stream).as_mut().and_then(|open| open.waiting.remove(&id));
+                let waiting =
+                    lock(&stream).as_mut().and_then(|open| open.pending_requests.remove(&id));
                 if let Some(answer) = waiting {
                     // The caller may have stopped waiting.
                     let _ = answer.send(told);

@@ -12,14 +12,14 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::PeerIdentity;
+use super::NodeTlsIdentity;
 
 /// How often the seeds are searched for a member that does not respond at its address.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resolves the seeds to all their addresses, since one name may cover all members. A seed that
 /// cannot be resolved is returned unchanged.
-pub fn addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
+pub fn resolve_addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
     Box::pin(async move {
         let resolved = future::join_all(seeds.iter().map(|seed| async move {
             match lookup_host(seed).await {
@@ -40,16 +40,16 @@ pub(super) struct SeedSearch(Mutex<Option<Instant>>);
 
 impl SeedSearch {
     /// Connects to this member, if it responds at one of the seeds.
-    pub(super) async fn find(
+    pub(super) async fn connect_to_member(
         &self,
         node: NodeId,
         seeds: &[String],
-        identity: &PeerIdentity,
+        identity: &NodeTlsIdentity,
     ) -> io::Result<TlsStream<TcpStream>> {
         if !self.is_due() {
             return Err(io::Error::other("it was looked for a moment ago"));
         }
-        let asked = addresses(seeds).await.into_iter();
+        let asked = resolve_addresses(seeds).await.into_iter();
         let asked = asked.map(|address| Box::pin(connect_to_node(address, node, identity)));
         let asked: Vec<_> = asked.collect();
         if asked.is_empty() {
@@ -73,7 +73,7 @@ impl SeedSearch {
 async fn connect_to_node(
     address: String,
     node: NodeId,
-    identity: &PeerIdentity,
+    identity: &NodeTlsIdentity,
 ) -> io::Result<TlsStream<TcpStream>> {
     let name = identity.server_name(None);
     let name = name.ok_or_else(|| io::Error::other("a cluster without a name"))?;
@@ -81,7 +81,7 @@ async fn connect_to_node(
     stream.set_nodelay(true)?;
     let stream = TlsConnector::from(identity.client_config()).connect(name, stream).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    if certificate.and_then(|certificate| identity.cluster_identity().node_of(certificate))
+    if certificate.and_then(|certificate| identity.cluster_identity().node_id_of(certificate))
         == Some(node)
     {
         tracing::info!(%node, %address, "found a member at a new address");
@@ -97,8 +97,12 @@ mod tests {
     #[tokio::test]
     async fn seeds_are_resolved_and_deduplicated() {
         let seeds = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:1", "no.such.name.invalid:3"];
-        let found = addresses(&seeds.map(str::to_owned)).await;
+        let found = resolve_addresses(&seeds.map(str::to_owned)).await;
         assert_eq!(found, ["127.0.0.1:1", "127.0.0.1:2", "no.such.name.invalid:3"]);
-        assert!(!addresses(&["localhost:4".to_owned()]).await.contains(&"localhost:4".to_owned()));
+        assert!(
+            !resolve_addresses(&["localhost:4".to_owned()])
+                .await
+                .contains(&"localhost:4".to_owned())
+        );
     }
 }

@@ -12,7 +12,7 @@ use super::proto::answer::Told;
 use super::proto::question::Asked;
 use super::{TARGET_NODE_HEADER, convert, proto, snapshot_stream};
 use crate::inbox::Inbox;
-use crate::requests::{Change, MemberInfo, MembershipStatus, NextRoot};
+use crate::requests::{MemberInfo, MembershipChange, MembershipStatus, NextRootKey};
 use crate::traits::{NoAnswer, PeerSnapshot};
 use crate::types::Vote;
 
@@ -34,7 +34,7 @@ impl PeerService {
     }
 
     /// Returns the caller's id. Rejects a removed node, which may still have a valid certificate.
-    fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+    fn unremoved_caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let caller = self.authenticate(request)?;
         if self.inbox.is_removed(caller) {
             return Err(Status::permission_denied(format!("node {caller} was removed")));
@@ -78,12 +78,12 @@ impl PeerService {
     }
 
     async fn dispatch(&self, caller: NodeId, asked: Option<Asked>) -> Result<Told, Status> {
-        match asked.ok_or_else(|| invalid(convert::malformed("an empty question")))? {
+        match asked.ok_or_else(|| invalid_argument(convert::malformed("an empty question")))? {
             Asked::Confirm(asked) => {
-                let vote = convert::decode_vote(asked.vote).map_err(invalid)?;
+                let vote = convert::decode_vote(asked.vote).map_err(invalid_argument)?;
                 check_caller_vote(caller, &vote)?;
-                let answer = self.inbox.confirm(vote).await.map_err(unavailable)?;
-                let (follows, clock_ms) = (answer.follows, answer.clock.0);
+                let answer = self.inbox.confirm_leader(vote).await.map_err(unavailable)?;
+                let (follows, clock_ms) = (answer.follows_leader, answer.clock.0);
                 Ok(Told::Confirm(proto::ConfirmResponse { follows, clock_ms }))
             }
             Asked::ReadIndex(asked) => {
@@ -101,7 +101,7 @@ impl PeerService {
                     max_cluster_version: version,
                     is_short_of_space,
                     has_diverged,
-                    authority_step: authority,
+                    ca_rotation_step: authority,
                 } = self.inbox.member_info();
                 let info = proto::UnderstandsResponse {
                     version,
@@ -119,7 +119,7 @@ impl PeerService {
             }
             Asked::Testify(proto::TestifyRequest {}) => {
                 let known = self.inbox.ack_report(caller).await.map_err(unavailable)?;
-                Ok(Told::Testify(convert::ack_report_response(&known)))
+                Ok(Told::Testify(convert::encode_ack_report(&known)))
             }
             // No membership check: a node that was down may not know the leader yet.
             Asked::Remember(proto::RememberRequest { acknowledged, term }) => {
@@ -134,17 +134,17 @@ impl PeerService {
             Asked::ExpectRoot(proto::ExpectRootRequest { letter, sealed }) => {
                 self.require_member(caller)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
-                let next = NextRoot { encrypted_key: letter.into(), sealed };
-                let sealed = self.inbox.add_pending_root(next).map_err(unavailable)?;
+                let next = NextRootKey { encrypted_key: letter.into(), wrapped_root_keys: sealed };
+                let sealed = self.inbox.add_pending_root_key(next).map_err(unavailable)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
                 Ok(Told::ExpectRoot(proto::ExpectRootResponse { sealed }))
             }
             Asked::Propose(asked) => {
                 self.require_member(caller)?;
                 let limit = duration_from_millis(asked.limit_ms);
-                let command = convert::decode_propose_request(asked).map_err(invalid)?;
+                let command = convert::decode_propose_request(asked).map_err(invalid_argument)?;
                 let answer = self.inbox.propose(command, limit).await;
-                Ok(Told::Propose(convert::propose_response(answer)))
+                Ok(Told::Propose(convert::encode_propose_response(answer)))
             }
         }
     }
@@ -159,7 +159,7 @@ fn check_caller_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
     Err(Status::permission_denied(format!("node {caller} speaks for node {named}")))
 }
 
-fn invalid(error: std::io::Error) -> Status {
+fn invalid_argument(error: std::io::Error) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
@@ -177,10 +177,10 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let caller = self.caller(&request)?;
+        let caller = self.unremoved_caller(&request)?;
         // The first invalid request ends the stream, and the leader opens a new one.
         let requests = request.into_inner().map(move |request| {
-            let request = convert::decode_append_request(request?).map_err(invalid)?;
+            let request = convert::decode_append_request(request?).map_err(invalid_argument)?;
             check_caller_vote(caller, &request.vote)?;
             Ok::<_, Status>(request)
         });
@@ -192,9 +192,9 @@ impl proto::peer_server::Peer for PeerService {
             })
             .take_while(|request| future::ready(request.is_ok()))
             .filter_map(|request| future::ready(request.ok()));
-        let answers = self.inbox.append_all(requests.boxed());
+        let answers = self.inbox.append_stream(requests.boxed());
         let answers = answers.map(|answer| match answer {
-            Ok(answer) => Ok(convert::pipeline_response(&answer)),
+            Ok(answer) => Ok(convert::encode_pipeline_response(&answer)),
             Err(error) => Err(unavailable(error)),
         });
         Ok(Response::new(answers.boxed()))
@@ -204,31 +204,34 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::AppendRequest>,
     ) -> Result<Response<proto::AppendResponse>, Status> {
-        let caller = self.caller(&request)?;
-        let request = convert::decode_append_request(request.into_inner()).map_err(invalid)?;
+        let caller = self.unremoved_caller(&request)?;
+        let request =
+            convert::decode_append_request(request.into_inner()).map_err(invalid_argument)?;
         check_caller_vote(caller, &request.vote)?;
         let answer = self.inbox.append(request).await.map_err(unavailable)?;
-        Ok(Response::new(convert::single_response(&answer)))
+        Ok(Response::new(convert::encode_append_response(&answer)))
     }
 
     async fn vote(
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        let caller = self.caller(&request)?;
+        let caller = self.unremoved_caller(&request)?;
         let pre = request.get_ref().pre;
-        let request = convert::decode_vote_request(request.into_inner()).map_err(invalid)?;
+        let request =
+            convert::decode_vote_request(request.into_inner()).map_err(invalid_argument)?;
         check_caller_vote(caller, &request.vote)?;
         let answer = self.inbox.vote(request, pre).await.map_err(unavailable)?;
-        Ok(Response::new(convert::vote_response(&answer)))
+        Ok(Response::new(convert::encode_vote_response(&answer)))
     }
 
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
-        let caller = self.caller(&request)?;
-        let request = convert::decode_transfer_request(request.into_inner()).map_err(invalid)?;
+        let caller = self.unremoved_caller(&request)?;
+        let request =
+            convert::decode_transfer_request(request.into_inner()).map_err(invalid_argument)?;
         check_caller_vote(caller, request.from_leader())?;
         let answer = self.inbox.transfer_leader(request).await.map_err(unavailable)?;
         let refusal = answer.err().map(|error| error.to_string());
@@ -239,16 +242,16 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<proto::SnapshotPart>>,
     ) -> Result<Response<proto::SnapshotResponse>, Status> {
-        let caller = self.caller(&request)?;
+        let caller = self.unremoved_caller(&request)?;
         let mut parts = request.into_inner();
         let (vote, meta) = snapshot_stream::read_header(&mut parts).await?;
-        let vote = convert::decode_vote(vote).map_err(invalid)?;
+        let vote = convert::decode_vote(vote).map_err(invalid_argument)?;
         check_caller_vote(caller, &vote)?;
-        let incoming = self.inbox.snapshots().new_incoming();
+        let incoming = self.inbox.snapshots().new_incoming_snapshot();
         let incoming = incoming.map_err(|error| Status::internal(error.to_string()))?;
         let snapshot = snapshot_stream::receive(parts, incoming).await?;
         let snapshot = PeerSnapshot { meta, snapshot };
-        let answer = self.inbox.snapshot(vote, snapshot).await.map_err(unavailable)?;
+        let answer = self.inbox.install_snapshot(vote, snapshot).await.map_err(unavailable)?;
         Ok(Response::new(proto::SnapshotResponse { vote: convert::to_bytes(&answer.vote) }))
     }
 
@@ -256,9 +259,10 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::FetchSnapshotRequest>,
     ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
-        self.require_member(self.caller(&request)?)?;
+        self.require_member(self.unremoved_caller(&request)?)?;
         let snapshot = self.inbox.fetch_snapshot(request.get_ref().at_least).await;
-        let parts = snapshot_stream::parts(Bytes::new(), snapshot.map_err(unavailable)?);
+        let parts =
+            snapshot_stream::snapshot_messages(Bytes::new(), snapshot.map_err(unavailable)?);
         Ok(Response::new(parts.map(Ok).boxed()))
     }
 
@@ -266,7 +270,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<proto::Question>>,
     ) -> Result<Response<Self::AskStream>, Status> {
-        let caller = self.caller(&request)?;
+        let caller = self.unremoved_caller(&request)?;
         let service = self.clone();
         let answers = request
             .into_inner()
@@ -281,17 +285,18 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::ChangeResponse>, Status> {
         // Accept a removed node here, so that the response can report its removal.
         let caller = self.authenticate(&request)?;
-        let change = convert::decode_change_request(request.into_inner()).map_err(invalid)?;
+        let change =
+            convert::decode_change_request(request.into_inner()).map_err(invalid_argument)?;
         let is_member = self.inbox.membership_status(caller) != MembershipStatus::Absent;
-        let own = matches!(change, Change::Enrol { id, .. } | Change::CheckMembership(id) if id == caller);
+        let own = matches!(change, MembershipChange::Enrol { id, .. } | MembershipChange::CheckMembership(id) if id == caller);
         if !own && !is_member {
             return Err(Status::permission_denied(
                 "a node that is not a member may only enrol itself",
             ));
         }
         // A member has already looked for the leader, so its request is not forwarded again.
-        let answer = self.inbox.change(change, is_member).await;
-        Ok(Response::new(convert::change_response(answer)))
+        let answer = self.inbox.change_membership(change, is_member).await;
+        Ok(Response::new(convert::encode_change_response(answer)))
     }
 }
 

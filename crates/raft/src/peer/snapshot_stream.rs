@@ -11,13 +11,13 @@ use crate::machine::verify_digest;
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::traits::PeerSnapshot;
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
-use crate::wire::Wire;
+use crate::wire::ProtoCodec;
 
 /// How many bytes of a snapshot are sent in one message.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Streams a snapshot as messages. `vote` is the encoded vote of the sending leader.
-pub(super) fn parts(
+pub(super) fn snapshot_messages(
     vote: Bytes,
     snapshot: PeerSnapshot,
 ) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
@@ -26,17 +26,17 @@ pub(super) fn parts(
         last: snapshot.meta.last_log_id.as_ref().map(convert::to_bytes),
         membership: convert::to_bytes(&snapshot.meta.last_membership),
     };
-    stream::once(future::ready(part(proto::snapshot_part::Part::Begin(begin))))
-        .chain(chunks(snapshot.snapshot))
+    stream::once(future::ready(to_message(proto::snapshot_part::Part::Begin(begin))))
+        .chain(data_messages(snapshot.snapshot))
 }
 
-fn part(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
+fn to_message(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
     proto::SnapshotPart { part: Some(part) }
 }
 
 /// Streams the bytes of a snapshot. A read error ends the stream early, which the receiver detects
 /// because a snapshot has a trailer.
-fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
+fn data_messages(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
     stream::unfold(data.reader(), |mut reader| async move {
         let read = tokio::task::spawn_blocking(move || {
             let mut chunk = Vec::with_capacity(CHUNK_BYTES);
@@ -46,7 +46,7 @@ fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send 
         match read.await.ok()? {
             (Ok(chunk), _) if chunk.is_empty() => None,
             (Ok(chunk), reader) => {
-                Some((part(proto::snapshot_part::Part::Data(chunk.into())), reader))
+                Some((to_message(proto::snapshot_part::Part::Data(chunk.into())), reader))
             }
             (Err(error), _) => {
                 tracing::error!(%error, "a snapshot cannot be read");
@@ -62,14 +62,14 @@ pub(super) async fn read_header(
 ) -> Result<(Bytes, SnapshotMeta), Status> {
     let first = parts.message().await?.and_then(|part| part.part);
     let Some(proto::snapshot_part::Part::Begin(begin)) = first else {
-        return Err(invalid(convert::malformed("a snapshot does not begin")));
+        return Err(invalid_argument(convert::malformed("a snapshot does not begin")));
     };
     let read = || {
         let last = begin.last.map(|bytes| LogId::decode(bytes, "log id of a peer")).transpose()?;
         let membership = StoredMembership::decode(begin.membership, "membership of a peer")?;
         Ok((begin.vote, SnapshotMeta { last_log_id: last, last_membership: membership }))
     };
-    read().map_err(invalid)
+    read().map_err(invalid_argument)
 }
 
 /// Receives the data messages of a snapshot, and verifies its digest.
@@ -81,7 +81,7 @@ pub(super) async fn receive(
         |error: io::Error| Status::internal(format!("the receiver cannot store it: {error}"));
     while let Some(part) = parts.message().await? {
         let Some(proto::snapshot_part::Part::Data(data)) = part.part else {
-            return Err(invalid(convert::malformed("a snapshot begins twice")));
+            return Err(invalid_argument(convert::malformed("a snapshot begins twice")));
         };
         let written =
             tokio::task::spawn_blocking(move || incoming.write_all(&data).map(|()| incoming));
@@ -96,6 +96,6 @@ pub(super) async fn receive(
     checked.map_err(|error| Status::data_loss(error.to_string()))
 }
 
-fn invalid(error: io::Error) -> Status {
+fn invalid_argument(error: io::Error) -> Status {
     Status::invalid_argument(error.to_string())
 }

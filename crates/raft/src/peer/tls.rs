@@ -22,16 +22,18 @@ use rustls::{
     CertificateError, ClientConfig, RootCertStore, ServerConfig, SignatureScheme, version,
 };
 
-use crate::cluster_identity::{ClusterIdentity, cluster_suffix, node_labels, parse_node_id};
+use crate::cluster_identity::{
+    ClusterIdentity, cluster_dns_suffix, node_dns_labels, parse_node_id,
+};
 
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file is not valid PEM, or lacks the expected item.
-    #[error("the {what} of this node cannot be read: {cause}")]
+    #[error("the {file_kind} of this node cannot be read: {cause}")]
     Pem {
         /// The kind of file.
-        what: &'static str,
+        file_kind: &'static str,
         /// The error of the PEM parser.
         cause: pem::Error,
     },
@@ -43,14 +45,14 @@ pub enum IdentityError {
     Tls(#[from] rustls::Error),
     /// The CA file or the certificate file is damaged, or belongs to another cluster.
     #[error("the certificate of this node is not signed by the cluster's authority: {0}")]
-    NotSigned(rustls::Error),
+    NotSignedByCa(rustls::Error),
     /// rustls rejects the CA certificate.
     #[error("the cluster's authority cannot be used: {0}")]
-    Authority(#[from] VerifierBuilderError),
+    InvalidCa(#[from] VerifierBuilderError),
 }
 
 /// A node's certificate, its key, and the authority that all members trust.
-pub struct PeerIdentity {
+pub struct NodeTlsIdentity {
     cluster_identity: ClusterIdentity,
     node: NodeId,
     configs: ArcSwap<TlsConfigs>,
@@ -109,18 +111,15 @@ impl ResolvesClientCert for CertResolver {
     }
 }
 
-impl PeerIdentity {
+impl NodeTlsIdentity {
     /// Reads the CA certificates, the node's certificate and its private key, all PEM.
-    ///
-    /// # Errors
-    /// See [`IdentityError`].
     pub fn from_pem(
         (cluster_identity, node): (ClusterIdentity, NodeId),
         authorities: &[u8],
         certificate: &[u8],
         key: &[u8],
     ) -> Result<Self, IdentityError> {
-        let pem = |what| move |cause| IdentityError::Pem { what, cause };
+        let pem = |what| move |cause| IdentityError::Pem { file_kind: what, cause };
         let trusted = CertificateDer::pem_slice_iter(authorities).collect::<Result<Vec<_>, _>>();
         let trusted = trusted.map_err(pem("cluster authority"))?;
         if trusted.is_empty() {
@@ -129,7 +128,7 @@ impl PeerIdentity {
         let certificate =
             CertificateDer::from_pem_slice(certificate).map_err(pem("certificate"))?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(pem("private key"))?;
-        if cluster_identity.node_of(&certificate) != Some(node) {
+        if cluster_identity.node_id_of(&certificate) != Some(node) {
             return Err(IdentityError::OtherNode(node));
         }
         let roots = root_store(trusted)?;
@@ -142,9 +141,6 @@ impl PeerIdentity {
 
     /// Returns the client configuration for members of another cluster, whose CA certificate is
     /// `authority` (DER). It requires the hybrid post-quantum key exchange.
-    ///
-    /// # Errors
-    /// See [`IdentityError`].
     pub fn cross_region_client_config(
         &self,
         authority: &[u8],
@@ -156,9 +152,6 @@ impl PeerIdentity {
 
     /// Returns the server configuration for the members of other clusters that `verifier` accepts.
     /// It requires the hybrid post-quantum key exchange.
-    ///
-    /// # Errors
-    /// See [`IdentityError`].
     pub fn cross_region_server_config(
         &self,
         verifier: Arc<dyn ClientCertVerifier>,
@@ -173,7 +166,7 @@ impl PeerIdentity {
     /// See [`IdentityError`]. The previous certificate stays in use.
     pub fn renew(&self, certificate: &[u8]) -> Result<(), IdentityError> {
         let certificate = CertificateDer::from(certificate.to_vec());
-        if self.cluster_identity.node_of(&certificate) != Some(self.node) {
+        if self.cluster_identity.node_id_of(&certificate) != Some(self.node) {
             return Err(IdentityError::OtherNode(self.node));
         }
         self.resolver.0.store(CertResolver::certified_key(certificate, &self.key)?);
@@ -184,14 +177,14 @@ impl PeerIdentity {
     ///
     /// # Errors
     /// See [`IdentityError`]. The previous CAs stay trusted.
-    pub fn trust(&self, authorities: &[&[u8]]) -> Result<(), IdentityError> {
+    pub fn set_trusted_cas(&self, authorities: &[&[u8]]) -> Result<(), IdentityError> {
         let roots = root_store(authorities.iter().map(|one| CertificateDer::from(*one)))?;
         self.configs.store(Arc::new(TlsConfigs::new(roots, &self.resolver)?));
         Ok(())
     }
 
     /// Returns the node's private key, as PKCS#8.
-    pub fn key(&self) -> &[u8] {
+    pub fn private_key(&self) -> &[u8] {
         self.key.secret_der()
     }
 
@@ -200,7 +193,7 @@ impl PeerIdentity {
     }
 
     /// Returns the id of the node.
-    pub fn node(&self) -> NodeId {
+    pub fn node_id(&self) -> NodeId {
         self.node
     }
 
@@ -216,16 +209,16 @@ impl PeerIdentity {
     pub(super) fn server_name(&self, node: Option<NodeId>) -> Option<ServerName<'static>> {
         let cluster_identity = self.cluster_identity;
         let name = node.map_or_else(
-            || cluster_identity.member_name(),
-            |node| cluster_identity.node_name(node),
+            || cluster_identity.member_dns_name(),
+            |node| cluster_identity.node_dns_name(node),
         );
         ServerName::try_from(name).ok()
     }
 }
 
-impl std::fmt::Debug for PeerIdentity {
+impl std::fmt::Debug for NodeTlsIdentity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "PeerIdentity({})", self.cluster_identity.node_name(self.node))
+        write!(f, "PeerIdentity({})", self.cluster_identity.node_dns_name(self.node))
     }
 }
 
@@ -241,7 +234,7 @@ pub fn is_member(cluster: ClusterId, authority: &[u8], chain: &[CertificateDer<'
         let verifier = member_verifier(Arc::new(roots)).ok()?;
         verifier.verify_client_cert(certificate, more, UnixTime::now()).ok()?;
         // The name may include an incarnation, which other clusters ignore.
-        let labels = node_labels(certificate, &cluster_suffix(cluster))?;
+        let labels = node_dns_labels(certificate, &cluster_dns_suffix(cluster))?;
         let [label] = labels.as_slice() else { return None };
         parse_node_id(label.split_once('.').map_or(label, |(id, _)| id))
     };
@@ -268,7 +261,7 @@ fn check_signature(
         )) => verify(valid),
         found => found,
     };
-    found.map_err(IdentityError::NotSigned)
+    found.map_err(IdentityError::NotSignedByCa)
 }
 
 fn root_store<'a>(

@@ -27,7 +27,7 @@ pub fn seed_elections(seed: u64) {
 #[derive(Debug)]
 pub struct SeedableRuntime(TokioRuntime);
 
-type Seeded = DeterministicRng<TokioRuntime>;
+type SeededRuntime = DeterministicRng<TokioRuntime>;
 
 impl AsyncRuntime for SeedableRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
@@ -36,7 +36,7 @@ impl AsyncRuntime for SeedableRuntime {
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + Send> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = <Seeded as AsyncRuntime>::ThreadLocalRng;
+    type ThreadLocalRng = <SeededRuntime as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = watch::OrderedWatch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
@@ -51,7 +51,8 @@ impl AsyncRuntime for SeedableRuntime {
             // The keys of a new hasher are random.
             None => RandomState::new().hash_one(0),
         };
-        let drawn = Seeded::scope(seed, async { Seeded::thread_rng() }).now_or_never();
+        let drawn =
+            SeededRuntime::scope(seed, async { SeededRuntime::thread_rng() }).now_or_never();
         drawn.expect("invariant: there is nothing to wait for")
     }
 

@@ -61,9 +61,6 @@ pub struct RocksStore {
 
 impl RocksStore {
     /// Opens or creates the store in this directory, which stays locked until the store is closed.
-    ///
-    /// # Errors
-    /// See [`OpenError`].
     pub fn open(path: &Path) -> Result<Self, OpenError> {
         let failed = |reason: String| OpenError::Io { path: path.to_owned(), reason };
         std::fs::create_dir_all(path).map_err(|error| failed(error.to_string()))?;
@@ -95,7 +92,7 @@ impl fmt::Debug for RocksStore {
 impl Store for RocksStore {
     fn write(&self, batch: Batch) -> io::Result<()> {
         self.with_db(|db| {
-            let mut rows = WriteBatch::with_capacity_bytes(batch.bytes() + 64);
+            let mut rows = WriteBatch::with_capacity_bytes(batch.size_in_bytes() + 64);
             for operation in batch.operations() {
                 match operation {
                     Operation::Put(column, key, value) => {
@@ -143,7 +140,7 @@ impl Store for RocksStore {
         })
     }
 
-    fn rewrite(&self) -> io::Result<()> {
+    fn erase_obsolete_data(&self) -> io::Result<()> {
         self.with_db(|db| rewrite::run(db, &self.path))
     }
 
@@ -197,11 +194,11 @@ fn read_options(range: KeyRange, order: Order) -> (IteratorMode<'static>, ReadOp
     let mut options = ReadOptions::default();
     match range.0 {
         Bound::Included(key) => options.set_iterate_lower_bound(key),
-        Bound::Excluded(key) => options.set_iterate_lower_bound(just_after(key)),
+        Bound::Excluded(key) => options.set_iterate_lower_bound(successor_key(key)),
         Bound::Unbounded => {}
     }
     match range.1 {
-        Bound::Included(key) => options.set_iterate_upper_bound(just_after(key)),
+        Bound::Included(key) => options.set_iterate_upper_bound(successor_key(key)),
         Bound::Excluded(key) => options.set_iterate_upper_bound(key),
         Bound::Unbounded => {}
     }
@@ -213,7 +210,7 @@ fn read_options(range: KeyRange, order: Order) -> (IteratorMode<'static>, ReadOp
 }
 
 /// The smallest key greater than this one.
-fn just_after(mut key: Vec<u8>) -> Vec<u8> {
+fn successor_key(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
 }

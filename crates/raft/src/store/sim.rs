@@ -21,7 +21,7 @@ const MAX_WATERMARKS: usize = 16;
 pub struct SimStore {
     state: Mutex<State>,
     changed: Condvar,
-    blocks: bool,
+    is_blocking: bool,
 }
 
 #[derive(Debug, Default)]
@@ -50,38 +50,43 @@ impl SimStore {
 
     /// Creates an empty disk that reports itself as blocking, so syncs run on the flusher's thread.
     pub fn blocking() -> Self {
-        Self { blocks: true, ..Self::default() }
+        Self { is_blocking: true, ..Self::default() }
     }
 
     /// Returns the disk after a power failure, in which only the first `survivors` unsynced batches
     /// survive.
-    pub fn crash(&self, survivors: usize) -> Self {
+    pub fn after_crash(&self, survivors: usize) -> Self {
         let state = self.lock();
         let batches = state.synced.len().saturating_add(survivors);
         // Any of the watermarks may be on the disk.
         let watermark = state.watermarks.get(survivors % state.watermarks.len().max(1));
-        self.recovered_with(&state, batches, watermark)
+        self.with_surviving_batches(&state, batches, watermark)
     }
 
     /// Returns the disk after the process was killed and the device lost the last `lost` synced
     /// batches, and all later ones.
-    pub fn damage(&self, lost: usize) -> Self {
+    pub fn after_damage(&self, lost: usize) -> Self {
         let state = self.lock();
-        self.recovered_with(
+        self.with_surviving_batches(
             &state,
             state.synced.len().saturating_sub(lost),
             state.watermarks.last(),
         )
     }
 
-    fn recovered_with(&self, state: &State, batches: usize, watermark: Option<&Vec<u8>>) -> Self {
+    fn with_surviving_batches(
+        &self,
+        state: &State,
+        batches: usize,
+        watermark: Option<&Vec<u8>>,
+    ) -> Self {
         let mut durable = state.durable.clone();
         for batch in state.synced.iter().chain(&state.unsynced).take(batches) {
             durable.apply(batch);
         }
         let watermarks = watermark.into_iter().cloned().collect();
         let state = State { visible: durable.clone(), durable, watermarks, ..State::default() };
-        Self { state: Mutex::new(state), changed: Condvar::new(), blocks: self.blocks }
+        Self { state: Mutex::new(state), changed: Condvar::new(), is_blocking: self.is_blocking }
     }
 
     /// Batches written and not yet durable.
@@ -202,7 +207,7 @@ impl Store for SimStore {
     }
 
     fn is_blocking(&self) -> bool {
-        self.blocks
+        self.is_blocking
     }
 
     fn close(&self) -> io::Result<()> {

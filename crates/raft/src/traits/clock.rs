@@ -15,7 +15,7 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
 
     /// An offset in milliseconds that is added to the time of each command, after the check for
     /// clock skew. It is zero except in tests, which use it to skip days.
-    fn shift_ms(&self) -> u64 {
+    fn test_offset_ms(&self) -> u64 {
         0
     }
 
@@ -25,17 +25,17 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
     }
 
     /// How long the machine has been suspended since it started.
-    fn suspended(&self) -> Duration {
+    fn time_suspended(&self) -> Duration {
         Duration::ZERO
     }
 
     /// The monotonic clock plus the time for which the machine was suspended.
     fn boottime(&self) -> Instant {
-        self.monotonic() + self.suspended()
+        self.monotonic() + self.time_suspended()
     }
 }
 
-fn suspended() -> Duration {
+fn system_time_suspended() -> Duration {
     let read = |id| {
         let time = rustix::time::clock_gettime(id);
         let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
@@ -57,7 +57,7 @@ impl Clock for SystemClock {
         UnixMillis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
-    fn suspended(&self) -> Duration {
-        suspended()
+    fn time_suspended(&self) -> Duration {
+        system_time_suspended()
     }
 }

@@ -13,8 +13,9 @@ pub use clock::{Clock, SystemClock};
 pub use entropy::{Entropy, EntropyError, SystemEntropy};
 pub use store::{Batch, Column, KeyRange, Operation, Order, Row, Store, SyncCallback};
 pub use transport::{
-    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal, Confirmation,
+    AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal,
+    ConnectionPurpose, LeaderTransferRequest, LeaderTransferResponse, LeadershipConfirmation,
     NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed, RpcError,
-    SnapshotResponse, StreamAppendResponse, StreamingError, Traffic, TransferRequest,
-    TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
+    SnapshotResponse, StreamAppendResponse, StreamingError, Transport, Vote, VoteRequest,
+    VoteResponse,
 };

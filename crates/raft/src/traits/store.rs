@@ -77,7 +77,7 @@ impl Batch {
     }
 
     /// Bytes of all keys and values.
-    pub fn bytes(&self) -> usize {
+    pub fn size_in_bytes(&self) -> usize {
         self.bytes
     }
 
@@ -173,7 +173,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// Some of the data may remain; try again.
-    fn rewrite(&self) -> io::Result<()> {
+    fn erase_obsolete_data(&self) -> io::Result<()> {
         Ok(())
     }
 

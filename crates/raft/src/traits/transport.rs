@@ -7,21 +7,22 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::stream::BoxStream;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::{NodeId, UnixMillis};
 
 use crate::requests::{
-    AckReport, Change, ChangeError, MemberInfo, MembershipStatus, NextRoot, NotLeader, ProposeError,
+    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
+    NotLeader, ProposeError,
 };
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{Snapshot, TypeConfig};
 
 /// The messages, so that a transport outside of this crate can name them.
 pub use crate::types::{
-    AppendRequest, AppendResponse, Proposal, ReplicationClosed, RpcError, SnapshotResponse,
-    StreamAppendResponse, StreamingError, TransferRequest, TransferResponse, Vote, VoteRequest,
-    VoteResponse,
+    AppendRequest, AppendResponse, LeaderTransferRequest, LeaderTransferResponse, Proposal,
+    ReplicationClosed, RpcError, SnapshotResponse, StreamAppendResponse, StreamingError, Vote,
+    VoteRequest, VoteResponse,
 };
 
 /// A snapshot that is sent to a peer.
@@ -39,7 +40,7 @@ pub type AppendResponses = BoxStream<'static, Result<StreamAppendResponse, RpcEr
 /// The purpose of a connection. Each purpose has its own connection, so that a large transfer never
 /// delays the small messages that keep a leader in office.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Traffic {
+pub enum ConnectionPurpose {
     /// Log entries and votes.
     Replication,
     /// Heartbeats and the confirmation of reads.
@@ -47,14 +48,19 @@ pub enum Traffic {
     /// Snapshots.
     Snapshot,
     /// Commands and membership changes that are forwarded to the leader.
-    Request,
+    Forwarding,
 }
 
 /// Reaches other nodes.
 pub trait Transport: Send + Sync + fmt::Debug + 'static {
     /// Returns a handle to the node with this id and address or, without an id, to any member at
     /// the address. The handle connects on first use.
-    fn peer(&self, node_id: Option<NodeId>, address: &str, link: Traffic) -> Box<dyn Peer>;
+    fn peer(
+        &self,
+        node_id: Option<NodeId>,
+        address: &str,
+        link: ConnectionPurpose,
+    ) -> Box<dyn Peer>;
 }
 
 /// A node did not respond. It may or may not have received the request.
@@ -64,9 +70,9 @@ pub struct NoAnswer(pub String);
 
 /// A voter's response to a leadership confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Confirmation {
+pub struct LeadershipConfirmation {
     /// Whether the voter has seen no vote above the leader's.
-    pub follows: bool,
+    pub follows_leader: bool,
     /// The voter's wall clock.
     pub clock: UnixMillis,
 }
@@ -97,7 +103,7 @@ pub trait Peer: Send + Sync + 'static {
     ) -> Result<VoteResponse, RpcError>;
 
     /// Sends a whole snapshot and waits until it is installed.
-    async fn snapshot(
+    async fn send_snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
@@ -108,12 +114,16 @@ pub trait Peer: Send + Sync + 'static {
     /// Asks the node to become leader.
     async fn transfer_leader(
         &self,
-        request: TransferRequest,
+        request: LeaderTransferRequest,
         limit: Duration,
-    ) -> Result<TransferResponse, RpcError>;
+    ) -> Result<LeaderTransferResponse, RpcError>;
 
     /// Asks a voter whether it still follows the leader with this vote.
-    async fn confirm(&self, vote: Vote, limit: Duration) -> Result<Confirmation, NoAnswer>;
+    async fn confirm_leadership(
+        &self,
+        vote: Vote,
+        limit: Duration,
+    ) -> Result<LeadershipConfirmation, NoAnswer>;
 
     /// Asks the leader for an index that includes everything acknowledged before the call.
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer>;
@@ -122,7 +132,11 @@ pub trait Peer: Send + Sync + 'static {
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer>;
 
     /// Asks a member for the digest that its state had at a log index.
-    async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer>;
+    async fn state_digest(
+        &self,
+        index: u64,
+        limit: Duration,
+    ) -> Result<Option<StateDigest>, NoAnswer>;
 
     /// Asks a member for a snapshot of its present state that includes a log index, and receives it into
     /// `incoming`.
@@ -149,11 +163,11 @@ pub trait Peer: Send + Sync + 'static {
     async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer>;
 
     /// Sends a member the next root key. Returns the key wrapped by that member's open seals.
-    async fn add_pending_root(
+    async fn add_pending_root_key(
         &self,
-        next: NextRoot,
+        next: NextRootKey,
         limit: Duration,
-    ) -> Result<Vec<SealedRoot>, NoAnswer>;
+    ) -> Result<Vec<WrappedRootKey>, NoAnswer>;
 
     /// Forwards a command to the leader. It is encrypted as in the log, so even a recording of the
     /// connection with its TLS keys does not reveal it.
@@ -164,11 +178,11 @@ pub trait Peer: Send + Sync + 'static {
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer>;
 
     /// Forwards a membership change to the leader.
-    async fn change(
+    async fn change_membership(
         &self,
-        change: Change,
+        change: MembershipChange,
         limit: Duration,
-    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer>;
+    ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer>;
 }
 
 /// Pipelined replication: sends append requests without waiting for each response.
@@ -187,7 +201,12 @@ pub trait Pipeline: Send + Sync {
 pub struct NoPeers;
 
 impl Transport for NoPeers {
-    fn peer(&self, _node_id: Option<NodeId>, address: &str, _link: Traffic) -> Box<dyn Peer> {
+    fn peer(
+        &self,
+        _node_id: Option<NodeId>,
+        address: &str,
+        _link: ConnectionPurpose,
+    ) -> Box<dyn Peer> {
         Box::new(UnreachablePeer { address: address.to_owned() })
     }
 }
@@ -229,7 +248,7 @@ impl Peer for UnreachablePeer {
         Err(self.unreachable().into())
     }
 
-    async fn snapshot(
+    async fn send_snapshot(
         &self,
         _vote: Vote,
         _snapshot: PeerSnapshot,
@@ -241,13 +260,17 @@ impl Peer for UnreachablePeer {
 
     async fn transfer_leader(
         &self,
-        _request: TransferRequest,
+        _request: LeaderTransferRequest,
         _limit: Duration,
-    ) -> Result<TransferResponse, RpcError> {
+    ) -> Result<LeaderTransferResponse, RpcError> {
         Err(self.unreachable().into())
     }
 
-    async fn confirm(&self, _vote: Vote, _limit: Duration) -> Result<Confirmation, NoAnswer> {
+    async fn confirm_leadership(
+        &self,
+        _vote: Vote,
+        _limit: Duration,
+    ) -> Result<LeadershipConfirmation, NoAnswer> {
         Err(NoAnswer(self.error_text()))
     }
 
@@ -259,7 +282,11 @@ impl Peer for UnreachablePeer {
         Err(NoAnswer(self.error_text()))
     }
 
-    async fn digest(&self, _index: u64, _limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
+    async fn state_digest(
+        &self,
+        _index: u64,
+        _limit: Duration,
+    ) -> Result<Option<StateDigest>, NoAnswer> {
         Err(NoAnswer(self.error_text()))
     }
 
@@ -289,11 +316,11 @@ impl Peer for UnreachablePeer {
         Err(NoAnswer(self.error_text()))
     }
 
-    async fn add_pending_root(
+    async fn add_pending_root_key(
         &self,
-        _next: NextRoot,
+        _next: NextRootKey,
         _limit: Duration,
-    ) -> Result<Vec<SealedRoot>, NoAnswer> {
+    ) -> Result<Vec<WrappedRootKey>, NoAnswer> {
         Err(NoAnswer(self.error_text()))
     }
 
@@ -305,11 +332,11 @@ impl Peer for UnreachablePeer {
         Err(NoAnswer(self.error_text()))
     }
 
-    async fn change(
+    async fn change_membership(
         &self,
-        _change: Change,
+        _change: MembershipChange,
         _limit: Duration,
-    ) -> Result<Result<MembershipStatus, ChangeError>, NoAnswer> {
+    ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer> {
         Err(NoAnswer(self.error_text()))
     }
 }

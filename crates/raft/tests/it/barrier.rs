@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::common::{TestCluster, create_account, creation_index, test_deadline, tick};
-use keystead_raft::{DiskGuard, MemStore, MinFree, Node, ProposeError, SnapshotStore, Space};
+use keystead_raft::{DiskGuard, DiskSpace, MemStore, MinFree, Node, ProposeError, SnapshotStore};
 use tokio::time::{Instant, timeout};
 
 async fn bootstrapped_node() -> Arc<Node> {
@@ -26,7 +26,7 @@ async fn barrier_view_includes_all_acknowledged_writes() {
                 while !done.load(Ordering::SeqCst) {
                     let before = acknowledged.load(Ordering::SeqCst);
                     let view = node.barrier(test_deadline()).await.unwrap();
-                    assert!(view.applied() >= before, "{} < {before}", view.applied());
+                    assert!(view.applied_index() >= before, "{} < {before}", view.applied_index());
                     count += 1;
                     // A sole voter returns without waiting, so yield to let the writer run.
                     tokio::task::yield_now().await;
@@ -58,7 +58,7 @@ async fn entries_without_commands_advance_the_applied_index() {
     // The log has only the membership at 0 and the leader's blank entry at 1. No call waits for the
     // blank entry, so poll for it.
     let moved = async {
-        while node.barrier(test_deadline()).await.unwrap().applied() != 1 {
+        while node.barrier(test_deadline()).await.unwrap().applied_index() != 1 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
@@ -72,7 +72,7 @@ async fn requests_fail_after_shutdown_instead_of_hanging() {
     node.shutdown().await.unwrap();
     assert!(timeout(Duration::from_secs(5), node.barrier(test_deadline())).await.unwrap().is_err());
     assert_eq!(node.propose(tick()).await.unwrap_err(), ProposeError::Stopped);
-    let stopped = timeout(Duration::from_millis(200), node.stopped()).await;
+    let stopped = timeout(Duration::from_millis(200), node.wait_for_failure()).await;
     assert!(stopped.is_err(), "an orderly stop is no failure");
 }
 
@@ -80,7 +80,7 @@ async fn requests_fail_after_shutdown_instead_of_hanging() {
 async fn a_panic_in_consensus_stops_the_node() {
     let node = bootstrapped_node().await;
     node.panic_in_consensus().await;
-    let stopped = timeout(Duration::from_secs(5), node.stopped()).await;
+    let stopped = timeout(Duration::from_secs(5), node.wait_for_failure()).await;
     assert!(stopped.is_ok(), "a node that can do nothing goes on");
 }
 
@@ -88,13 +88,13 @@ async fn a_panic_in_consensus_stops_the_node() {
 async fn a_full_disk_rejects_writes_but_serves_reads() {
     let free = Arc::new(AtomicU64::new(1000));
     let seen = Arc::clone(&free);
-    let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 10_000 });
+    let probe = move || Ok(DiskSpace { free: seen.load(Ordering::SeqCst), total: 10_000 });
     let cluster = TestCluster::new();
     let mut options = cluster.options(Arc::new(MemStore::new()), SnapshotStore::in_memory());
-    options.disk = DiskGuard::with_probe(probe, MinFree::Bytes(100));
+    options.disk_guard = DiskGuard::with_probe(probe, MinFree::Bytes(100));
     let node = Node::start(options).await.unwrap();
     node.initialize().await.unwrap();
-    node.propose(cluster.initialise()).await.unwrap();
+    node.propose(cluster.init_command()).await.unwrap();
 
     free.store(99, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(600)).await;

@@ -19,7 +19,7 @@ use crate::common::{
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal;
 use keystead_raft::traits::Store;
-use keystead_raft::{CRASH_POINTS, Format, Node, RocksStore, SnapshotStore, Timings};
+use keystead_raft::{CRASH_POINTS, Node, NodeMetadata, RocksStore, SnapshotStore, Timings};
 use tempfile::TempDir;
 
 const FOLDER_VAR: &str = "KEYSTEAD_TEST_FOLDER";
@@ -29,40 +29,40 @@ const CONCURRENT_PROPOSALS: u64 = 4;
 const SIGABRT: i32 = 6;
 
 /// A data directory with its seal file.
-struct Folder {
+struct DataDir {
     path: PathBuf,
 }
 
-impl Folder {
-    fn format(path: &Path) -> Self {
+impl DataDir {
+    fn create(path: &Path) -> Self {
         let this = Self { path: path.to_owned() };
         let root = RootKey::generate().unwrap();
         let seal = seal::file::create(&this.path.join("seal")).unwrap();
-        let mut cluster = TestCluster::with_root(&root);
-        let sealed = seal.wrap(&root, cluster.format.cluster_id).unwrap();
-        cluster.format.sealed_roots = vec![sealed];
-        let store = this.store();
-        cluster.format.write(&*store).unwrap();
+        let mut cluster = TestCluster::with_root_key(&root);
+        let sealed = seal.wrap(&root, cluster.metadata.cluster_id).unwrap();
+        cluster.metadata.wrapped_root_keys = vec![sealed];
+        let store = this.open_store();
+        cluster.metadata.write(&*store).unwrap();
         store.close().unwrap();
         fs::write(this.path.join("domain"), &cluster.wrapped_domain_key).unwrap();
         this
     }
 
-    fn store(&self) -> Arc<dyn Store> {
+    fn open_store(&self) -> Arc<dyn Store> {
         Arc::new(RocksStore::open(&self.path.join("db")).unwrap())
     }
 
     /// Unseals the root key from the unencrypted format, then starts the node.
     async fn start(&self) -> (TestCluster, Node) {
-        let store = self.store();
-        let format = Format::read(&*store).unwrap().unwrap();
+        let store = self.open_store();
+        let format = NodeMetadata::read(&*store).unwrap().unwrap();
         let seal = seal::file::open(&self.path.join("seal")).unwrap();
-        let root = seal.unwrap(&format.sealed_roots[0], format.cluster_id).unwrap();
-        let mut cluster = TestCluster::with_root(&root);
-        cluster.format = format;
+        let root = seal.unwrap(&format.wrapped_root_keys[0], format.cluster_id).unwrap();
+        let mut cluster = TestCluster::with_root_key(&root);
+        cluster.metadata = format;
         cluster.wrapped_domain_key = fs::read(self.path.join("domain")).unwrap();
         cluster.timings = Timings { snapshot_every: 10, keep_entries: 3, ..cluster.timings };
-        let snapshots = SnapshotStore::in_folder(&self.path.join("snapshots")).unwrap();
+        let snapshots = SnapshotStore::in_dir(&self.path.join("snapshots")).unwrap();
         let node = Node::start(cluster.options(store, snapshots)).await.unwrap();
         (cluster, node)
     }
@@ -72,7 +72,7 @@ impl Folder {
     }
 
     /// Returns the account numbers and log indexes that the child reported as acknowledged.
-    fn acknowledged(&self) -> Vec<(u64, u64)> {
+    fn acknowledged_writes(&self) -> Vec<(u64, u64)> {
         let text = fs::read_to_string(self.report_path()).unwrap_or_default();
         let pairs = text.lines().map(|line| {
             let (number, index) = line.split_once(' ').unwrap();
@@ -100,17 +100,17 @@ impl Folder {
     }
 
     /// Starts a node on the data that the child left, and checks its state.
-    async fn check(&self) {
-        let acknowledged = self.acknowledged();
+    async fn check_recovery(&self) {
+        let acknowledged = self.acknowledged_writes();
         let (cluster, node) = self.start().await;
         if acknowledged.is_empty() {
             // The child may have crashed before it initialised the cluster or the Region.
             let _ = node.initialize().await;
-            node.propose(cluster.initialise()).await.unwrap();
+            node.propose(cluster.init_command()).await.unwrap();
         }
         let view = node.barrier(test_deadline()).await.unwrap();
         check_state(&cluster, &view, &acknowledged);
-        assert_eq!(node.status().applied, Some(view.applied()));
+        assert_eq!(node.status().applied, Some(view.applied_index()));
 
         let (_, index) = node.propose(create_account(1_000_000)).await.unwrap();
         let view = node.barrier(test_deadline()).await.unwrap();
@@ -131,16 +131,16 @@ fn child() {
     let Some(path) = std::env::var_os(FOLDER_VAR) else { return };
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(workload(&Folder { path: path.into() }));
+    runtime.block_on(workload(&DataDir { path: path.into() }));
 }
 
-async fn workload(folder: &Folder) {
+async fn workload(folder: &DataDir) {
     let (cluster, node) = folder.start().await;
     let node = Arc::new(node);
     // An earlier child may have crashed before, between or after these two steps.
     let _ = node.initialize().await;
     if !node.barrier(test_deadline()).await.unwrap().is_initialised() {
-        node.propose(cluster.initialise()).await.unwrap();
+        node.propose(cluster.init_command()).await.unwrap();
     }
     let mut report =
         fs::File::options().create(true).append(true).open(folder.report_path()).unwrap();
@@ -168,12 +168,12 @@ async fn acknowledged_writes_survive_every_crash_point() {
     for point in CRASH_POINTS.iter().filter(|point| !point.starts_with("install")) {
         for count in [1, 2, 3, 9] {
             let temporary = TempDir::new().unwrap();
-            let folder = Folder::format(temporary.path());
+            let folder = DataDir::create(temporary.path());
             let status = folder.run_child(Some(&format!("{point}:{count}")));
             let died = status.signal() == Some(SIGABRT);
             // The workload reaches every point at least once, and most points often.
             assert!(died || count > 1, "{point} was never reached");
-            folder.check().await;
+            folder.check_recovery().await;
         }
     }
 }
@@ -181,20 +181,20 @@ async fn acknowledged_writes_survive_every_crash_point() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workload_completes_after_repeated_crashes() {
     let temporary = TempDir::new().unwrap();
-    let folder = Folder::format(temporary.path());
+    let folder = DataDir::create(temporary.path());
     let points = CRASH_POINTS.iter().filter(|point| !point.starts_with("install"));
     for (round, point) in points.enumerate() {
         folder.run_child(Some(&format!("{point}:{}", 2 + round % 5)));
     }
     assert!(folder.run_child(None).success());
     let (cluster, node) = folder.start().await;
-    let acknowledged = folder.acknowledged();
+    let acknowledged = folder.acknowledged_writes();
     assert_eq!(acknowledged.len() as u64, ROUNDS * CONCURRENT_PROPOSALS);
     let view = node.barrier(test_deadline()).await.unwrap();
     for (number, index) in acknowledged {
         assert_eq!(creation_index(&view, number), Some(index), "{number}");
     }
-    assert_eq!(view.cluster_id(), Some(cluster.format.cluster_id));
+    assert_eq!(view.cluster_id(), Some(cluster.metadata.cluster_id));
     node.shutdown().await.unwrap();
 }
 
@@ -202,35 +202,35 @@ async fn workload_completes_after_repeated_crashes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_installation_is_repeated_after_a_crash() {
     let temporary = TempDir::new().unwrap();
-    let made = Folder::format(temporary.path());
+    let made = DataDir::create(temporary.path());
     assert!(made.run_child(None).success());
     // Copy the snapshot before the next start, which builds snapshots in a new term. An emptied
     // node begins in the first term, and its snapshot must not be from a later term.
     let aside = TempDir::new().unwrap();
     copy_files(&made.path.join("snapshots"), aside.path());
-    let snapshots = SnapshotStore::in_folder(aside.path()).unwrap();
+    let snapshots = SnapshotStore::in_dir(aside.path()).unwrap();
     let (index, _) = snapshots.current_digest().unwrap();
     let (cluster, node) = made.start().await;
     node.shutdown().await.unwrap();
 
     for point in CRASH_POINTS.iter().filter(|point| point.starts_with("install")) {
         let temporary = TempDir::new().unwrap();
-        let folder = Folder { path: temporary.path().to_owned() };
+        let folder = DataDir { path: temporary.path().to_owned() };
         for name in ["seal", "domain"] {
             fs::copy(made.path.join(name), folder.path.join(name)).unwrap();
         }
         copy_files(aside.path(), &folder.path.join("snapshots"));
-        let store = folder.store();
-        cluster.format.write(&*store).unwrap();
+        let store = folder.open_store();
+        cluster.metadata.write(&*store).unwrap();
         store.close().unwrap();
 
         let died = folder.run_child(Some(&format!("{point}:1"))).signal() == Some(SIGABRT);
         assert!(died, "{point} was never reached");
         let (_, node) = folder.start().await;
         let view = node.barrier(test_deadline()).await.unwrap();
-        assert!(view.applied() >= index);
+        assert!(view.applied_index() >= index);
         let covered: Vec<_> =
-            made.acknowledged().into_iter().filter(|(_, at)| *at <= index).collect();
+            made.acknowledged_writes().into_iter().filter(|(_, at)| *at <= index).collect();
         assert!(!covered.is_empty());
         check_state(&cluster, &view, &covered);
         node.shutdown().await.unwrap();

@@ -33,10 +33,10 @@ impl KilledNode {
             let (_, index) = node.propose(create_account(number)).await.unwrap();
             acknowledged.push((number, index));
             if number % 40 == 0 && number < 120 {
-                store.rewrite().unwrap();
+                store.erase_obsolete_data().unwrap();
             }
         }
-        copy(&folder.path().join("live"), &folder.path().join("killed"));
+        copy_dir(&folder.path().join("live"), &folder.path().join("killed"));
         node.shutdown().await.unwrap();
         Self { cluster, folder, acknowledged }
     }
@@ -49,9 +49,9 @@ impl KilledNode {
     }
 
     /// Returns whether a node starts on a damaged copy. If it does, checks that nothing is lost.
-    async fn start(&self, file: &Path, damage: impl FnOnce(&File, u64)) -> bool {
+    async fn starts_after_damage(&self, file: &Path, damage: impl FnOnce(&File, u64)) -> bool {
         let damaged = TempDir::new_in(self.folder.path()).unwrap();
-        copy(&self.folder.path().join("killed"), damaged.path());
+        copy_dir(&self.folder.path().join("killed"), damaged.path());
         let path = damaged.path().join(file.file_name().unwrap());
         let file = File::options().read(true).write(true).open(path).unwrap();
         damage(&file, file.metadata().unwrap().len());
@@ -77,7 +77,7 @@ impl KilledNode {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let path = entry.unwrap().path();
@@ -96,7 +96,7 @@ async fn bit_flips_cause_no_silent_data_loss() {
     let (mut rng, mut refused) = (Rng::with_seed(27), 0);
     for file in killed.files() {
         for _ in 0..FLIPS_PER_FILE {
-            let started = killed.start(&file, |file, length| {
+            let started = killed.starts_after_damage(&file, |file, length| {
                 if length == 0 {
                     return;
                 }
@@ -115,14 +115,14 @@ async fn truncated_files_are_detected_at_start() {
     let killed = KilledNode::new().await;
     let (mut rng, files) = (Rng::with_seed(28), killed.files());
     assert!(
-        killed.start(largest_file_matching(&files, ".log"), |_, _| ()).await,
+        killed.starts_after_damage(largest_file_matching(&files, ".log"), |_, _| ()).await,
         "nothing is damaged"
     );
     for kind in [".log", "MANIFEST", ".sst", "CURRENT"] {
         let file = largest_file_matching(&files, kind);
         let mut refused = 0;
         for cut in 0..FLIPS_PER_FILE as u64 {
-            let started = killed.start(file, |file, length| {
+            let started = killed.starts_after_damage(file, |file, length| {
                 let kept = if cut == 0 { 0 } else { rng.u64(0..length * 9 / 10) };
                 file.set_len(kept).unwrap();
             });
@@ -152,7 +152,7 @@ fn truncated_manifest_is_detected_after_wal_removal() {
         number += 1;
         assert!(number < 1000, "the first write-ahead log stays");
     }
-    copy(&live, &killed);
+    copy_dir(&live, &killed);
     store.close().unwrap();
     let files: Vec<_> = fs::read_dir(&killed).unwrap().map(|entry| entry.unwrap().path()).collect();
     let list = File::options().write(true).open(largest_file_matching(&files, "MANIFEST")).unwrap();
@@ -167,9 +167,9 @@ async fn start_fails_only_if_acknowledged_entries_are_lost() {
     let (cluster, disk) = (TestCluster::new(), Arc::new(SimStore::new()));
     let node = cluster.bootstrap(Arc::<SimStore>::clone(&disk)).await;
     let (_, index) = node.propose(create_account(1)).await.unwrap();
-    let intact = cluster.start(Arc::new(disk.crash(0))).await.unwrap();
+    let intact = cluster.start(Arc::new(disk.after_crash(0))).await.unwrap();
     check_state(&cluster, &intact.barrier(test_deadline()).await.unwrap(), &[(1, index)]);
-    let refused = cluster.start(Arc::new(disk.damage(10))).await.err().unwrap();
+    let refused = cluster.start(Arc::new(disk.after_damage(10))).await.err().unwrap();
     let StartError::Storage(why) = refused else { panic!("{refused}") };
     let text = format!("it had acknowledged the log up to entry {index}, but has it only up to ");
     assert!(why.to_string().contains(&text), "{why}");
@@ -180,12 +180,12 @@ async fn start_fails_only_if_acknowledged_entries_are_lost() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_file_is_ignored() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
-    let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
+    let snapshots = || SnapshotStore::in_dir(folder.path()).unwrap();
     let disk = Arc::new(SimStore::new());
     let node =
         Node::start(cluster.options(Arc::<SimStore>::clone(&disk), snapshots())).await.unwrap();
     node.initialize().await.unwrap();
-    node.propose(cluster.initialise()).await.unwrap();
+    node.propose(cluster.init_command()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
     while node.status().snapshot.is_none() {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;

@@ -17,22 +17,22 @@ use keystead_state::proto::{
 use keystead_types::{KeySpec, KeyUsage, Origin};
 use tempfile::TempDir;
 
-const KEY: [u8; 16] = [0x4b; 16];
+const KEY_ID: [u8; 16] = [0x4b; 16];
 /// The first byte of the row key of a KMS key.
-const KEY_ROW: u8 = 0x15;
+const KEY_ROW_PREFIX: u8 = 0x15;
 
-fn key() -> Option<KeyRef> {
-    Some(KeyRef { id: KEY.to_vec(), multi_region: false })
+fn key_ref() -> Option<KeyRef> {
+    Some(KeyRef { id: KEY_ID.to_vec(), multi_region: false })
 }
 
 /// Returns a command that counts as authorised on any View.
-fn authorised(operation: Operation) -> Command {
+fn authorised_command(operation: Operation) -> Command {
     Command { authorised_at: u64::MAX, ..command(operation) }
 }
 
 fn create_key() -> Command {
-    authorised(Operation::CreateKey(CreateKey {
-        key: key(),
+    authorised_command(Operation::CreateKey(CreateKey {
+        key: key_ref(),
         account: 1,
         spec: KeySpec::SymmetricDefault.code().into(),
         usage: KeyUsage::EncryptDecrypt.code().into(),
@@ -41,9 +41,9 @@ fn create_key() -> Command {
     }))
 }
 
-fn import() -> Command {
-    authorised(Operation::ImportMaterial(ImportMaterial {
-        key: key(),
+fn import_material() -> Command {
+    authorised_command(Operation::ImportMaterial(ImportMaterial {
+        key: key_ref(),
         material: Some(MaterialRecord {
             id: vec![7; 32],
             wrapped: vec![8; 96],
@@ -57,12 +57,12 @@ fn import() -> Command {
 
 /// Returns the command that makes the state start tracking deletions that need erasure.
 fn track_erasures() -> Command {
-    authorised(Operation::RecordErased(RecordErased::default()))
+    authorised_command(Operation::RecordErased(RecordErased::default()))
 }
 
-fn delete() -> Command {
+fn delete_material() -> Command {
     let material_id = Vec::new();
-    authorised(Operation::DeleteMaterial(DeleteMaterial { key: key(), material_id }))
+    authorised_command(Operation::DeleteMaterial(DeleteMaterial { key: key_ref(), material_id }))
 }
 
 /// All values of a column.
@@ -72,12 +72,12 @@ fn column_rows(store: &dyn Store, column: Column) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 /// Counts the files under a directory that contain these bytes.
-fn files_with(folder: &Path, bytes: &[u8]) -> usize {
+fn count_files_containing(folder: &Path, bytes: &[u8]) -> usize {
     let mut count = 0;
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            count += files_with(&path, bytes);
+            count += count_files_containing(&path, bytes);
         } else {
             let held = fs::read(&path).unwrap_or_default();
             count += usize::from(held.windows(bytes.len()).any(|window| window == bytes));
@@ -88,23 +88,23 @@ fn files_with(folder: &Path, bytes: &[u8]) -> usize {
 
 struct Disk {
     cluster: TestCluster,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Disk {
     fn open(&self) -> (Arc<dyn Store>, SnapshotStore) {
-        let store = RocksStore::open(&self.folder.path().join("db")).unwrap();
-        let snapshots = SnapshotStore::in_folder(&self.folder.path().join("snapshots")).unwrap();
+        let store = RocksStore::open(&self.dir.path().join("db")).unwrap();
+        let snapshots = SnapshotStore::in_dir(&self.dir.path().join("snapshots")).unwrap();
         (Arc::new(store), snapshots)
     }
 
-    fn files_with(&self, bytes: &[u8]) -> usize {
-        files_with(self.folder.path(), bytes)
+    fn count_files_containing(&self, bytes: &[u8]) -> usize {
+        count_files_containing(self.dir.path(), bytes)
     }
 
     /// Returns some bytes from the middle of the snapshot, which holds the encrypted key.
     fn snapshot_sample(&self) -> Vec<u8> {
-        let mut files = fs::read_dir(self.folder.path().join("snapshots")).unwrap();
+        let mut files = fs::read_dir(self.dir.path().join("snapshots")).unwrap();
         let snapshot = fs::read(files.next().unwrap().unwrap().path()).unwrap();
         let middle = snapshot.len() / 2;
         snapshot[middle..middle + 48].to_vec()
@@ -126,29 +126,29 @@ async fn build_snapshot(node: &Node, least: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erase_removes_deleted_key_material_from_all_files() {
-    let disk = Disk { cluster: TestCluster::new(), folder: TempDir::new().unwrap() };
+    let disk = Disk { cluster: TestCluster::new(), dir: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
     let node = Node::start(disk.cluster.options(store.clone(), snapshots)).await.unwrap();
     node.initialize().await.unwrap();
-    propose_ok(&node, disk.cluster.initialise()).await;
+    propose_ok(&node, disk.cluster.init_command()).await;
     propose_ok(&node, track_erasures()).await;
     propose_ok(&node, create_account(1)).await;
     propose_ok(&node, create_key()).await;
-    let imported = propose_ok(&node, import()).await;
+    let imported = propose_ok(&node, import_material()).await;
 
     let key_row = |store: &dyn Store| {
         let found =
-            column_rows(store, Column::State).into_iter().find(|(key, _)| key[0] == KEY_ROW);
+            column_rows(store, Column::State).into_iter().find(|(key, _)| key[0] == KEY_ROW_PREFIX);
         found.unwrap().1
     };
     let row = key_row(&*store);
     let entry = column_rows(&*store, Column::RaftLog).pop().unwrap().1;
     build_snapshot(&node, imported).await;
     let snapshotted = disk.snapshot_sample();
-    let lost = propose_ok(&node, delete()).await;
-    assert_eq!(node.view().erasures().last_loss_index(), lost);
+    let lost = propose_ok(&node, delete_material()).await;
+    assert_eq!(node.view().erasures().last_deletion_index(), lost);
     for (bytes, what) in [(&row, "row"), (&entry, "log entry"), (&snapshotted, "snapshot")] {
-        assert!(disk.files_with(bytes) > 0, "the {what} is there before");
+        assert!(disk.count_files_containing(bytes) > 0, "the {what} is there before");
     }
 
     // Data written during the erasure is kept.
@@ -157,13 +157,13 @@ async fn erase_removes_deleted_key_material_from_all_files() {
             assert!(is_done(&node.propose(create_account(number)).await.unwrap().0));
         }
     };
-    let (erased, ()) = tokio::join!(node.erase(lost), writing);
+    let (erased, ()) = tokio::join!(node.erase_through(lost), writing);
     erased.unwrap();
     for (bytes, what) in [(&row, "row"), (&entry, "log entry"), (&snapshotted, "snapshot")] {
-        assert_eq!(disk.files_with(bytes), 0, "the {what} is gone");
+        assert_eq!(disk.count_files_containing(bytes), 0, "the {what} is gone");
     }
-    assert!(disk.files_with(&key_row(&*store)) > 0, "the key is there");
-    node.erase(lost).await.unwrap();
+    assert!(disk.count_files_containing(&key_row(&*store)) > 0, "the key is there");
+    node.erase_through(lost).await.unwrap();
 
     let before = rows(&node.barrier(test_deadline()).await.unwrap());
     node.shutdown().await.unwrap();
@@ -173,17 +173,17 @@ async fn erase_removes_deleted_key_material_from_all_files() {
     let node = Node::start(disk.cluster.options(store, snapshots)).await.unwrap();
     assert_eq!(rows(&node.barrier(test_deadline()).await.unwrap()), before);
     node.shutdown().await.unwrap();
-    assert_eq!(disk.files_with(&row), 0);
+    assert_eq!(disk.count_files_containing(&row), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erase_fails_on_a_full_disk() {
-    let disk = Disk { cluster: TestCluster::new(), folder: TempDir::new().unwrap() };
+    let disk = Disk { cluster: TestCluster::new(), dir: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
     let mut options = disk.cluster.options(store, snapshots);
-    let space = || Ok(keystead_raft::Space { free: 1, total: 100 });
-    options.disk = keystead_raft::DiskGuard::with_probe(space, MinFree::Bytes(10));
+    let space = || Ok(keystead_raft::DiskSpace { free: 1, total: 100 });
+    options.disk_guard = keystead_raft::DiskGuard::with_probe(space, MinFree::Bytes(10));
     let node = Node::start(options).await.unwrap();
-    assert!(matches!(node.erase(0).await, Err(EraseError::DiskFull)));
+    assert!(matches!(node.erase_through(0).await, Err(EraseError::DiskFull)));
     node.shutdown().await.unwrap();
 }

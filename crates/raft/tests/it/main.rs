@@ -7,5 +7,5 @@ mod crash_points;
 mod damage;
 mod erasure;
 mod restart;
-mod succession;
+mod root_key_rotation;
 mod traps;

@@ -12,20 +12,20 @@ use keystead_raft::{
 };
 use tempfile::TempDir;
 
-fn open(folder: &Path) -> (Arc<dyn Store>, SnapshotStore) {
+fn open_stores(folder: &Path) -> (Arc<dyn Store>, SnapshotStore) {
     let store = RocksStore::open(&folder.join("db")).unwrap();
-    (Arc::new(store), SnapshotStore::in_folder(&folder.join("snapshots")).unwrap())
+    (Arc::new(store), SnapshotStore::in_dir(&folder.join("snapshots")).unwrap())
 }
 
 async fn start(cluster: &TestCluster, folder: &Path) -> Node {
-    let (store, snapshots) = open(folder);
+    let (store, snapshots) = open_stores(folder);
     Node::start(cluster.options(store, snapshots)).await.unwrap()
 }
 
 async fn bootstrap(cluster: &TestCluster, folder: &Path) -> Node {
     let node = start(cluster, folder).await;
     node.initialize().await.unwrap();
-    node.propose(cluster.initialise()).await.unwrap();
+    node.propose(cluster.init_command()).await.unwrap();
     node
 }
 
@@ -77,7 +77,7 @@ async fn state_survives_a_restart_with_a_purged_log() {
     cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create_accounts(&node, 1..60).await;
-    wait_until(|| node.status().purged.is_some_and(|purged| purged > 40)).await;
+    wait_until(|| node.status().purged_index.is_some_and(|purged| purged > 40)).await;
     node.shutdown().await.unwrap();
 
     let node = start(&cluster, folder.path()).await;
@@ -92,7 +92,7 @@ async fn a_missing_snapshot_is_rebuilt() {
     cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create_accounts(&node, 1..30).await;
-    wait_until(|| node.status().purged.is_some()).await;
+    wait_until(|| node.status().purged_index.is_some()).await;
     node.shutdown().await.unwrap();
 
     // A snapshot that was being written at shutdown may still create its file, so retry.
@@ -121,8 +121,8 @@ async fn start_fails_with_the_wrong_root_key() {
     let node = bootstrap(&cluster, folder.path()).await;
     node.shutdown().await.unwrap();
 
-    let (store, snapshots) = open(folder.path());
-    let other = TestCluster { format: cluster.format.clone(), ..TestCluster::new() };
+    let (store, snapshots) = open_stores(folder.path());
+    let other = TestCluster { metadata: cluster.metadata.clone(), ..TestCluster::new() };
     let refused = Node::start(other.options(store, snapshots)).await;
     assert!(matches!(refused, Err(StartError::Storage(_))));
 }
@@ -133,10 +133,10 @@ async fn start_fails_with_the_state_of_another_cluster() {
     let node = bootstrap(&cluster, folder.path()).await;
     node.shutdown().await.unwrap();
 
-    cluster.format.cluster_id = keystead_types::ClusterId::new([8; 16]);
-    let (store, snapshots) = open(folder.path());
+    cluster.metadata.cluster_id = keystead_types::ClusterId::new([8; 16]);
+    let (store, snapshots) = open_stores(folder.path());
     let refused = Node::start(cluster.options(store, snapshots)).await;
-    assert!(matches!(refused, Err(StartError::ForeignState { .. })));
+    assert!(matches!(refused, Err(StartError::StateOfOtherCluster { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,12 +180,12 @@ async fn damage_in_the_middle_of_the_write_ahead_log_is_detected() {
     }
     node.shutdown().await.unwrap();
 
-    damage_middle(copy.path());
+    damage_middle_of_wal(copy.path());
     let refused = RocksStore::open(copy.path());
     assert!(matches!(refused, Err(OpenError::Damaged { .. })), "{refused:?}");
 }
 
-fn damage_middle(folder: &Path) {
+fn damage_middle_of_wal(folder: &Path) {
     let logs = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let log = logs
         .filter(|path| path.extension().is_some_and(|suffix| suffix == "log"))

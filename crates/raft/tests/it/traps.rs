@@ -11,12 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::{
-    MARKER, TestCluster, access_key, check_state, command, create_account, creation_index, is_done,
-    rows, test_deadline, tick,
+    PLAINTEXT_MARKER, TestCluster, access_key, check_state, command, create_account,
+    creation_index, is_done, rows, test_deadline, tick,
 };
 use keystead_raft::traits::{Column, Order, Store};
 use keystead_raft::{
-    FormatError, InitialiseError, Node, ProposeError, SimStore, SnapshotStore, Timings, Unavailable,
+    InitialiseError, Node, NodeMetadataError, ProposeError, SimStore, SnapshotStore, Timings,
+    Unavailable,
 };
 use keystead_state::Command;
 use keystead_state::proto::command::Operation;
@@ -39,10 +40,10 @@ async fn bootstrapped_node(cluster: &TestCluster) -> (Arc<SimStore>, SharedNode)
 
 /// Restarts the node after a power failure in which `survivors` unsynced batches survived.
 async fn restart_after_crash(cluster: &TestCluster, store: &SimStore, survivors: usize) -> Node {
-    cluster.start(Arc::new(store.crash(survivors))).await.unwrap()
+    cluster.start(Arc::new(store.after_crash(survivors))).await.unwrap()
 }
 
-fn propose(
+fn spawn_proposal(
     node: &SharedNode,
     command: Command,
 ) -> tokio::task::JoinHandle<Result<(keystead_state::Outcome, u64), ProposeError>> {
@@ -74,7 +75,7 @@ async fn trap_01_votes_and_entries_are_on_disk_before_success() {
     founding.await.unwrap().unwrap();
 
     store.hold_syncs();
-    let proposed = propose(&node, cluster.initialise());
+    let proposed = spawn_proposal(&node, cluster.init_command());
     wait_for_blocked_sync(&store).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(!proposed.is_finished(), "nothing is acknowledged before it is on disk");
@@ -115,7 +116,7 @@ async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
             Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
             Err(error) => panic!("after {survivors} batches: {error}"),
         }
-        back.propose(cluster.initialise()).await.unwrap();
+        back.propose(cluster.init_command()).await.unwrap();
     }
     store.release_syncs();
     founding.await.unwrap().unwrap();
@@ -125,7 +126,7 @@ async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
 async fn trap_04_a_failed_sync_stops_the_node() {
     let cluster = TestCluster::new();
     let (store, node) = bootstrapped_node(&cluster).await;
-    let stopped = tokio::spawn(node.stopped());
+    let stopped = tokio::spawn(node.wait_for_failure());
     store.fail_sync(1);
     let failed = node.propose(create_account(1)).await;
     assert_eq!(failed.unwrap_err(), ProposeError::Stopped);
@@ -148,7 +149,7 @@ async fn trap_04_a_failed_write_stops_the_node() {
         store.fail_write(which);
         // The write of the log, commit index or state fails. Only the last also loses the reply.
         let _ = timeout(Duration::from_secs(5), node.propose(create_account(1))).await.unwrap();
-        let reason = timeout(Duration::from_secs(5), node.stopped()).await.unwrap();
+        let reason = timeout(Duration::from_secs(5), node.wait_for_failure()).await.unwrap();
         assert!(reason.contains("injected write failure"), "{reason}");
         let refused = node.propose(create_account(2)).await.unwrap_err();
         assert_eq!(refused, ProposeError::Stopped);
@@ -166,7 +167,7 @@ async fn trap_05_node_restarts_from_a_purged_log() {
         acknowledged.push((number, index));
     }
     node.trigger_snapshot().await.unwrap();
-    wait_until(|| node.status().purged.is_some_and(|purged| purged >= 9)).await;
+    wait_until(|| node.status().purged_index.is_some_and(|purged| purged >= 9)).await;
     for survivors in 0..=store.unsynced_count() {
         let back = restart_after_crash(&cluster, &store, survivors).await;
         check_state(&cluster, &back.barrier(test_deadline()).await.unwrap(), &acknowledged);
@@ -177,10 +178,10 @@ async fn trap_05_node_restarts_from_a_purged_log() {
 async fn trap_06_incomplete_snapshots_are_ignored() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let store = Arc::new(SimStore::blocking());
-    let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
+    let snapshots = || SnapshotStore::in_dir(folder.path()).unwrap();
     let node = Node::start(cluster.options(as_store(&store), snapshots())).await.unwrap();
     node.initialize().await.unwrap();
-    node.propose(cluster.initialise()).await.unwrap();
+    node.propose(cluster.init_command()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
     wait_until(|| node.status().snapshot.is_some()).await;
     let kept = node.status().snapshot;
@@ -188,7 +189,7 @@ async fn trap_06_incomplete_snapshots_are_ignored() {
     std::fs::write(folder.path().join("draft.tmp"), b"KSTDSNAP half").unwrap();
     std::fs::write(folder.path().join("99999999999999999999-x.snapshot"), b"KSTD").unwrap();
 
-    let crashed: Arc<dyn Store> = Arc::new(store.crash(0));
+    let crashed: Arc<dyn Store> = Arc::new(store.after_crash(0));
     let back = Node::start(cluster.options(crashed, snapshots())).await.unwrap();
     assert_eq!(back.status().snapshot, kept);
     assert!(!folder.path().join("draft.tmp").exists());
@@ -199,7 +200,7 @@ async fn trap_07_state_and_applied_index_are_written_atomically() {
     let cluster = TestCluster::new();
     let (store, node) = bootstrapped_node(&cluster).await;
     store.hold_syncs();
-    let proposals: Vec<_> = (1..=20).map(|n| propose(&node, create_account(n))).collect();
+    let proposals: Vec<_> = (1..=20).map(|n| spawn_proposal(&node, create_account(n))).collect();
     wait_for_blocked_sync(&store).await;
     store.release_syncs();
     for proposal in proposals {
@@ -225,7 +226,7 @@ async fn trap_08_snapshot_contents_match_the_snapshot_index() {
         let numbers: Vec<u64> = (round * 10 + 1..=round * 10 + 10).collect();
         let proposals: Vec<_> = numbers
             .iter()
-            .map(|number| (*number, propose(&node, create_account(*number))))
+            .map(|number| (*number, spawn_proposal(&node, create_account(*number))))
             .collect();
         for (number, proposal) in proposals {
             let (_, index) = proposal.await.unwrap().unwrap();
@@ -261,11 +262,11 @@ async fn trap_09_unknown_commands_stop_the_node_but_rejected_ones_do_not() {
     let (_, last) = node.propose(tick()).await.unwrap();
     let newer = Command { version: 99, ..tick() };
     assert_eq!(node.propose(newer).await.unwrap_err(), ProposeError::Stopped);
-    let reason = timeout(Duration::from_secs(5), node.stopped()).await.unwrap();
+    let reason = timeout(Duration::from_secs(5), node.wait_for_failure()).await.unwrap();
     assert!(reason.contains("version 99"), "{reason}");
-    assert_eq!(node.view().applied(), last, "it was not skipped");
+    assert_eq!(node.view().applied_index(), last, "it was not skipped");
     // The command is in the log, so the node cannot restart until it supports that version.
-    assert!(cluster.start(Arc::new(store.crash(usize::MAX))).await.is_err());
+    assert!(cluster.start(Arc::new(store.after_crash(usize::MAX))).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -289,7 +290,7 @@ async fn trap_10_the_same_commands_give_the_same_state() {
 async fn trap_11_every_concurrent_proposal_gets_a_response() {
     let cluster = TestCluster::new();
     let (_, node) = bootstrapped_node(&cluster).await;
-    let proposals: Vec<_> = (1..=500).map(|n| propose(&node, create_account(n))).collect();
+    let proposals: Vec<_> = (1..=500).map(|n| spawn_proposal(&node, create_account(n))).collect();
     let mut indexes = Vec::new();
     for proposal in proposals {
         let (outcome, index) =
@@ -310,7 +311,7 @@ async fn trap_15_restarted_leader_is_reelected_and_serves_no_stale_reads() {
     let term = node.status().term;
     let back = restart_after_crash(&cluster, &store, 0).await;
     assert!(back.status().term > term);
-    assert!(back.view().applied() >= index, "started before the log was applied");
+    assert!(back.view().applied_index() >= index, "started before the log was applied");
     assert_eq!(creation_index(&back.view(), 1), Some(index));
 }
 
@@ -345,11 +346,11 @@ fn trap_18_default_timings_tolerate_slow_disks() {
 #[test]
 fn trap_21_a_disk_is_formatted_once() {
     let (cluster, store) = (TestCluster::new(), SimStore::new());
-    cluster.format.write(&store).unwrap();
-    let again = TestCluster::new().format.write(&store);
-    assert!(matches!(again, Err(FormatError::AlreadyFormatted { .. })));
-    let survived = keystead_raft::Format::read(&store.crash(0)).unwrap();
-    assert_eq!(survived, Some(cluster.format), "durable before the first vote");
+    cluster.metadata.write(&store).unwrap();
+    let again = TestCluster::new().metadata.write(&store);
+    assert!(matches!(again, Err(NodeMetadataError::AlreadyInitialised { .. })));
+    let survived = keystead_raft::NodeMetadata::read(&store.after_crash(0)).unwrap();
+    assert_eq!(survived, Some(cluster.metadata), "durable before the first vote");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -370,7 +371,7 @@ async fn trap_24_timed_out_command_takes_effect_at_most_once() {
     options.propose_timeout = Duration::from_millis(200);
     let node = Arc::new(Node::start(options).await.unwrap());
     node.initialize().await.unwrap();
-    node.propose(cluster.initialise()).await.unwrap();
+    node.propose(cluster.init_command()).await.unwrap();
 
     store.hold_syncs();
     let failed = node.propose(create_account(1)).await.unwrap_err();
@@ -395,7 +396,7 @@ async fn trap_25_payloads_are_stored_encrypted_without_inflation() {
         let rows = store.scan(column, everything.clone(), Order::Ascending, 1000).unwrap();
         assert!(!rows.is_empty());
         for (key, value) in rows {
-            for secret in [MARKER, access_key(3).as_bytes()] {
+            for secret in [PLAINTEXT_MARKER, access_key(3).as_bytes()] {
                 assert!(!contains(&value, secret), "{column:?} {key:?}");
                 assert!(!contains(&key, secret), "{column:?} {key:?}");
             }
@@ -419,10 +420,10 @@ async fn trap_28_concurrent_writes_share_a_sync() {
     let cluster = TestCluster::new();
     let (store, node) = bootstrapped_node(&cluster).await;
     store.hold_syncs();
-    let first = propose(&node, create_account(1));
+    let first = spawn_proposal(&node, create_account(1));
     wait_for_blocked_sync(&store).await;
     let (_, before) = store.write_and_sync_counts();
-    let rest: Vec<_> = (2..=200).map(|n| propose(&node, create_account(n))).collect();
+    let rest: Vec<_> = (2..=200).map(|n| spawn_proposal(&node, create_account(n))).collect();
     tokio::time::sleep(Duration::from_millis(200)).await;
     store.release_syncs();
     first.await.unwrap().unwrap();

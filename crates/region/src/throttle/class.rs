@@ -74,7 +74,11 @@ classes! {
 impl Class {
     /// Returns the class of a request. For cryptographic operations the class depends on the key
     /// specs, and for data key pairs on the requested `pair`.
-    pub fn of(operation: &str, keys: impl Iterator<Item = KeySpec>, pair: Option<KeySpec>) -> Self {
+    pub fn for_request(
+        operation: &str,
+        keys: impl Iterator<Item = KeySpec>,
+        pair: Option<KeySpec>,
+    ) -> Self {
         let by_request = || match pair {
             Some(KeySpec::Rsa2048) => Self::Rsa2048KeyPairs,
             Some(KeySpec::Rsa3072) => Self::Rsa3072KeyPairs,
@@ -86,11 +90,11 @@ impl Class {
                 classes.find(|class| *class != Self::Symmetric).unwrap_or(Self::Symmetric)
             }
         };
-        Self::by_name(operation).unwrap_or_else(by_request)
+        Self::for_operation(operation).unwrap_or_else(by_request)
     }
 
     /// Returns the class of an operation, or `None` if the class depends on the request.
-    pub fn by_name(operation: &str) -> Option<Self> {
+    pub fn for_operation(operation: &str) -> Option<Self> {
         let class = match operation {
             "GenerateDataKeyPair"
             | "GenerateDataKeyPairWithoutPlaintext"

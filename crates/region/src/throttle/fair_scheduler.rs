@@ -29,7 +29,7 @@ enum SchedulingKey {
 /// A connection, with the account that last sent a request on it.
 #[derive(Debug)]
 pub struct Connection {
-    peer: IpAddr,
+    client_ip: IpAddr,
     account: AtomicU64,
 }
 
@@ -42,7 +42,7 @@ impl Connection {
             IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
             address @ IpAddr::V4(_) => address,
         };
-        Arc::new(Self { peer, account: AtomicU64::new(NO_ACCOUNT) })
+        Arc::new(Self { client_ip: peer, account: AtomicU64::new(NO_ACCOUNT) })
     }
 
     /// Records the account that sent the latest request.
@@ -52,7 +52,7 @@ impl Connection {
 
     fn scheduling_key(&self) -> SchedulingKey {
         AccountId::from_number(self.account.load(Ordering::Relaxed))
-            .map_or(SchedulingKey::Address(self.peer), SchedulingKey::Account)
+            .map_or(SchedulingKey::Address(self.client_ip), SchedulingKey::Account)
     }
 }
 
@@ -73,7 +73,7 @@ impl FairScheduler {
     pub async fn run<T>(&self, by: &Connection, answering: impl Future<Output = T>) -> T {
         let mut answering = pin!(answering);
         loop {
-            let turn = self.0.take(by.scheduling_key()).await;
+            let turn = self.0.acquire(by.scheduling_key()).await;
             if self.0.permits_in_use() > 1 {
                 // The runtime runs ready tasks first in, first out. So yield here, to let all ready
                 // tasks queue for a permit before this poll starts.

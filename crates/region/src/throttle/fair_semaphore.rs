@@ -23,7 +23,7 @@ pub struct Permit<K: Copy + Eq + Hash>(Option<Arc<FairSemaphore<K>>>);
 struct Queue<K: Copy + Eq + Hash> {
     /// The number of free permits. It is zero while any request waits.
     free_permits: usize,
-    waiting: usize,
+    total_waiters: usize,
     /// Accounts with waiting requests, in round-robin order.
     order: VecDeque<K>,
     waiters: HashMap<K, VecDeque<oneshot::Sender<Permit<K>>>>,
@@ -33,13 +33,13 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
     /// Creates a semaphore with `permits` permits and room for `max_waiting` waiters.
     pub fn new(permits: usize, max_waiting: usize) -> Arc<Self> {
         let (order, waiters) = (VecDeque::new(), HashMap::new());
-        let queue = Queue { free_permits: permits, waiting: 0, order, waiters };
+        let queue = Queue { free_permits: permits, total_waiters: 0, order, waiters };
         Arc::new(Self { permits, max_waiting, queue: Mutex::new(queue) })
     }
 
     /// Waits for a permit. Returns `None` if the account has at least as many waiters as the queue
     /// has free slots. So one account can fill half of the queue, and two accounts a third each.
-    pub async fn take(self: &Arc<Self>, account: K) -> Option<Permit<K>> {
+    pub async fn acquire(self: &Arc<Self>, account: K) -> Option<Permit<K>> {
         let coming = {
             let mut queue = self.queue();
             if queue.free_permits > 0 {
@@ -64,10 +64,10 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
 
 impl<K: Copy + Eq + Hash> Queue<K> {
     fn enqueue(&mut self, account: K, max_waiting: usize) -> Option<oneshot::Receiver<Permit<K>>> {
-        if self.waiter_count(account) >= max_waiting.saturating_sub(self.waiting) {
+        if self.waiter_count(account) >= max_waiting.saturating_sub(self.total_waiters) {
             self.remove_cancelled();
         }
-        if self.waiter_count(account) >= max_waiting.saturating_sub(self.waiting) {
+        if self.waiter_count(account) >= max_waiting.saturating_sub(self.total_waiters) {
             return None;
         }
         let (sender, receiver) = oneshot::channel();
@@ -76,7 +76,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
             self.order.push_back(account);
         }
         waiters.push_back(sender);
-        self.waiting += 1;
+        self.total_waiters += 1;
         Some(receiver)
     }
 
@@ -91,11 +91,11 @@ impl<K: Copy + Eq + Hash> Queue<K> {
             !waiters.is_empty()
         });
         self.order.retain(|account| self.waiters.contains_key(account));
-        self.waiting = self.waiters.values().map(VecDeque::len).sum();
+        self.total_waiters = self.waiters.values().map(VecDeque::len).sum();
     }
 
     /// Removes and returns the next waiter. If there is none, marks the permit as free.
-    fn next(&mut self) -> Option<oneshot::Sender<Permit<K>>> {
+    fn pop_waiter_or_free_permit(&mut self) -> Option<oneshot::Sender<Permit<K>>> {
         let account = self.order.pop_front();
         let next = account.and_then(|account| {
             let waiters = self.waiters.get_mut(&account)?;
@@ -108,7 +108,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
             next
         });
         if next.is_some() {
-            self.waiting -= 1;
+            self.total_waiters -= 1;
         } else {
             self.free_permits += 1;
         }
@@ -120,7 +120,7 @@ impl<K: Copy + Eq + Hash> Drop for Permit<K> {
     fn drop(&mut self) {
         let Some(semaphore) = self.0.take() else { return };
         loop {
-            let next = semaphore.queue().next();
+            let next = semaphore.queue().pop_waiter_or_free_permit();
             let Some(next) = next else { return };
             match next.send(Self(Some(semaphore.clone()))) {
                 Ok(()) => return,
@@ -145,12 +145,12 @@ mod tests {
     #[tokio::test]
     async fn permits_are_granted_round_robin_by_account() {
         let semaphore = FairSemaphore::new(1, 100);
-        let first = semaphore.take(account(1)).await.unwrap();
+        let first = semaphore.acquire(account(1)).await.unwrap();
         let (order, mut told) = tokio::sync::mpsc::unbounded_channel();
         for number in [1, 1, 1, 2, 3, 1, 2] {
             let (semaphore, order) = (semaphore.clone(), order.clone());
             tokio::spawn(async move {
-                let permit = semaphore.take(account(number)).await;
+                let permit = semaphore.acquire(account(number)).await;
                 order.send(number).unwrap();
                 drop(permit);
             });
@@ -168,20 +168,23 @@ mod tests {
     #[tokio::test]
     async fn account_gets_half_the_queue_and_cancelled_waiters_free_it() {
         let semaphore = FairSemaphore::new(1, 100);
-        let permit = semaphore.take(account(1)).await;
+        let permit = semaphore.acquire(account(1)).await;
         let mut waiting = Vec::new();
         for _ in 0..200 {
-            let mut taking = Box::pin(semaphore.take(account(1)).fuse());
+            let mut taking = Box::pin(semaphore.acquire(account(1)).fuse());
             if futures::poll!(&mut taking).is_pending() {
                 waiting.push(taking);
             }
         }
         assert_eq!(waiting.len(), 50);
-        assert!(semaphore.take(account(2)).now_or_never().is_none(), "there is room for another");
+        assert!(
+            semaphore.acquire(account(2)).now_or_never().is_none(),
+            "there is room for another"
+        );
         waiting.clear();
-        let again = Box::pin(semaphore.take(account(1)));
+        let again = Box::pin(semaphore.acquire(account(1)));
         assert!(again.now_or_never().is_none(), "there is room again");
         drop(permit);
-        assert!(semaphore.take(account(3)).now_or_never().flatten().is_some());
+        assert!(semaphore.acquire(account(3)).now_or_never().flatten().is_some());
     }
 }

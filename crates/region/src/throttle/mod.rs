@@ -37,7 +37,7 @@ const MAX_TRACKED_ACCOUNTS: usize = 16_384;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestQuotas {
     default_rates: Rates,
-    accounts: HashMap<AccountId, Rates>,
+    account_rates: HashMap<AccountId, Rates>,
 }
 
 /// The quota of each class, in requests per second.
@@ -74,12 +74,12 @@ impl Default for RequestQuotas {
 impl RequestQuotas {
     /// Creates quotas with specific rates for `accounts`, and `default_rates` for all others.
     pub fn new(default_rates: Rates, accounts: HashMap<AccountId, Rates>) -> Self {
-        Self { default_rates, accounts }
+        Self { default_rates, account_rates: accounts }
     }
 
     /// Returns the rates of an account.
-    pub fn of(&self, account: AccountId) -> &Rates {
-        self.accounts.get(&account).unwrap_or(&self.default_rates)
+    pub fn rates_of(&self, account: AccountId) -> &Rates {
+        self.account_rates.get(&account).unwrap_or(&self.default_rates)
     }
 }
 
@@ -90,7 +90,7 @@ pub struct Throttle {
     started: Instant,
     in_flight: AtomicUsize,
     admitted_count: AtomicUsize,
-    accounts: Cache<AccountId, Arc<Usage>>,
+    usage_by_account: Cache<AccountId, Arc<Usage>>,
 }
 
 /// An account's concurrent requests and token buckets.
@@ -118,7 +118,7 @@ impl Throttle {
             started: Instant::now(),
             in_flight: AtomicUsize::new(0),
             admitted_count: AtomicUsize::new(0),
-            accounts: Cache::new(MAX_TRACKED_ACCOUNTS),
+            usage_by_account: Cache::new(MAX_TRACKED_ACCOUNTS),
         }
     }
 
@@ -127,7 +127,7 @@ impl Throttle {
     ///
     /// # Errors
     /// `ThrottlingException`.
-    pub fn enter(&self) -> Result<InFlight<'_>, Error> {
+    pub fn begin_request(&self) -> Result<InFlight<'_>, Error> {
         let in_flight = InFlight(self);
         if self.in_flight.fetch_add(1, Ordering::Relaxed) >= MAX_IN_FLIGHT {
             return Err(throttling_error("inside", "none"));
@@ -139,9 +139,9 @@ impl Throttle {
     ///
     /// # Errors
     /// `ThrottlingException` if the quota is exhausted.
-    pub fn charge(&self, account: AccountId, class: Class) -> Result<(), Error> {
+    pub fn charge_quota(&self, account: AccountId, class: Class) -> Result<(), Error> {
         let now = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX / 2);
-        let rate = self.quotas.of(account).get(class);
+        let rate = self.quotas.rates_of(account).get(class);
         if self.usage(account).buckets[class as usize].take(now, rate) {
             return Ok(());
         }
@@ -166,8 +166,9 @@ impl Throttle {
     }
 
     fn usage(&self, account: AccountId) -> Arc<Usage> {
-        let usage =
-            self.accounts.get_or_insert_with(&account, || Ok::<_, Infallible>(Arc::default()));
+        let usage = self
+            .usage_by_account
+            .get_or_insert_with(&account, || Ok::<_, Infallible>(Arc::default()));
         match usage {
             Ok(usage) => usage,
             Err(never) => match never {},
@@ -226,7 +227,7 @@ mod tests {
         few.set(Class::Symmetric, 2);
         let quotas = RequestQuotas::new(Rates::default(), HashMap::from([(account(1), few)]));
         let throttle = Throttle::new(quotas);
-        let charge = |number, class| throttle.charge(account(number), class).is_ok();
+        let charge = |number, class| throttle.charge_quota(account(number), class).is_ok();
         assert!(charge(1, Class::Symmetric) && charge(1, Class::Symmetric));
         assert!(!charge(1, Class::Symmetric));
         assert!(charge(1, Class::Rsa) && charge(2, Class::Symmetric));
@@ -235,10 +236,10 @@ mod tests {
     #[test]
     fn requests_beyond_max_in_flight_are_rejected() {
         let throttle = Throttle::new(RequestQuotas::default());
-        let in_flight: Vec<_> = std::iter::from_fn(|| throttle.enter().ok()).collect();
+        let in_flight: Vec<_> = std::iter::from_fn(|| throttle.begin_request().ok()).collect();
         assert_eq!(in_flight.len(), MAX_IN_FLIGHT);
-        assert!(throttle.enter().is_err());
+        assert!(throttle.begin_request().is_err());
         drop(in_flight);
-        assert!(throttle.enter().is_ok());
+        assert!(throttle.begin_request().is_ok());
     }
 }

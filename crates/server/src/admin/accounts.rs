@@ -8,19 +8,19 @@ use keystead_state::View;
 use keystead_types::AccountId;
 use tonic::Status;
 
-use super::errors::refused;
+use super::errors::failed_precondition;
 use crate::explain::Explainer;
 
 pub(super) async fn create(
     region: &RegionServer,
     account: &str,
 ) -> Result<proto::CreateAccountResponse, Status> {
-    let account = account_id(account)?;
+    let account = parse_account_id(account)?;
     if region.view().account(account).is_some() {
         return Err(Status::already_exists(format!("account {account} exists already")));
     }
-    let new = NewAccount::generate(account).map_err(refused)?;
-    accounts::ensure_account(region, &new).await.map_err(refused)?;
+    let new = NewAccount::generate(account).map_err(failed_precondition)?;
+    accounts::ensure_account(region, &new).await.map_err(failed_precondition)?;
     Ok(proto::CreateAccountResponse {
         access_key_id: new.access_key_id.to_string(),
         secret_access_key: new.secret.to_string(),
@@ -37,12 +37,14 @@ pub(super) fn list(view: &View) -> proto::ListAccountsResponse {
     proto::ListAccountsResponse { accounts: accounts.collect() }
 }
 
-pub(super) async fn suspend(
+pub(super) async fn set_suspended(
     region: &RegionServer,
     account: &str,
     suspended: bool,
 ) -> Result<(), Status> {
-    accounts::suspend_account(region, account_id(account)?, suspended).await.map_err(refused)
+    accounts::suspend_account(region, parse_account_id(account)?, suspended)
+        .await
+        .map_err(failed_precondition)
 }
 
 pub(super) async fn revoke_sessions(
@@ -63,15 +65,19 @@ pub(super) async fn revoke_sessions(
         Some(Of::User(name)) => accounts::SessionOwner::User(name),
         Some(Of::Role(name)) => accounts::SessionOwner::Role(name),
     };
-    accounts::revoke_sessions(region, account_id(&account)?, owner).await.map_err(refused)?;
+    accounts::revoke_sessions(region, parse_account_id(&account)?, owner)
+        .await
+        .map_err(failed_precondition)?;
     for role in reached.iter().filter(|_| reached_too) {
         let owner = accounts::SessionOwner::Role(role.name.to_string());
-        accounts::revoke_sessions(region, role.account, owner).await.map_err(refused)?;
+        accounts::revoke_sessions(region, role.account, owner)
+            .await
+            .map_err(failed_precondition)?;
     }
     let reached = reached.iter().map(|role| role.arn().to_string()).collect();
     Ok(proto::RevokeSessionsResponse { reached })
 }
 
-pub(super) fn account_id(text: &str) -> Result<AccountId, Status> {
+pub(super) fn parse_account_id(text: &str) -> Result<AccountId, Status> {
     text.parse().map_err(|_| Status::invalid_argument(format!("{text:?} is not an account id")))
 }

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_audit::Parameters;
-use keystead_crypto::seal::{Kind, SealedRoot};
+use keystead_crypto::seal::{Kind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
 use keystead_region::access_key;
 use keystead_region::region::RegionServer;
@@ -19,8 +19,8 @@ use keystead_types::{AccountId, ClusterId, KeyArn, KeyId};
 use tonic::Status;
 use zeroize::Zeroizing;
 
-use super::accounts::account_id;
-use super::errors::{internal, refused};
+use super::accounts::parse_account_id;
+use super::errors::{failed_precondition, internal};
 
 /// The maximum number of secrets in one call. No seal has more shares.
 const MAX_SECRETS: usize = 255;
@@ -28,7 +28,7 @@ const MAX_SECRETS: usize = 255;
 /// Rejects the call unless `secrets` open a manual seal (passphrase or shares) in `roots`.
 pub(super) async fn authorise(
     cluster: Option<ClusterId>,
-    roots: &[SealedRoot],
+    roots: &[WrappedRootKey],
     secrets: Vec<String>,
     wrong: &Mutex<FailedAttempts>,
 ) -> Result<(), Status> {
@@ -43,7 +43,7 @@ pub(super) async fn authorise(
         wrong.record_failure();
     }
     let secrets: Vec<_> = secrets.into_iter().map(Zeroizing::new).collect();
-    let people = |id: &str| Kind::of(id).is_some_and(Kind::is_manual);
+    let people = |id: &str| Kind::from_seal_id(id).is_some_and(Kind::is_manual);
     let roots = roots.iter().filter(|root| people(&root.seal_id)).cloned().collect::<Vec<_>>();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no state yet"))?;
     let trying = move || {
@@ -73,7 +73,7 @@ pub(super) async fn run(
 ) -> Result<proto::BreakGlassResponse, Status> {
     match what {
         What::KeyPolicy(key) => {
-            let id = key_id(key)?;
+            let id = parse_key_id(key)?;
             let known = view.key(&id).ok_or_else(|| Status::not_found(format!("no key {key}")))?;
             record(known.account, Parameters::new().text("keyPolicy", &Some(id.to_string())))?;
             let operation = command::Operation::PutKeyPolicy(state::PutKeyPolicy {
@@ -81,11 +81,11 @@ pub(super) async fn run(
                 policy: keystead_policy::default_key_policy(known.account),
                 lockout_check: None,
             });
-            region.apply_system(operation).await.map_err(refused)?;
+            region.apply_system(operation).await.map_err(failed_precondition)?;
             Ok(proto::BreakGlassResponse::default())
         }
         What::AccountRoot(account) => {
-            let account = account_id(account)?;
+            let account = parse_account_id(account)?;
             let unknown = || Status::not_found(format!("there is no account {account}"));
             view.account(account).ok_or_else(unknown)?;
             record(account, Parameters::new().text("accountRoot", &Some(account.to_string())))?;
@@ -104,24 +104,27 @@ async fn replace_root_access_key(
     let keys: Vec<_> = view.access_keys_of(account, None).collect();
     let (account, user) = (account.number(), String::new());
     let (id, secret) = access_key::generate().map_err(internal)?;
-    let sealed_secret = region.seal_secret(id.as_str(), &secret).map_err(internal)?;
+    let sealed_secret = region.encrypt_secret(id.as_str(), &secret).map_err(internal)?;
     if keys.len() >= keystead_state::limits::ACCESS_KEYS_PER_OWNER
         && let Some(oldest) = keys.iter().min_by_key(|key| (key.active, key.created))
     {
         let access_key_id = oldest.id.to_string();
         let delete = state::DeleteAccessKey { account, user: user.clone(), access_key_id };
         let delete = command::Operation::DeleteAccessKey(delete);
-        region.apply_system(delete).await.map_err(refused)?;
+        region.apply_system(delete).await.map_err(failed_precondition)?;
     }
     let access_key_id = id.to_string();
     let create = state::CreateAccessKey { account, user, access_key_id, sealed_secret };
-    region.apply_system(command::Operation::CreateAccessKey(create)).await.map_err(refused)?;
+    region
+        .apply_system(command::Operation::CreateAccessKey(create))
+        .await
+        .map_err(failed_precondition)?;
     let (access_key_id, secret_access_key) = (id.to_string(), secret.to_string());
     Ok(proto::BreakGlassResponse { access_key_id, secret_access_key })
 }
 
 /// Parses a key id or a key ARN.
-pub(super) fn key_id(text: &str) -> Result<KeyId, Status> {
+pub(super) fn parse_key_id(text: &str) -> Result<KeyId, Status> {
     let by_arn = text.parse::<KeyArn>().map(|arn| arn.id).ok();
     let found = by_arn.or_else(|| text.parse().ok());
     found.ok_or_else(|| Status::invalid_argument(format!("{text:?} is not a key id or ARN")))

@@ -6,8 +6,8 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use keystead_admin_api::proto::admin_server::Admin;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
-use keystead_iam::declared::Run;
-use keystead_raft::Change;
+use keystead_iam::declared::PlanRun;
+use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
 
 use super::service::AdminService;
@@ -39,7 +39,7 @@ impl Admin for AdminService {
         self.audit_call(&request, "RotateAuthority")?;
         let proto::RotateAuthorityRequest { region, begin } = request.get_ref();
         let (region, view) = self.region_after_barrier(region).await?;
-        members::rotate_authority(&region, &view, *begin).await.map(Response::new)
+        members::rotate_ca(&region, &view, *begin).await.map(Response::new)
     }
 
     type RepairStream = repair::RepairStream;
@@ -62,7 +62,8 @@ impl Admin for AdminService {
         self.audit_call(&request, "Promote")?;
         let proto::PromoteRequest { region, node } = request.get_ref();
         let region = self.region(region)?;
-        members::change(region, Change::Promote(members::find(region, node)?)).await
+        members::change_membership(region, MembershipChange::Promote(members::find(region, node)?))
+            .await
     }
 
     async fn remove(
@@ -72,7 +73,8 @@ impl Admin for AdminService {
         self.audit_call(&request, "Remove")?;
         let proto::RemoveRequest { region, node } = request.get_ref();
         let region = self.region(region)?;
-        members::change(region, Change::Remove(members::find(region, node)?)).await
+        members::change_membership(region, MembershipChange::Remove(members::find(region, node)?))
+            .await
     }
 
     async fn transfer_leadership(
@@ -85,7 +87,11 @@ impl Admin for AdminService {
         if node.is_empty() && !region.node().is_leader() {
             return Ok(Response::new(proto::ChangeResponse {}));
         }
-        members::change(region, Change::TransferLeader(members::find_optional(region, node)?)).await
+        members::change_membership(
+            region,
+            MembershipChange::TransferLeader(members::find_optional(region, node)?),
+        )
+        .await
     }
 
     async fn issue_node_certificate(
@@ -132,7 +138,7 @@ impl Admin for AdminService {
         let suspended = request.get_ref().suspended;
         self.audit_call(&request, if suspended { "SuspendAccount" } else { "ResumeAccount" })?;
         let proto::SetAccountSuspendedRequest { region, account, .. } = request.get_ref();
-        accounts::suspend(self.region(region)?, account, suspended).await?;
+        accounts::set_suspended(self.region(region)?, account, suspended).await?;
         Ok(Response::new(proto::SetAccountSuspendedResponse {}))
     }
 
@@ -151,7 +157,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::RegionCard>, Status> {
         self.audit_call(&request, "ShowRegion")?;
         let region = self.region(&request.get_ref().region)?;
-        regions::card(region).await.map(Response::new)
+        regions::region_card(region).await.map(Response::new)
     }
 
     async fn add_region_peer(
@@ -160,7 +166,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ChangeResponse>, Status> {
         self.audit_call(&request, "AddRegionPeer")?;
         let region = self.region(&request.get_ref().region)?;
-        regions::add(region, request.get_ref()).await?;
+        regions::add_peer(region, request.get_ref()).await?;
         Ok(Response::new(proto::ChangeResponse {}))
     }
 
@@ -170,7 +176,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ChangeResponse>, Status> {
         self.audit_call(&request, "RemoveRegionPeer")?;
         let proto::RemoveRegionPeerRequest { region, peer } = request.get_ref();
-        regions::remove(self.region(region)?, peer).await?;
+        regions::remove_peer(self.region(region)?, peer).await?;
         Ok(Response::new(proto::ChangeResponse {}))
     }
 
@@ -180,7 +186,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ListRegionPeersResponse>, Status> {
         self.audit_call(&request, "ListRegionPeers")?;
         let region = self.region(&request.get_ref().region)?;
-        Ok(Response::new(regions::list(region)))
+        Ok(Response::new(regions::list_peers(region)))
     }
 
     async fn fail_over(
@@ -200,7 +206,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ReportRegionsResponse>, Status> {
         self.audit_call(&request, "ReportRegions")?;
         let (_, view) = self.region_after_barrier(&request.get_ref().region).await?;
-        Ok(Response::new(fail_over::report(&view)))
+        Ok(Response::new(fail_over::report_incidents(&view)))
     }
 
     async fn add_service(
@@ -237,7 +243,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::ServiceKey>, Status> {
         self.audit_call(&request, "CreateServiceKey")?;
         let proto::CreateServiceKeyRequest { region, service } = request.get_ref();
-        services::create_key(self.region(region)?, service).await.map(Response::new)
+        services::create_access_key(self.region(region)?, service).await.map(Response::new)
     }
 
     async fn delete_service_key(
@@ -246,7 +252,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::DeleteServiceKeyResponse>, Status> {
         self.audit_call(&request, "DeleteServiceKey")?;
         let proto::DeleteServiceKeyRequest { region, service, access_key_id } = request.get_ref();
-        services::delete_key(self.region(region)?, service, access_key_id).await?;
+        services::delete_access_key(self.region(region)?, service, access_key_id).await?;
         Ok(Response::new(proto::DeleteServiceKeyResponse {}))
     }
 
@@ -277,7 +283,7 @@ impl Admin for AdminService {
                 "the plan has changed since it was shown; nothing was changed",
             ));
         }
-        let run = Run::new(plan, region, self.audit.clone(), operator);
+        let run = PlanRun::new(plan, region, self.audit.clone(), operator);
         Ok(Response::new(declared::apply_steps(run).boxed()))
     }
 
@@ -332,6 +338,6 @@ impl Admin for AdminService {
         let (region, view) = self.region_after_barrier(&region).await?;
         let record =
             |account, aliases| self.audit_change(&operator, "WithdrawKey", account, aliases);
-        withdraw::run(&region, &view, &key, record).await.map(Response::new)
+        withdraw::withdraw_key(&region, &view, &key, record).await.map(Response::new)
     }
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use keystead_net::client_certificate::{ClientAuthority, read_roots};
+use keystead_net::client_certificate::{ClientCaConfig, read_ca_certificates};
 use keystead_net::tls::{self, TlsIdentity};
 use keystead_net::tls_error::TlsError;
 use rustls::client::danger::HandshakeSignatureValid;
@@ -33,18 +33,21 @@ impl OperatorTls {
     pub fn load(
         (certificate, key): (&Path, &Path),
         authority: &Path,
-        callers: &[ClientAuthority],
+        callers: &[ClientCaConfig],
     ) -> Result<Self, TlsError> {
-        let roots = read_roots(authority)?;
-        for ClientAuthority { file, .. } in callers {
-            if have_common_key(&roots, &read_roots(file)?) {
+        let roots = read_ca_certificates(authority)?;
+        for ClientCaConfig { file, .. } in callers {
+            if share_a_public_key(&roots, &read_ca_certificates(file)?) {
                 let (operators, callers) = (authority.to_owned(), file.clone());
-                return Err(TlsError::SharedAuthority { operators, callers });
+                return Err(TlsError::SharedCa {
+                    operator_ca_file: operators,
+                    client_ca_file: callers,
+                });
             }
         }
         let provider = Arc::new(tls::provider());
         let trusted = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-        let trusted = trusted.build().map_err(|cause| TlsError::Authority {
+        let trusted = trusted.build().map_err(|cause| TlsError::InvalidCa {
             path: authority.to_owned(),
             cause: cause.to_string(),
         })?;
@@ -58,7 +61,7 @@ impl OperatorTls {
     }
 }
 
-fn have_common_key(one: &RootCertStore, other: &RootCertStore) -> bool {
+fn share_a_public_key(one: &RootCertStore, other: &RootCertStore) -> bool {
     let keys = |store: &RootCertStore| {
         let keys = store.roots.iter().map(|root| root.subject_public_key_info.to_vec());
         keys.collect::<Vec<_>>()
@@ -194,11 +197,11 @@ mod tests {
             (write("server"), write("operators"), write("callers"));
         let load = |of: &Path| {
             let (file, accounts, workloads) = (callers.clone(), Vec::new(), Vec::new());
-            let authority = ClientAuthority { file, accounts, workloads };
+            let authority = ClientCaConfig { file, accounts, workloads };
             OperatorTls::load((&cert, &key), of, &[authority]).map(drop)
         };
         load(&operators).unwrap();
-        assert!(matches!(load(&callers), Err(TlsError::SharedAuthority { .. })));
-        assert!(matches!(load(&key), Err(TlsError::Authority { .. })));
+        assert!(matches!(load(&callers), Err(TlsError::SharedCa { .. })));
+        assert!(matches!(load(&key), Err(TlsError::InvalidCa { .. })));
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{Stream, stream};
 use keystead_admin_api::proto;
-use keystead_iam::declared::{DeclaredState, Plan, Run, StepError};
+use keystead_iam::declared::{DeclaredState, Plan, PlanRun, StepError};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use tonic::Status;
@@ -23,13 +23,13 @@ pub(super) async fn plan(
 }
 
 /// Applies a plan step by step as the stream is polled. An error ends the stream.
-pub(super) fn apply_steps(run: Run) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
+pub(super) fn apply_steps(run: PlanRun) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
     stream::unfold(Some(run), async |run| {
         let mut run = run?;
-        match run.next().await {
+        match run.apply_next_step().await {
             Ok(None) => None,
             Ok(Some(taken)) => {
-                let created = taken.created.map(|new| proto::RootAccessKey {
+                let created = taken.created_account.map(|new| proto::RootAccessKey {
                     access_key_id: new.access_key_id.to_string(),
                     secret_access_key: new.secret.to_string(),
                 });
@@ -43,8 +43,8 @@ pub(super) fn apply_steps(run: Run) -> impl Stream<Item = Result<proto::AppliedS
 fn step_error_status(error: &StepError) -> Status {
     let text = error.to_string();
     match error {
-        StepError::Audit(_) => Status::internal(text),
-        StepError::Changed(_) | StepError::Refused(..) => Status::failed_precondition(text),
+        StepError::AuditFailed(_) => Status::internal(text),
+        StepError::EntityChanged(_) | StepError::Refused(..) => Status::failed_precondition(text),
         StepError::Unacknowledged(..) => Status::unavailable(text),
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use tonic::Status;
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
-pub(super) fn refused(error: impl Display) -> Status {
+pub(super) fn failed_precondition(error: impl Display) -> Status {
     Status::failed_precondition(error.to_string())
 }
 

@@ -9,12 +9,12 @@ use keystead_state::{DiscardedChanges, Key, Revision, View};
 use keystead_types::{KeyId, Region};
 use tonic::Status;
 
-use super::errors::refused;
+use super::errors::failed_precondition;
 use crate::served_region::ServedRegion;
 
 /// Lists the keys that a failover affects, and performs the failover if the request asks for it.
 pub(super) async fn run(
-    ServedRegion { server: region, exchange, .. }: &ServedRegion,
+    ServedRegion { server: region, peer_exchange: exchange, .. }: &ServedRegion,
     view: &View,
     request: &proto::FailOverRequest,
 ) -> Result<proto::FailOverResponse, Status> {
@@ -45,7 +45,10 @@ pub(super) async fn run(
     if request.carry_out {
         let keys = named.into_iter().map(Into::into).collect();
         let command = state::FailOver { region: lost.to_string(), keys };
-        region.apply_system(command::Operation::FailOver(command)).await.map_err(refused)?;
+        region
+            .apply_system(command::Operation::FailOver(command))
+            .await
+            .map_err(failed_precondition)?;
     }
     let heard_ms =
         region.peer_tracker.status_of(&lost).last_response.map(|last_response| last_response.0);
@@ -83,7 +86,7 @@ fn failover_effect(key: &Key, lost: &Region) -> Option<FailOverKey> {
 }
 
 /// Returns the incidents of all multi-Region keys, oldest first.
-pub(super) fn report(view: &View) -> proto::ReportRegionsResponse {
+pub(super) fn report_incidents(view: &View) -> proto::ReportRegionsResponse {
     let keys = view.multi_region_keys().filter_map(|id| view.key(&id));
     let mut incidents: Vec<_> = keys.flat_map(|key| incidents(key)).collect();
     incidents.sort_by_key(|incident| incident.at_ms);
@@ -99,17 +102,21 @@ fn incidents(key: &Key) -> Vec<proto::RegionIncident> {
         what: Some(what),
     };
     let refused = relatives
-        .refused
+        .refused_offers
         .iter()
         .map(|offer| incident(&offer.region, offer.at.0, What::Refused(offer.reason.to_string())));
-    let given_up = relatives.discarded.as_deref();
+    let given_up = relatives.discarded_changes.as_deref();
     let given_up = given_up.map(|given_up| {
-        incident(&given_up.region, given_up.at.0, What::GivenUp(given_up_to_proto(given_up)))
+        incident(
+            &given_up.region,
+            given_up.at.0,
+            What::GivenUp(discarded_changes_to_proto(given_up)),
+        )
     });
     refused.chain(given_up).collect()
 }
 
-fn given_up_to_proto(given_up: &DiscardedChanges) -> proto::GivenUp {
+fn discarded_changes_to_proto(given_up: &DiscardedChanges) -> proto::GivenUp {
     proto::GivenUp {
         key_material_ids: given_up.materials.iter().map(ToString::to_string).collect(),
         rotation_period_in_days: given_up.period_days,

@@ -3,22 +3,22 @@
 use keystead_admin_api::proto;
 use keystead_crypto::random;
 use keystead_lifecycle::cluster::{self, NodeKey};
-use keystead_raft::{Change, ChangeError};
+use keystead_raft::{MembershipChange, MembershipChangeError};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_types::{NodeId, UnixMillis};
 use tonic::{Response, Status};
 
-use super::errors::{internal, refused};
+use super::errors::{failed_precondition, internal};
 
 /// The maximum lifetime of a join token.
 const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY;
 
 pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
     let status = region.node().status();
-    let majority = status.comparison.as_ref().and_then(|last| last.majority);
-    let digests = status.comparison.map(|last| last.digests).unwrap_or_default();
+    let majority = status.last_state_comparison.as_ref().and_then(|last| last.majority_digest);
+    let digests = status.last_state_comparison.map(|last| last.digests).unwrap_or_default();
     let digest = |id| digests.iter().find(|(member, _)| *member == id);
     let members = status.members.into_iter().map(|known| proto::Member {
         in_majority: digest(known.id).zip(majority).map(|((_, own), majority)| *own == majority),
@@ -29,7 +29,7 @@ pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
         node_id: known.id.to_string(),
         address: known.member.address,
         voter: known.voter,
-        matched: known.matched,
+        matched: known.matched_index,
         answers: known.is_reachable,
     });
     let members: Vec<_> = members.collect();
@@ -57,30 +57,32 @@ pub(super) fn find_optional(region: &RegionServer, named: &str) -> Result<Option
     (!named.is_empty()).then(|| find(region, named)).transpose()
 }
 
-pub(super) async fn change(
+pub(super) async fn change_membership(
     region: &RegionServer,
-    change: Change,
+    change: MembershipChange,
 ) -> Result<Response<proto::ChangeResponse>, Status> {
-    match region.node().change(change).await {
+    match region.node().change_membership(change).await {
         Ok(_) => Ok(Response::new(proto::ChangeResponse {})),
-        Err(error @ ChangeError::NoLeader { .. }) => Err(Status::unavailable(error.to_string())),
-        Err(error @ ChangeError::Refused(_)) => Err(refused(error)),
+        Err(error @ MembershipChangeError::NoLeader { .. }) => {
+            Err(Status::unavailable(error.to_string()))
+        }
+        Err(error @ MembershipChangeError::Refused(_)) => Err(failed_precondition(error)),
     }
 }
 
 /// Reports the progress of a rotation of the cluster's CA, and with `begin` starts one first.
-pub(super) async fn rotate_authority(
+pub(super) async fn rotate_ca(
     region: &RegionServer,
     view: &View,
     begin: bool,
 ) -> Result<proto::RotateAuthorityResponse, Status> {
     if begin {
-        cluster::rotate_authority(region).await.map_err(internal)?;
+        cluster::start_ca_rotation(region).await.map_err(internal)?;
     }
     let progress = cluster::ca_rotation_progress(region).await.map_err(internal)?;
     let peers = view.region_peers().map(|peer| peer.region.to_string()).collect();
     let (done, waiting_for) =
-        (progress.is_last_step && progress.lagging.is_empty(), progress.lagging);
+        (progress.is_last_step && progress.lagging_members.is_empty(), progress.lagging_members);
     Ok(proto::RotateAuthorityResponse { done, waiting_for, peers })
 }
 
@@ -90,9 +92,9 @@ pub(super) fn issue_certificate(
     let node = random::bytes().map_err(internal)?;
     let node = NodeId(u64::from_be_bytes(node));
     let credentials = NodeKey::generate(node).map_err(internal)?;
-    let admitted = cluster::admission(region, node, credentials.public_key());
+    let admitted = cluster::issue_admission(region, node, credentials.public_key());
     let admission = admitted.map_err(Status::failed_precondition)?;
-    let roots = admission.roots.into_iter().map(|root| proto::SealedRoot {
+    let roots = admission.wrapped_root_keys.into_iter().map(|root| proto::SealedRoot {
         seal_id: root.seal_id,
         parameters: root.parameters,
         check_value: root.check_value,
@@ -104,8 +106,8 @@ pub(super) fn issue_certificate(
         incarnation: admission.cluster_identity.incarnation.0,
         region: admission.region.to_string(),
         certificate: admission.certificate,
-        authority: admission.authority,
-        key: credentials.key().to_vec(),
+        authority: admission.ca_certificate,
+        key: credentials.private_key_der().to_vec(),
         roots: roots.collect(),
     })
 }
@@ -119,7 +121,7 @@ pub(super) fn create_join_token(
         return Err(Status::invalid_argument("a join token is valid for one day at most"));
     }
     let sealed = find_optional(region, sealed_node)?;
-    let token =
-        cluster::token::issue(region, clock::now().plus(valid_ms), sealed).map_err(refused)?;
+    let token = cluster::token::issue(region, clock::now().plus(valid_ms), sealed)
+        .map_err(failed_precondition)?;
     Ok(proto::CreateJoinTokenResponse { token: token.to_string() })
 }

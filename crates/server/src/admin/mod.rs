@@ -93,13 +93,10 @@ impl AdminSocket {
 
     /// Binds the socket at `path` with mode 0600. It replaces a socket that a dead process left
     /// behind, but not a socket that is being served.
-    ///
-    /// # Errors
-    /// See [`AdminSocketError`].
     pub async fn bind(path: &Path) -> Result<Self, AdminSocketError> {
         let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
         // Hold the lock while the socket exists, so that two processes cannot both replace it.
-        let lock = lock(path)?;
+        let lock = lock_socket_path(path)?;
         remove_abandoned_socket(path).await?;
         let socket = UnixSocket::new_stream().map_err(failed)?;
         socket.bind(path).map_err(failed)?;
@@ -165,10 +162,7 @@ pub struct DataDirectoryLock {
 
 impl DataDirectoryLock {
     /// Locks a data directory whose node is not running.
-    ///
-    /// # Errors
-    /// See [`AdminSocketError`].
-    pub fn take(folder: &Path) -> Result<Self, AdminSocketError> {
+    pub fn acquire(folder: &Path) -> Result<Self, AdminSocketError> {
         let failed = |cause| AdminSocketError::Io { path: folder.to_owned(), cause };
         let owner = std::fs::metadata(folder).map_err(failed)?.uid();
         let own = own_uid().map_err(failed)?;
@@ -178,7 +172,7 @@ impl DataDirectoryLock {
             return Err(other_owner());
         }
         // Allow another owner: a Kubernetes volume belongs to root, and the node has group access.
-        let lock = lock(&folder.join(AdminSocket::NAME)).map_err(|error| match error {
+        let lock = lock_socket_path(&folder.join(AdminSocket::NAME)).map_err(|error| match error {
             AdminSocketError::Io { cause, .. }
                 if owner != own && cause.kind() == io::ErrorKind::PermissionDenied =>
             {
@@ -206,7 +200,7 @@ impl Drop for SocketFile {
 
 /// Locks the lock file next to the socket. The file is never removed: otherwise two processes could
 /// lock two different files of the same name.
-fn lock(path: &Path) -> Result<File, AdminSocketError> {
+fn lock_socket_path(path: &Path) -> Result<File, AdminSocketError> {
     let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(false).mode(0o600);

@@ -9,17 +9,17 @@ use keystead_state::proto::command;
 use keystead_types::{ClusterId, Region};
 use tonic::Status;
 
-use super::errors::refused;
+use super::errors::failed_precondition;
 
 /// The maximum number of endpoints of a peer.
 const MAX_ENDPOINTS: usize = 16;
 
 /// Returns this Region's card: the identity and CA that peers need. Creates both if missing.
-pub(super) async fn card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
+pub(super) async fn region_card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
-    let identity = keystead_peers::ensure_identity(region).await.map_err(refused)?;
-    let authority = cluster::ensure_authority(region).await;
+    let identity = keystead_peers::ensure_identity(region).await.map_err(failed_precondition)?;
+    let authority = cluster::ensure_ca(region).await;
     let authority = authority.map_err(|error| Status::internal(error.to_string()))?;
     Ok(proto::RegionCard {
         region: region.name().to_string(),
@@ -30,7 +30,7 @@ pub(super) async fn card(region: &RegionServer) -> Result<proto::RegionCard, Sta
 }
 
 /// Adds a peer Region, which the card in the request identifies.
-pub(super) async fn add(
+pub(super) async fn add_peer(
     region: &RegionServer,
     request: &proto::AddRegionPeerRequest,
 ) -> Result<(), Status> {
@@ -44,30 +44,33 @@ pub(super) async fn add(
     }
     let view = region.view();
     let known = view.region_peer(&name);
-    if known.is_some_and(|known| (known.cluster, &known.identity) != (cluster, &card.identity)) {
+    if known.is_some_and(|known| (known.cluster, &known.public_keys) != (cluster, &card.identity)) {
         let text = format!("{name} is connected, and another cluster than the card's");
         return Err(Status::already_exists(text));
     }
     // This Region needs an identity to sign its messages to the peer.
-    keystead_peers::ensure_identity(region).await.map_err(refused)?;
+    keystead_peers::ensure_identity(region).await.map_err(failed_precondition)?;
     let peer = NewRegionPeer {
         region: name,
         cluster,
-        identity: card.identity.clone(),
-        authority: card.authority.clone(),
+        public_keys: card.identity.clone(),
+        ca_certificate: card.authority.clone(),
         endpoints: request.endpoints.clone(),
     };
-    keystead_peers::add_peer(region, peer).await.map_err(refused)
+    keystead_peers::add_peer(region, peer).await.map_err(failed_precondition)
 }
 
 /// Removes a peer, which stops replication to it.
-pub(super) async fn remove(region: &RegionServer, peer: &str) -> Result<(), Status> {
+pub(super) async fn remove_peer(region: &RegionServer, peer: &str) -> Result<(), Status> {
     let remove = state::RemoveRegionPeer { region: peer.to_owned() };
-    region.apply_system(command::Operation::RemoveRegionPeer(remove)).await.map_err(refused)
+    region
+        .apply_system(command::Operation::RemoveRegionPeer(remove))
+        .await
+        .map_err(failed_precondition)
 }
 
 /// Lists the peer Regions, with their status as this node sees it.
-pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
+pub(super) fn list_peers(region: &RegionServer) -> proto::ListRegionPeersResponse {
     let (view, status) = (region.view(), region.node().status());
     let peers = view.region_peers().map(|peer| {
         let (waiting, oldest_ms) = keystead_peers::replication_lag(region, &view, &peer.region);
@@ -76,12 +79,12 @@ pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
             region: peer.region.to_string(),
             cluster_id: peer.cluster.bytes().to_vec(),
             endpoints: peer.endpoints.clone(),
-            added_ms: peer.added.0,
+            added_ms: peer.connected_at.0,
             waiting,
             oldest_ms,
             heard_ms: tracked.last_response.map(|last_response| last_response.0),
-            failure: tracked.failure,
-            asked: view.region_stream(&peer.region).is_some_and(|stream| stream.is_behind()),
+            failure: tracked.last_error,
+            asked: view.region_stream(&peer.region).is_some_and(|stream| stream.awaits_resync()),
             silent_since_ms: tracked.unreachable_since.map(|since| since.0),
         }
     });

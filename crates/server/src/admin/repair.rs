@@ -21,7 +21,7 @@ pub(super) fn start(region: Arc<RegionServer>, source: Option<NodeId>) -> Repair
         Ok(RepairResponse {
             source: repaired.source,
             index: repaired.index,
-            backup: repaired.kept.map(|path| path.display().to_string()),
+            backup: repaired.archive_path.map(|path| path.display().to_string()),
             serves: !region.node().has_diverged(),
         })
     });

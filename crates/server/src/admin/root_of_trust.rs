@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
-use keystead_crypto::seal::{self, SealedRoot};
+use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::JoinCredential;
 use keystead_lifecycle::seals::{
@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::break_glass;
-use super::errors::refused;
+use super::errors::failed_precondition;
 use super::service::AdminService;
 use crate::served_region::ServedRegion;
 
@@ -36,19 +36,19 @@ impl RootOfTrust for AdminService {
         request: Request<proto::SealStatusRequest>,
     ) -> Result<Response<proto::SealStatusResponse>, Status> {
         self.audit_call(&request, "SealStatus")?;
-        let waiting = self.unsealer().and_then(|unsealer| unsealer.sealed_status());
+        let waiting = self.unseal_gate().and_then(|unsealer| unsealer.sealed_status());
         let seals = match &waiting {
-            Some(waiting) => self.seal_states(&waiting.roots).await?,
+            Some(waiting) => self.seal_states(&waiting.wrapped_root_keys).await?,
             None => {
                 let region = self.region(&request.get_ref().region)?;
-                self.seal_states(region.view().sealed_roots()).await?
+                self.seal_states(region.view().wrapped_root_keys()).await?
             }
         };
         let warnings = warnings(&seals).into_iter().map(str::to_owned).collect();
         let seals = seals.into_iter().map(|seal| {
             let (needed, count) = seal.shares.unwrap_or_default();
             let (shares_needed, shares) = (needed.into(), count.into());
-            proto::Seal { id: seal.id, shares_needed, shares, opens: seal.opens }
+            proto::Seal { id: seal.id, shares_needed, shares, opens: seal.opens_automatically }
         });
         Ok(Response::new(proto::SealStatusResponse {
             sealed: waiting.is_some(),
@@ -63,12 +63,12 @@ impl RootOfTrust for AdminService {
         request: Request<proto::UnsealRequest>,
     ) -> Result<Response<proto::UnsealResponse>, Status> {
         self.audit_call(&request, "Unseal")?;
-        let unsealer = self.unsealer().cloned().ok_or_else(not_sealable_error)?;
+        let unsealer = self.unseal_gate().cloned().ok_or_else(not_sealable_error)?;
         let Some(secret) = request.into_inner().secret.map(Zeroizing::new) else {
             unsealer.unseal_automatically().await.map_err(|error| unseal_error_status(&error))?;
             return Ok(Response::new(proto::UnsealResponse { progress: None }));
         };
-        if let Ok(ticket) = JoinCredential::read(secret.as_bytes())
+        if let Ok(ticket) = JoinCredential::parse(secret.as_bytes())
             && ticket.secret.is_token()
         {
             let progress = unsealer
@@ -80,7 +80,7 @@ impl RootOfTrust for AdminService {
             }));
         }
         // Deriving a key from a passphrase is slow.
-        let offered = tokio::task::spawn_blocking(move || unsealer.submit(&secret)).await;
+        let offered = tokio::task::spawn_blocking(move || unsealer.submit_secret(&secret)).await;
         let offered = offered.map_err(|_| Status::internal("The secret was not tried."))?;
         let progress = offered.map_err(|error| unseal_error_status(&error))?;
         Ok(Response::new(proto::UnsealResponse { progress: Some(progress_to_proto(progress)) }))
@@ -94,15 +94,19 @@ impl RootOfTrust for AdminService {
         for region in self.readiness.regions().unwrap_or_default() {
             let view = region.server.view();
             // Check for a manual seal first: an unreachable token or KMS must not delay sealing.
-            if !has_manual_seal(view.sealed_roots())
-                && !self.seal_states(view.sealed_roots()).await?.iter().any(|seal| seal.opens)
+            if !has_manual_seal(view.wrapped_root_keys())
+                && !self
+                    .seal_states(view.wrapped_root_keys())
+                    .await?
+                    .iter()
+                    .any(|seal| seal.opens_automatically)
             {
                 let text = "this node could not be unsealed again: it has no usable seal of its \
                 own, and the cluster has no passphrase or shares; see `keystead seal status`";
                 return Err(Status::failed_precondition(text));
             }
         }
-        self.unsealer()
+        self.unseal_gate()
             .ok_or_else(not_sealable_error)?
             .seal_node()
             .map_err(|error| unseal_error_status(&error))?;
@@ -115,15 +119,21 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::AddSealResponse>, Status> {
         self.audit_call(&request, "AddSeal")?;
         let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
-        let ServedRegion { server: region, prepared, .. } = &**self.served_region(&region)?;
+        let ServedRegion { server: region, prepared_changes: prepared, .. } =
+            &**self.served_region(&region)?;
         let prepared = prepare.then_some(prepared);
-        let made = seals::add_seal(region, new_seal(kind)?, self.automatic_seals(), prepared).await;
-        let made = made.map_err(refused)?;
+        let made =
+            seals::add_seal(region, parse_new_seal(kind)?, self.automatic_seals(), prepared).await;
+        let made = made.map_err(failed_precondition)?;
         Ok(Response::new(proto::AddSealResponse {
             seal: made.id,
             shares: made.shares.iter().map(|share| share.to_text().to_string()).collect(),
-            warnings: if made.waits { Vec::new() } else { self.seal_warnings(region).await? },
-            waits: made.waits,
+            warnings: if made.needs_confirmation {
+                Vec::new()
+            } else {
+                self.seal_warnings(region).await?
+            },
+            waits: made.needs_confirmation,
         }))
     }
 
@@ -133,8 +143,9 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
         self.audit_call(&request, "ConfirmSeal")?;
         let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
-        let ServedRegion { server: region, prepared, .. } = &**self.served_region(&region)?;
-        seals::confirm_seal(region, prepared, &seal, &shares).await.map_err(refused)?;
+        let ServedRegion { server: region, prepared_changes: prepared, .. } =
+            &**self.served_region(&region)?;
+        seals::confirm_seal(region, prepared, &seal, &shares).await.map_err(failed_precondition)?;
         let warnings = self.seal_warnings(region).await?;
         Ok(Response::new(proto::ConfirmSealResponse { warnings }))
     }
@@ -153,10 +164,15 @@ impl RootOfTrust for AdminService {
                 let (warnings, unproven) = (Vec::new(), true);
                 return Ok(Response::new(proto::RemoveSealsResponse { warnings, unproven }));
             }
-            break_glass::authorise(region.view().cluster_id(), &left, secrets, &self.wrong_secrets)
-                .await?;
+            break_glass::authorise(
+                region.view().cluster_id(),
+                &left,
+                secrets,
+                &self.failed_secret_attempts,
+            )
+            .await?;
         }
-        seals::remove_seals(region, seals).await.map_err(refused)?;
+        seals::remove_seals(region, seals).await.map_err(failed_precondition)?;
         let warnings = self.seal_warnings(region).await?;
         Ok(Response::new(proto::RemoveSealsResponse { warnings, unproven: false }))
     }
@@ -175,8 +191,8 @@ impl RootOfTrust for AdminService {
         Ok(Response::new(proto::DomainKeyStatusResponse {
             epoch: found.epoch,
             since_ms: found.rotated_at.0,
-            materials: found.materials as u64,
-            outdated: found.outdated as u64,
+            materials: found.total_materials as u64,
+            outdated: found.outdated_materials as u64,
             root_epoch,
         }))
     }
@@ -187,7 +203,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::RotateDomainKeyResponse>, Status> {
         self.audit_call(&request, "RotateDomainKey")?;
         let region = self.region(&request.get_ref().region)?;
-        rewrap::rotate_domain_key(region).await.map_err(refused)?;
+        rewrap::rotate_domain_key(region).await.map_err(failed_precondition)?;
         Ok(Response::new(proto::RotateDomainKeyResponse {}))
     }
 
@@ -199,14 +215,15 @@ impl RootOfTrust for AdminService {
         let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
         let shares = shares.map(share_counts).transpose()?;
         let manual = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
-        let ServedRegion { server, prepared, .. } = &**self.served_region(&region)?;
-        let next = seals::prepare_root(server, prepared, manual, self.automatic_seals()).await;
-        let (next, shares) = next.map_err(refused)?;
+        let ServedRegion { server, prepared_changes: prepared, .. } =
+            &**self.served_region(&region)?;
+        let next = seals::prepare_root_key(server, prepared, manual, self.automatic_seals()).await;
+        let (next, shares) = next.map_err(failed_precondition)?;
         Ok(Response::new(proto::PrepareRootResponse {
             id: next.id.clone(),
-            seals: next.sealed.iter().map(|root| root.seal_id.clone()).collect(),
+            seals: next.wrapped_root_keys.iter().map(|root| root.seal_id.clone()).collect(),
             shares: shares.iter().map(|share| share.to_text().to_string()).collect(),
-            members: next.members.values().cloned().collect(),
+            members: next.recipients.values().cloned().collect(),
         }))
     }
 
@@ -216,8 +233,10 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
         self.audit_call(&request, "RotateRoot")?;
         let proto::RotateRootRequest { region, id } = request.into_inner();
-        let ServedRegion { server, prepared, .. } = &**self.served_region(&region)?;
-        let untold = seals::rotate_root(server, prepared, &id).await.map_err(refused)?;
+        let ServedRegion { server, prepared_changes: prepared, .. } =
+            &**self.served_region(&region)?;
+        let untold =
+            seals::rotate_root_key(server, prepared, &id).await.map_err(failed_precondition)?;
         let untold = untold.iter().map(ToString::to_string).collect();
         Ok(Response::new(proto::RotateRootResponse { untold }))
     }
@@ -229,8 +248,8 @@ impl RootOfTrust for AdminService {
         let operator = self.audit_call(&request, "BreakGlass")?;
         let proto::BreakGlassRequest { region, secrets, what } = request.into_inner();
         let (region, view) = self.region_after_barrier(&region).await?;
-        let (cluster, roots) = (view.cluster_id(), view.sealed_roots());
-        break_glass::authorise(cluster, roots, secrets, &self.wrong_secrets).await?;
+        let (cluster, roots) = (view.cluster_id(), view.wrapped_root_keys());
+        break_glass::authorise(cluster, roots, secrets, &self.failed_secret_attempts).await?;
         let what =
             what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
         break_glass::run(&region, &view, &what, |account, parameters| {
@@ -252,14 +271,14 @@ impl RootOfTrust for AdminService {
         let ages = backup_folder::backup_ages(&region.server, schedule).await;
         let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
         Ok(Response::new(proto::BackupScheduleResponse {
-            folder: schedule.folder.display().to_string(),
-            every_ms: millis(schedule.every),
-            keep: u32::try_from(schedule.keep).unwrap_or(u32::MAX),
-            age_ms: ages.created.map(millis),
-            restored_age_ms: ages.verified.map(millis),
+            folder: schedule.dir.display().to_string(),
+            every_ms: millis(schedule.interval),
+            keep: u32::try_from(schedule.keep_count).unwrap_or(u32::MAX),
+            age_ms: ages.newest.map(millis),
+            restored_age_ms: ages.newest_verified.map(millis),
             failure: schedule.last_failure.load().as_deref().cloned().unwrap_or_default(),
             copies: schedule
-                .copies
+                .copy_destinations
                 .iter()
                 .map(|place| copy_status_to_proto(place.status()))
                 .collect(),
@@ -288,7 +307,7 @@ impl RootOfTrust for AdminService {
 
 impl AdminService {
     /// Tests which of these seals this node can open.
-    async fn seal_states(&self, roots: &[SealedRoot]) -> Result<Vec<SealState>, Status> {
+    async fn seal_states(&self, roots: &[WrappedRootKey]) -> Result<Vec<SealState>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
         let looking = tokio::task::spawn_blocking(move || seal_states(&roots, &automatic));
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
@@ -298,7 +317,9 @@ impl AdminService {
     /// new shares is not delayed.
     async fn seal_warnings(&self, region: &RegionServer) -> Result<Vec<String>, Status> {
         let view = region.view();
-        let found = match timeout(SEAL_CHECK_TIMEOUT, self.seal_states(view.sealed_roots())).await {
+        let found = match timeout(SEAL_CHECK_TIMEOUT, self.seal_states(view.wrapped_root_keys()))
+            .await
+        {
             Ok(seals) => warnings(&seals?),
             Err(_) => {
                 vec!["what keeps seals of this node does not answer; see `keystead seal status`"]
@@ -309,11 +330,11 @@ impl AdminService {
 
     /// Returns the seals that the node opens without an operator.
     fn automatic_seals(&self) -> AutomaticSeals {
-        self.unsealer().map(|unsealer| unsealer.automatic().clone()).unwrap_or_default()
+        self.unseal_gate().map(|unsealer| unsealer.automatic_seals().clone()).unwrap_or_default()
     }
 }
 
-fn new_seal(kind: Option<Kind>) -> Result<NewSeal, Status> {
+fn parse_new_seal(kind: Option<Kind>) -> Result<NewSeal, Status> {
     match kind {
         Some(Kind::File(path)) => Ok(NewSeal::File(path.into())),
         Some(Kind::Pkcs11(_)) => Ok(NewSeal::External(seal::Kind::Pkcs11)),
@@ -340,9 +361,11 @@ fn not_sealable_error() -> Status {
 fn unseal_error_status(error: &UnsealError) -> Status {
     let text = error.to_string();
     match error {
-        UnsealError::NotSealed | UnsealError::Members(_) => Status::failed_precondition(text),
+        UnsealError::NotSealed | UnsealError::NoMemberCanUnseal(_) => {
+            Status::failed_precondition(text)
+        }
         UnsealError::TooManyAttempts => Status::resource_exhausted(text),
-        UnsealError::Secret(_) => Status::permission_denied(text),
+        UnsealError::WrongSecret(_) => Status::permission_denied(text),
         UnsealError::Io(_) => Status::internal(text),
     }
 }
@@ -353,7 +376,9 @@ fn progress_to_proto(progress: UnsealProgress) -> proto::UnsealProgress {
     proto::UnsealProgress { seal_id: progress.seal_id, given, needed }
 }
 
-fn copy_status_to_proto(CopyStatus { place, age, failure }: CopyStatus) -> proto::BackupCopies {
+fn copy_status_to_proto(
+    CopyStatus { location: place, newest_backup_age: age, failure }: CopyStatus,
+) -> proto::BackupCopies {
     proto::BackupCopies { place, age_ms: age.map(millis), failure: failure.unwrap_or_default() }
 }
 

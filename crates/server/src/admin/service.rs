@@ -25,17 +25,17 @@ pub(super) struct AdminService {
     pub(super) readiness: Arc<Readiness>,
     pub(super) audit: Arc<AuditTrail>,
     /// Recent wrong passphrases and shares, to limit guessing with `keystead break-glass`.
-    pub(super) wrong_secrets: Mutex<FailedAttempts>,
+    pub(super) failed_secret_attempts: Mutex<FailedAttempts>,
 }
 
 impl AdminService {
     pub(super) fn new(readiness: Arc<Readiness>, audit: Arc<AuditTrail>) -> Self {
-        Self { readiness, audit, wrong_secrets: Mutex::default() }
+        Self { readiness, audit, failed_secret_attempts: Mutex::default() }
     }
 
     /// Returns the handle that seals and unseals the node. A development node has none.
-    pub(super) fn unsealer(&self) -> Option<&Arc<UnsealGate>> {
-        self.readiness.unsealer()
+    pub(super) fn unseal_gate(&self) -> Option<&Arc<UnsealGate>> {
+        self.readiness.unseal_gate()
     }
 
     /// Writes the audit record of a call, and returns the operator. Every handler calls this first.
@@ -44,10 +44,10 @@ impl AdminService {
         request: &Request<T>,
         operation: &'static str,
     ) -> Result<Operator, Status> {
-        let operator = operator(request);
+        let operator = identify_operator(request);
         let operator =
             operator.ok_or_else(|| Status::unauthenticated("The caller has no name."))?;
-        self.append(operation, operator.call_event(operation, clock::now()))?;
+        self.append_audit_event(operation, operator.call_event(operation, clock::now()))?;
         Ok(operator)
     }
 
@@ -59,10 +59,17 @@ impl AdminService {
         account: AccountId,
         parameters: Parameters,
     ) -> Result<(), Status> {
-        self.append(operation, operator.change_event(operation, clock::now(), account, parameters))
+        self.append_audit_event(
+            operation,
+            operator.change_event(operation, clock::now(), account, parameters),
+        )
     }
 
-    fn append(&self, operation: &'static str, event: io::Result<Event>) -> Result<(), Status> {
+    fn append_audit_event(
+        &self,
+        operation: &'static str,
+        event: io::Result<Event>,
+    ) -> Result<(), Status> {
         event.and_then(|event| self.audit.append(&event)).map_err(|error| {
             tracing::error!(%error, operation, "an admin call could not be audited");
             Status::internal("The call was not answered: the audit trail cannot be written.")
@@ -123,10 +130,10 @@ impl AdminService {
 }
 
 /// Returns the operator that the TLS listener or the socket's peer credentials identify.
-fn operator<T>(request: &Request<T>) -> Option<Operator> {
+fn identify_operator<T>(request: &Request<T>) -> Option<Operator> {
     if let Some(remote) = request.extensions().get::<Operator>() {
         return Some(remote.clone());
     }
     let peer = request.extensions().get::<UdsConnectInfo>()?.peer_cred?;
-    Some(Operator::Local { user: peer.uid(), process: peer.pid() })
+    Some(Operator::Local { uid: peer.uid(), pid: peer.pid() })
 }

@@ -14,17 +14,17 @@ use keystead_types::{AccessKeyId, ServiceName};
 use tonic::Status;
 use zeroize::Zeroizing;
 
-use super::errors::{internal, refused};
+use super::errors::{failed_precondition, internal};
 
 /// Registers a service.
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
-    let name = service(name)?;
+    let name = parse_service_name(name)?;
     // This name is reserved: trust policies use it to allow callers with client certificates.
     if name.as_str() == CERTIFICATES {
         let why = format!("{name} stands for the certificates of gRPC callers");
         return Err(Status::invalid_argument(why));
     }
-    if region.view().service(&name).is_some() {
+    if region.view().service_account(&name).is_some() {
         return Err(Status::already_exists(format!("service {name} exists already")));
     }
     let view = region.view();
@@ -36,9 +36,9 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
             format!("requests to {name} and to {other} are both signed for the service {scope}");
         return Err(Status::already_exists(why));
     }
-    let new = NewAccount::for_service(name).map_err(refused)?;
-    accounts::ensure_account(region, &new).await.map_err(refused)?;
-    Ok(service_key(&new.access_key_id, &new.secret))
+    let new = NewAccount::for_service(name).map_err(failed_precondition)?;
+    accounts::ensure_account(region, &new).await.map_err(failed_precondition)?;
+    Ok(access_key_to_proto(&new.access_key_id, &new.secret))
 }
 
 /// Lists all services, in order of their accounts.
@@ -62,18 +62,18 @@ pub(super) async fn suspend(
     name: &str,
     suspended: bool,
 ) -> Result<(), Status> {
-    let account = account(&region.view(), name)?.id;
-    accounts::suspend_account(region, account, suspended).await.map_err(refused)
+    let account = service_account(&region.view(), name)?.id;
+    accounts::suspend_account(region, account, suspended).await.map_err(failed_precondition)
 }
 
 /// Creates an additional access key for a service.
-pub(super) async fn create_key(
+pub(super) async fn create_access_key(
     region: &RegionServer,
     name: &str,
 ) -> Result<proto::ServiceKey, Status> {
-    let account = account(&region.view(), name)?.id;
+    let account = service_account(&region.view(), name)?.id;
     let (id, secret) = access_key::generate().map_err(internal)?;
-    let sealed_secret = region.seal_secret(id.as_str(), &secret).map_err(internal)?;
+    let sealed_secret = region.encrypt_secret(id.as_str(), &secret).map_err(internal)?;
     let command = state::CreateAccessKey {
         account: account.number(),
         user: String::new(),
@@ -81,32 +81,36 @@ pub(super) async fn create_key(
         sealed_secret,
     };
     let command = command::Operation::CreateAccessKey(command);
-    region.apply_system(command).await.map_err(refused)?;
-    Ok(service_key(&id, &secret))
+    region.apply_system(command).await.map_err(failed_precondition)?;
+    Ok(access_key_to_proto(&id, &secret))
 }
 
 /// Deletes an access key of a service.
-pub(super) async fn delete_key(region: &RegionServer, name: &str, id: &str) -> Result<(), Status> {
-    let account = account(&region.view(), name)?.id;
+pub(super) async fn delete_access_key(
+    region: &RegionServer,
+    name: &str,
+    id: &str,
+) -> Result<(), Status> {
+    let account = service_account(&region.view(), name)?.id;
     let command = state::DeleteAccessKey {
         account: account.number(),
         user: String::new(),
         access_key_id: id.to_owned(),
     };
     let command = command::Operation::DeleteAccessKey(command);
-    region.apply_system(command).await.map_err(refused)
+    region.apply_system(command).await.map_err(failed_precondition)
 }
 
-fn service(name: &str) -> Result<ServiceName, Status> {
+fn parse_service_name(name: &str) -> Result<ServiceName, Status> {
     name.parse()
         .map_err(|_| Status::invalid_argument(format!("{name:?} is not a valid service name")))
 }
 
-fn account(view: &View, name: &str) -> Result<Account, Status> {
-    let account = view.service(&service(name)?).cloned();
+fn service_account(view: &View, name: &str) -> Result<Account, Status> {
+    let account = view.service_account(&parse_service_name(name)?).cloned();
     account.ok_or_else(|| Status::not_found(format!("there is no service {name}")))
 }
 
-fn service_key(id: &AccessKeyId, secret: &Zeroizing<String>) -> proto::ServiceKey {
+fn access_key_to_proto(id: &AccessKeyId, secret: &Zeroizing<String>) -> proto::ServiceKey {
     proto::ServiceKey { access_key_id: id.to_string(), secret_access_key: secret.to_string() }
 }

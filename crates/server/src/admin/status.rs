@@ -12,7 +12,7 @@ pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
         version: crate::build_info::VERSION.to_owned(),
         commit: crate::build_info::commit().to_owned(),
         regions: regions.iter().map(|region| region_status(&region.server)).collect(),
-        sealed: readiness.unsealer().is_some_and(|unsealer| unsealer.is_waiting()),
+        sealed: readiness.unseal_gate().is_some_and(|unsealer| unsealer.is_awaiting_unseal()),
         not_ready: readiness.check().await.map_or_else(|why| why.to_string(), |()| String::new()),
     }
 }
@@ -23,7 +23,7 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         name: region.name().to_string(),
         cluster_id: status.cluster_identity.cluster.to_string(),
         node_id: status.node_id.to_string(),
-        role: role(status.role).into(),
+        role: role_to_proto(status.role).into(),
         term: status.term,
         leader: status.leader.map(|leader| leader.to_string()),
         last_log: status.last_log_index,
@@ -32,20 +32,23 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
             index,
             digest: keystead_types::lower_hex(&digest),
         }),
-        purged: status.purged,
+        purged: status.purged_index,
         accounts: view.accounts().count() as u64,
         keys: view.key_count() as u64,
         cluster_version: view.cluster_version(),
         clock_ms: view.clock().0,
         disk_full: status.disk_full,
         failure: status.failure,
-        comparison: status.comparison.as_ref().map(|last| last.verdict().as_str().to_owned()),
-        compared: status.comparison.map(|last| last.index),
+        comparison: status
+            .last_state_comparison
+            .as_ref()
+            .map(|last| last.verdict().as_str().to_owned()),
+        compared: status.last_state_comparison.map(|last| last.index),
         diverged: status.diverged_at,
     }
 }
 
-fn role(role: Role) -> proto::Role {
+fn role_to_proto(role: Role) -> proto::Role {
     match role {
         Role::Learner => proto::Role::Learner,
         Role::Follower => proto::Role::Follower,

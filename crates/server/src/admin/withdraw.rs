@@ -2,7 +2,7 @@
 
 use keystead_admin_api::proto::WithdrawKeyResponse;
 use keystead_audit::Parameters;
-use keystead_kms::published;
+use keystead_kms::published_keys;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -10,24 +10,24 @@ use keystead_state::proto::{DeleteAlias, Reason, command};
 use keystead_types::{AccountId, KeyArn};
 use tonic::Status;
 
-use super::break_glass::key_id;
-use super::errors::refused;
+use super::break_glass::parse_key_id;
+use super::errors::failed_precondition;
 
 /// Deletes the aliases that publish a key, after `record` has written the audit record.
-pub(super) async fn run(
+pub(super) async fn withdraw_key(
     region: &RegionServer,
     view: &View,
     key: &str,
     record: impl FnOnce(AccountId, Parameters) -> Result<(), Status>,
 ) -> Result<WithdrawKeyResponse, Status> {
-    let id = key_id(key)?;
+    let id = parse_key_id(key)?;
     let is_named = |account| {
         let arn = key.parse::<KeyArn>().ok();
         arn.is_none_or(|arn| arn.account == account && arn.region == *region.name())
     };
     let account = view.key(&id).map(|found| found.account).filter(|account| is_named(*account));
     let account = account.ok_or_else(|| Status::not_found(format!("no key {key}")))?;
-    let names = view.aliases_to(id).filter(|name| published::is_jwks_alias(name));
+    let names = view.aliases_of_key(id).filter(|name| published_keys::is_jwks_alias(name));
     let aliases: Vec<String> = names.map(ToString::to_string).collect();
     let parameters = Parameters::new().text("keyId", &Some(id.to_string()));
     record(account, parameters.texts("aliasNames", &aliases))?;
@@ -36,7 +36,7 @@ pub(super) async fn run(
         match region.apply_system(command::Operation::DeleteAlias(delete)).await {
             // Another caller may have deleted the alias in the meantime.
             Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
-            Err(error) => return Err(refused(error)),
+            Err(error) => return Err(failed_precondition(error)),
         }
     }
     Ok(WithdrawKeyResponse { aliases })

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_access::conditions::{ConditionContext, RequestSource, Simulation};
+use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
 use keystead_policy::{Context, Document, NamedPrincipal};
 use keystead_state::{Key, NamedPolicy, View};
 use keystead_types::{KeyArn, Principal, Region};
@@ -12,7 +12,7 @@ use super::to_proto;
 
 /// A policy statement whose meaning has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CorrectedStatement {
+pub struct ReinterpretedStatement {
     /// The ARN of a key, or the name of a policy as it appears in explanations.
     pub policy: String,
     /// The number of the statement, counted from 1.
@@ -30,7 +30,7 @@ const MISSING_VALUE_NOTE: &str = "a variable has no value: the statement may app
 const CROSS_ACCOUNT_NOTE: &str = "other accounts can only use keys, and not manage them";
 
 /// Returns all statements in a Region's policies whose meaning has changed.
-pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
+pub fn reinterpreted_statements(view: &View) -> Vec<ReinterpretedStatement> {
     let Some(region) = view.region() else { return Vec::new() };
     let everybody: Vec<_> = all_principals(view)
         .map(|principal| {
@@ -59,16 +59,16 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
     }
     let change = MISSING_VALUE_NOTE;
     all.extend(found.statements.into_iter().map(|((policy, statement, sid), affected)| {
-        let AffectedPrincipals { named: mut principals, unlisted } = affected;
+        let AffectedPrincipals { listed: mut principals, unlisted_count: unlisted } = affected;
         principals.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
-        CorrectedStatement { policy, statement, sid, change, principals }
+        ReinterpretedStatement { policy, statement, sid, change, principals }
     }));
     all
 }
 
 /// Bounds the output, as every key policy is checked for every principal. Once this many names are
 /// listed, each further statement lists only its first principal and counts the others.
-const MAX_NAMES: usize = 100_000;
+const MAX_LISTED_PRINCIPALS: usize = 100_000;
 
 /// The affected principals of each statement, by policy, statement number and `Sid`.
 #[derive(Default)]
@@ -79,8 +79,8 @@ struct AffectedStatements {
 
 #[derive(Default)]
 struct AffectedPrincipals {
-    named: Vec<String>,
-    unlisted: usize,
+    listed: Vec<String>,
+    unlisted_count: usize,
 }
 
 impl AffectedStatements {
@@ -89,20 +89,20 @@ impl AffectedStatements {
             let statement =
                 (policy.to_owned(), to_proto::statement_number(place), sid.map(str::to_owned));
             let affected = self.statements.entry(statement).or_default();
-            if self.listed_count < MAX_NAMES || affected.named.is_empty() {
-                affected.named.push(principal.to_owned());
+            if self.listed_count < MAX_LISTED_PRINCIPALS || affected.listed.is_empty() {
+                affected.listed.push(principal.to_owned());
                 self.listed_count += 1;
             } else {
-                affected.unlisted += 1;
+                affected.unlisted_count += 1;
             }
         }
     }
 }
 
-fn cross_account_statements(view: &View, key: &Key, arn: &str) -> Vec<CorrectedStatement> {
+fn cross_account_statements(view: &View, key: &Key, arn: &str) -> Vec<ReinterpretedStatement> {
     let statements =
         key.policy.document.ineffective_cross_account_statements(key.account).into_iter();
-    let told = statements.map(|((place, sid), principals)| CorrectedStatement {
+    let told = statements.map(|((place, sid), principals)| ReinterpretedStatement {
         policy: arn.to_owned(),
         statement: to_proto::statement_number(place),
         sid: sid.map(str::to_owned),
@@ -128,17 +128,17 @@ fn all_principals(view: &View) -> impl Iterator<Item = Principal> {
     let roles = view.accounts().flat_map(|account| {
         view.roles_of(account.id, None).map(|role| Principal::Session {
             account: role.account,
-            role: role.arn().friendly_name().into(),
+            role: role.arn().path_and_name().into(),
             id: role.id.to_string().into(),
             session: "session".into(),
         })
     });
-    super::roles::principals(view).chain(roles)
+    super::roles::all_roots_and_users(view).chain(roles)
 }
 
 /// Returns the condition keys that describe a principal, independent of any request.
 fn principal_context(view: &View, region: &Region, principal: &Principal) -> Context {
     let simulation = Simulation::default();
     let (principal, source) = (Some(principal), RequestSource::Simulation(&simulation));
-    ConditionContext { view, region, principal, session: None, source }.caller_context()
+    ConditionInputs { view, region, principal, session: None, source }.caller_context()
 }

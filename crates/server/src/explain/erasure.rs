@@ -2,7 +2,7 @@
 
 use keystead_admin_api::proto;
 use keystead_lifecycle::erasure::copies_from_before;
-use keystead_lifecycle::maintenance::Maintenance;
+use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_types::{KeyArn, KeyId};
 
 use super::{ExplainError, Explainer};
@@ -15,10 +15,10 @@ impl Explainer<'_> {
     pub(crate) fn erasure_status(
         &self,
         key: &str,
-        maintenance: &Maintenance,
+        maintenance: &MaintenanceSettings,
     ) -> Result<proto::ErasureStatusResponse, ExplainError> {
-        let id = self.key_id(key)?;
-        let (present, lost) = (self.view.key(&id), self.view.erasures().last_loss(&id));
+        let id = self.parse_key_id(key)?;
+        let (present, lost) = (self.view.key(&id), self.view.erasures().last_deletion(&id));
         let account = present.map(|key| key.account).or(lost.map(|lost| lost.account));
         let account = account.ok_or_else(|| {
             let text =
@@ -47,7 +47,7 @@ impl Explainer<'_> {
     }
 
     /// Parses a key id, or a key ARN of this Region.
-    fn key_id(&self, text: &str) -> Result<KeyId, ExplainError> {
+    fn parse_key_id(&self, text: &str) -> Result<KeyId, ExplainError> {
         let invalid =
             || ExplainError::Invalid(format!("{text:?} is neither a key id nor a key's ARN."));
         if !text.starts_with("arn:") {

@@ -14,7 +14,7 @@ mod who_can;
 use std::collections::HashSet;
 
 use keystead_access::authorisation_query::{AuthorisationQuery, PreparedGrant, Requester};
-use keystead_access::conditions::{ConditionContext, RequestSource, Simulation};
+use keystead_access::conditions::{ConditionInputs, RequestSource, Simulation};
 use keystead_admin_api::proto;
 use keystead_kms::actions::Action;
 use keystead_region::region::RegionServer;
@@ -22,7 +22,7 @@ use keystead_state::{Key, View};
 use keystead_types::{AccountId, IamArn, KeyState, Principal, PrincipalArn, SessionArn};
 use simulated_request::SimulatedRequest;
 
-pub use changed_semantics::{CorrectedStatement, corrected_statements};
+pub use changed_semantics::{ReinterpretedStatement, reinterpreted_statements};
 
 /// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
@@ -52,39 +52,40 @@ impl Explainer<'_> {
         principal: &str,
         asked: &proto::Supposition,
     ) -> Result<proto::ExplainResponse, ExplainError> {
-        let principal = self.principal(principal)?;
-        let supposition = SimulatedRequest::read(asked)?;
+        let principal = self.resolve_principal(principal)?;
+        let supposition = SimulatedRequest::parse(asked)?;
         let account = supposition.account.unwrap_or(principal.account());
-        let resource = supposition.resource(self, account)?;
+        let resource = supposition.resolve_resource(self, account)?;
         let key =
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
         let requester = Requester::new(&principal, self.condition_context(&supposition.simulation));
         let suspended = self.is_suspended(&principal).then(|| principal.account());
-        let answer = requester
-            .evaluate(&resource, |question| self.decision_and_steps(question, key, suspended));
+        let answer = requester.with_query(&resource, |question| {
+            self.decision_and_other_statements(question, key, suspended)
+        });
         // An existing key always has an owner.
         let (decision, others) =
             answer.ok_or_else(|| ExplainError::NotFound("Nobody owns the key.".into()))?;
-        let mut notes = notes(supposition.action, key);
+        let mut notes = obstacle_notes(supposition.action, key);
         notes.extend(child_grant_note(resource.action, &decision));
         Ok(proto::ExplainResponse {
             principal: principal.to_string(),
             action: resource.action.to_owned(),
-            key: resource.name(self.region.name()),
+            key: resource.arn_for_policies(self.region.name()),
             decision: Some(decision),
             others,
             notes,
-            index: self.view.applied(),
+            index: self.view.applied_index(),
         })
     }
 
     /// Returns a simulated request context with the current time and no other values.
     fn empty_simulation(&self) -> Simulation {
-        Simulation { time: keystead_region::clock::now(), given: Vec::new() }
+        Simulation { time: keystead_region::clock::now(), overrides: Vec::new() }
     }
 
-    fn condition_context<'c>(&'c self, simulation: &'c Simulation) -> ConditionContext<'c> {
-        ConditionContext {
+    fn condition_context<'c>(&'c self, simulation: &'c Simulation) -> ConditionInputs<'c> {
+        ConditionInputs {
             view: self.view,
             region: self.region.name(),
             principal: None,
@@ -100,12 +101,12 @@ impl Explainer<'_> {
     }
 
     /// Resolves an ARN to the principal that authentication would produce.
-    fn principal(&self, arn: &str) -> Result<Principal, ExplainError> {
+    fn resolve_principal(&self, arn: &str) -> Result<Principal, ExplainError> {
         if let Ok(session) = arn.parse() {
-            return self.session(&session);
+            return self.resolve_session(&session);
         }
         if let Some(session) = simulated_session(arn) {
-            return self.session(&session);
+            return self.resolve_session(&session);
         }
         let named: PrincipalArn = arn.parse().map_err(|_| {
             let text = format!(
@@ -119,13 +120,13 @@ impl Explainer<'_> {
         }
         let PrincipalArn::User(user) = &named else { return Ok(Principal::Root(account)) };
         let absent = || ExplainError::NotFound(format!("There is no user {arn}."));
-        let id = self.view.principal_id(&named).ok_or_else(absent)?;
-        let name = user.friendly_name().into();
+        let id = self.view.user_id_by_arn(&named).ok_or_else(absent)?;
+        let name = user.path_and_name().into();
         Ok(Principal::User { account, name, id: id.to_string().into() })
     }
 
     /// Returns a session of an existing role, without session tags or session policies.
-    fn session(&self, arn: &SessionArn) -> Result<Principal, ExplainError> {
+    fn resolve_session(&self, arn: &SessionArn) -> Result<Principal, ExplainError> {
         let role = self.view.role_named(arn.account, &arn.role).ok_or_else(|| {
             ExplainError::NotFound(format!(
                 "There is no role {} in account {}.",
@@ -134,7 +135,7 @@ impl Explainer<'_> {
         })?;
         Ok(Principal::Session {
             account: role.account,
-            role: role.arn().friendly_name().into(),
+            role: role.arn().path_and_name().into(),
             id: role.id.to_string().into(),
             session: arn.session.as_str().into(),
         })
@@ -142,7 +143,7 @@ impl Explainer<'_> {
 
     /// Returns the decision, and the statements and grants that were not decisive. These include
     /// grants for other principals or operations, which a real request skips.
-    fn decision_and_steps(
+    fn decision_and_other_statements(
         &self,
         question: &AuthorisationQuery<'_, '_>,
         key: &Key,
@@ -155,13 +156,15 @@ impl Explainer<'_> {
         let grants: Vec<_> = grants.collect();
         let others = grants.iter().map(PreparedGrant::grant);
         let others = others.filter(|grant| !looked_at.contains(grant.id));
-        let misses = others.map(|grant| grant.step(&question.query));
+        let misses = others.map(|grant| grant.explanation_step(&question.query));
         let (decision, deciding) = match suspended {
-            Some(account) => (to_proto::suspended(account), Vec::new()),
-            None => (to_proto::decision(&verdict), to_proto::deciding_sources(&verdict)),
+            Some(account) => (to_proto::suspended_account_decision(account), Vec::new()),
+            None => (to_proto::decision_proto(&verdict), to_proto::deciding_sources(&verdict)),
         };
         let steps = steps.into_iter().chain(misses).filter(|step| !deciding.contains(&step.by));
-        let steps = steps.map(|step| to_proto::step(&step, question.query.context)).collect();
+        let steps = steps
+            .map(|step| to_proto::other_statement_proto(&step, question.query.context))
+            .collect();
         (decision, steps)
     }
 }
@@ -174,9 +177,9 @@ fn simulated_session(arn: &str) -> Option<SessionArn> {
 }
 
 /// Returns notes about other obstacles to the request, such as the key state.
-fn notes(action: &Action, key: &Key) -> Vec<String> {
+fn obstacle_notes(action: &Action, key: &Key) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(error) = &key.policy.error {
+    if let Some(error) = &key.policy.parse_error {
         notes.push(format!("The key policy cannot be read and denies everything: {error}."));
     }
     if let Some(other_resource) = action.other_resource {
@@ -193,7 +196,7 @@ fn notes(action: &Action, key: &Key) -> Vec<String> {
 
 /// Returns a note about CreateGrant's additional check when only a grant allows the request.
 fn child_grant_note(action: &str, decision: &proto::Decision) -> Option<String> {
-    let by_grant = decision.by.first().is_some_and(|by| by.kind == to_proto::GRANT);
+    let by_grant = decision.by.first().is_some_and(|by| by.kind == to_proto::GRANT_SOURCE_KIND);
     let text = "A grant that is made by right of another one may allow no more than that.";
     (action == "kms:CreateGrant" && by_grant).then(|| text.to_owned())
 }

@@ -2,19 +2,20 @@
 //! keys, and unsafe settings.
 
 use keystead_admin_api::proto;
-use keystead_kms::published;
+use keystead_kms::published_keys;
 use keystead_policy::{Caller, Context};
 use keystead_region::clock;
 use keystead_state::{Account, Credential, Key, User};
 use keystead_types::{AccountId, KeyArn, Principal, UnixMillis};
 
-use super::{CorrectedStatement, Explainer, corrected_statements, to_proto};
+use super::{Explainer, ReinterpretedStatement, reinterpreted_statements, to_proto};
 
 impl Explainer<'_> {
     /// Builds the report. Access keys older than `older_than_ms` count as old.
     pub(crate) fn report(&self, older_than_ms: u64) -> proto::ReportResponse {
         let now = UnixMillis(clock::now().0.max(self.view.clock().0));
-        let mut report = proto::ReportResponse { index: self.view.applied(), ..Default::default() };
+        let mut report =
+            proto::ReportResponse { index: self.view.applied_index(), ..Default::default() };
         for account in self.view.accounts() {
             let keys = self.view.keys_of(account.id, None);
             report.open_keys.extend(keys.flat_map(|key| self.public_statements(key)));
@@ -24,14 +25,14 @@ impl Explainer<'_> {
             old.extend(found.iter().filter(|key| key.age_ms > older_than_ms).cloned());
             root.extend(found.into_iter().filter(|key| key.root));
         }
-        let corrected = corrected_statements(self.view).into_iter();
+        let corrected = reinterpreted_statements(self.view).into_iter();
         report.corrected = corrected.map(Into::into).collect();
         report.unsafe_settings = self.unsafe_settings();
         report
     }
 
     fn publishing_aliases(&self, account: AccountId) -> Vec<proto::PublishingAlias> {
-        let aliases = published::aliases(self.view, account).map(|alias| {
+        let aliases = published_keys::jwks_aliases(self.view, account).map(|alias| {
             let key = KeyArn { region: self.region.name().clone(), account, id: alias.target };
             let (name, updated_ms) = (alias.name.to_string(), alias.updated.0);
             proto::PublishingAlias { name, key: key.to_string(), updated_ms }
@@ -79,18 +80,18 @@ impl Explainer<'_> {
         let root = Principal::Root(account.id).to_string();
         let of_root = self.view.access_keys_of(account.id, None);
         let mut found: Vec<_> =
-            of_root.map(|credential| access_key(credential, root.clone(), now)).collect();
+            of_root.map(|credential| access_key_to_proto(credential, root.clone(), now)).collect();
         for user in self.view.users_of(account.id, None) {
             let of_user = self.view.access_keys_of(account.id, Some(&user.id));
-            found.extend(of_user.map(|credential| access_key(credential, arn(user), now)));
+            found.extend(of_user.map(|credential| access_key_to_proto(credential, arn(user), now)));
         }
         found
     }
 }
 
-impl From<CorrectedStatement> for proto::CorrectedStatement {
-    fn from(found: CorrectedStatement) -> Self {
-        let CorrectedStatement { policy, statement, sid, change, principals } = found;
+impl From<ReinterpretedStatement> for proto::CorrectedStatement {
+    fn from(found: ReinterpretedStatement) -> Self {
+        let ReinterpretedStatement { policy, statement, sid, change, principals } = found;
         Self { policy, statement, sid, change: change.to_owned(), principals }
     }
 }
@@ -99,7 +100,11 @@ fn arn(user: &User) -> String {
     user.arn().to_string()
 }
 
-fn access_key(credential: &Credential, owner: String, now: UnixMillis) -> proto::AccessKey {
+fn access_key_to_proto(
+    credential: &Credential,
+    owner: String,
+    now: UnixMillis,
+) -> proto::AccessKey {
     proto::AccessKey {
         id: credential.id.to_string(),
         owner,

@@ -14,19 +14,18 @@ use super::Explainer;
 
 const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
-/// The name of simulated sessions.
 const SIMULATED_SESSION_NAME: &str = "any";
 
 /// Returns the roles of all accounts.
-pub(super) fn all(view: &View) -> impl Iterator<Item = &Arc<Role>> {
+pub(super) fn all_roles(view: &View) -> impl Iterator<Item = &Arc<Role>> {
     view.accounts().flat_map(|account| view.roles_of(account.id, None))
 }
 
 /// Returns a simulated session of a role.
-pub(super) fn session(role: &Role) -> Principal {
+pub(super) fn simulated_session(role: &Role) -> Principal {
     Principal::Session {
         account: role.account,
-        role: role.arn().friendly_name().into(),
+        role: role.arn().path_and_name().into(),
         id: role.id.to_string().into(),
         session: SIMULATED_SESSION_NAME.into(),
     }
@@ -37,10 +36,11 @@ impl Explainer<'_> {
     /// by their names in the trust policy.
     pub(super) fn who_can_assume(&self, role: &Arc<Role>) -> Vec<String> {
         // A root user cannot assume a role.
-        let users = principals(self.view).filter(|principal| principal.user_id().is_some());
+        let users =
+            all_roots_and_users(self.view).filter(|principal| principal.user_id().is_some());
         let users = users.filter(|user| self.may_assume(user, role)).map(|user| user.to_string());
-        let others = all(self.view).filter(|other| other.id != role.id);
-        let others = others.filter(|other| self.may_assume(&session(other), role));
+        let others = all_roles(self.view).filter(|other| other.id != role.id);
+        let others = others.filter(|other| self.may_assume(&simulated_session(other), role));
         let named = role.trust_policy.document.principals().filter_map(|named| match named {
             NamedPrincipal::Service(name) | NamedPrincipal::Federated(name) => Some(name.clone()),
             _ => None,
@@ -53,8 +53,8 @@ impl Explainer<'_> {
         let mut reached = BTreeMap::<RoleId, Arc<Role>>::new();
         let mut next = vec![role.clone()];
         while let Some(from) = next.pop() {
-            let session = session(&from);
-            for other in all(self.view) {
+            let session = simulated_session(&from);
+            for other in all_roles(self.view) {
                 let is_new = other.id != role.id && !reached.contains_key(&other.id);
                 if is_new && self.may_assume(&session, other) {
                     reached.insert(other.id, other.clone());
@@ -71,25 +71,25 @@ impl Explainer<'_> {
             condition_values: ConditionValues::default(),
             authorising_grant: None,
             unused_days: None,
-            requested: RequestedName::Role(role.arn().to_string()),
+            requested_name: RequestedName::Role(role.arn().to_string()),
             owner: Some(role.account),
-            resolved: ResolvedTarget::Role(role.clone()),
+            resolved_target: ResolvedTarget::Role(role.clone()),
         };
         let simulation = self.empty_simulation();
         let requester = Requester::new(principal, self.condition_context(&simulation));
         !self.is_suspended(principal)
             && requester
-                .evaluate(&resource, |question| question.decide().is_allow())
+                .with_query(&resource, |question| question.decide().is_allow())
                 .unwrap_or(false)
     }
 }
 
 /// Returns the root users and IAM users of all accounts.
-pub(super) fn principals(view: &View) -> impl Iterator<Item = Principal> {
+pub(super) fn all_roots_and_users(view: &View) -> impl Iterator<Item = Principal> {
     view.accounts().flat_map(|account| {
         let users = view.users_of(account.id, None).map(|user| Principal::User {
             account: user.account,
-            name: user.arn().friendly_name().into(),
+            name: user.arn().path_and_name().into(),
             id: user.id.to_string().into(),
         });
         std::iter::once(Principal::Root(account.id)).chain(users)

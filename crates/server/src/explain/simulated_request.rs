@@ -36,8 +36,8 @@ impl<'a> SimulatedRequest<'a> {
     ///
     /// # Errors
     /// The action, account or condition key is invalid, or a condition key has too many values.
-    pub(super) fn read(asked: &'a proto::Supposition) -> Result<Self, ExplainError> {
-        let action = actions::action(&asked.action).ok_or_else(|| {
+    pub(super) fn parse(asked: &'a proto::Supposition) -> Result<Self, ExplainError> {
+        let action = actions::find_action(&asked.action).ok_or_else(|| {
             let text = format!(
                 "{:?} is no action that a request for a key needs; kms:Encrypt is one.",
                 asked.action
@@ -46,11 +46,11 @@ impl<'a> SimulatedRequest<'a> {
         })?;
         let account = match asked.account.as_str() {
             "" => None,
-            id => Some(id.parse().map_err(|_| invalid(format!("{id:?} is no account id.")))?),
+            id => Some(id.parse().map_err(|_| invalid_query(format!("{id:?} is no account id.")))?),
         };
         let bytes: usize = asked.context.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
         if asked.context.len() > MAX_VALUES || bytes > MAX_CONTEXT_BYTES {
-            return Err(invalid(format!(
+            return Err(invalid_query(format!(
                 "The context may have at most {MAX_VALUES} values and {MAX_CONTEXT_BYTES} bytes."
             )));
         }
@@ -59,7 +59,7 @@ impl<'a> SimulatedRequest<'a> {
         for proto::ConditionValue { key, value } in &asked.context {
             if let Some(pair) = strip_prefix_ignore_case(key, ENCRYPTION_CONTEXT_PREFIX) {
                 if encryption_context.insert(pair.to_owned(), value.clone()).is_some() {
-                    return Err(invalid(format!("{key} has one value only.")));
+                    return Err(invalid_query(format!("{key} has one value only.")));
                 }
                 continue;
             }
@@ -69,7 +69,7 @@ impl<'a> SimulatedRequest<'a> {
             }
         }
         given.iter().try_for_each(|(key, values)| validate_condition(key, values))?;
-        let simulation = Simulation { time: clock::now(), given };
+        let simulation = Simulation { time: clock::now(), overrides: given };
         Ok(Self { action, key: &asked.key, account, simulation, encryption_context })
     }
 
@@ -77,7 +77,7 @@ impl<'a> SimulatedRequest<'a> {
     ///
     /// # Errors
     /// There is no such key.
-    pub(super) fn resource(
+    pub(super) fn resolve_resource(
         &self,
         explainer: &Explainer<'_>,
         account: AccountId,
@@ -90,22 +90,22 @@ impl<'a> SimulatedRequest<'a> {
         let via_service = false;
         let resolver = Resolver { view, region, account, via_service, now };
         let resolved = resolver.resolve(target);
-        let mut resource = resolved.map_err(|error| invalid(error_message(&error)))?;
-        if let ResolvedTarget::NotFound(error) = &resource.resolved {
+        let mut resource = resolved.map_err(|error| invalid_query(error_message(&error)))?;
+        if let ResolvedTarget::NotFound(error) = &resource.resolved_target {
             return Err(ExplainError::NotFound(error_message(error)));
         }
         if !self.action.accepts_alias
-            && let ResolvedTarget::Key(key) = &resource.resolved
+            && let ResolvedTarget::Key(key) = &resource.resolved_target
         {
             let (region, account, id) = (region.name().clone(), key.account, key.id);
-            resource.requested = RequestedName::Arn(KeyArn { region, account, id }.into());
+            resource.requested_name = RequestedName::Arn(KeyArn { region, account, id }.into());
         }
         (self.action.add_cross_resource_conditions)(std::slice::from_mut(&mut resource));
         Ok(resource)
     }
 }
 
-fn invalid(text: String) -> ExplainError {
+fn invalid_query(text: String) -> ExplainError {
     ExplainError::Invalid(text)
 }
 
@@ -125,9 +125,9 @@ fn validate_condition(key: &str, values: &[String]) -> Result<(), ExplainError> 
     let ours = ["kms", "aws"].iter().any(|known| service.eq_ignore_ascii_case(known));
     match condition_key(key) {
         Some(known) if known.multi_valued || values.len() < 2 => Ok(()),
-        Some(_) => Err(invalid(format!("{key} has one value only."))),
+        Some(_) => Err(invalid_query(format!("{key} has one value only."))),
         None if ours || service.is_empty() => {
-            Err(invalid(format!("{key:?} is no condition key; aws:SourceIp is one.")))
+            Err(invalid_query(format!("{key:?} is no condition key; aws:SourceIp is one.")))
         }
         None => Ok(()),
     }

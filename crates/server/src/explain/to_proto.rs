@@ -1,41 +1,41 @@
 //! Converts policy decisions to messages of the admin API.
 
 use keystead_admin_api::proto;
-use keystead_policy::{By, Context, Effect, Mismatch, Step, Verdict};
+use keystead_policy::{Context, DecidedBy, Effect, ExplanationEntry, Mismatch, Verdict};
 use keystead_types::AccountId;
 
 /// The value of `proto::Source::kind` for a grant.
-pub(super) const GRANT: &str = "grant";
+pub(super) const GRANT_SOURCE_KIND: &str = "grant";
 
 /// Returns the sources that decided a verdict, such as statements and grants.
-pub(super) fn deciding_sources<'a>(verdict: &Verdict<'a>) -> Vec<By<'a>> {
+pub(super) fn deciding_sources<'a>(verdict: &Verdict<'a>) -> Vec<DecidedBy<'a>> {
     match *verdict {
         Verdict::Allow { by, also_by } => [Some(by), also_by].into_iter().flatten().collect(),
-        Verdict::ExplicitDeny(statement) => vec![By::Statement(statement)],
+        Verdict::ExplicitDeny(statement) => vec![DecidedBy::Statement(statement)],
         Verdict::ImplicitDeny(_) => Vec::new(),
     }
 }
 
-pub(super) fn decision(verdict: &Verdict<'_>) -> proto::Decision {
+pub(super) fn decision_proto(verdict: &Verdict<'_>) -> proto::Decision {
     proto::Decision {
         allowed: verdict.is_allow(),
         reason: verdict.to_string(),
-        by: deciding_sources(verdict).iter().map(source).collect(),
+        by: deciding_sources(verdict).iter().map(source_proto).collect(),
     }
 }
 
 /// Returns the decision for any request of a suspended account.
-pub(super) fn suspended(account: AccountId) -> proto::Decision {
+pub(super) fn suspended_account_decision(account: AccountId) -> proto::Decision {
     let reason = format!("denied: account {account} is suspended");
     proto::Decision { allowed: false, reason, by: Vec::new() }
 }
 
 /// Converts a statement or grant that did not decide the verdict.
-pub(super) fn step(step: &Step<'_>, context: &Context) -> proto::Step {
+pub(super) fn other_statement_proto(step: &ExplanationEntry<'_>, context: &Context) -> proto::Step {
     proto::Step {
-        source: Some(source(&step.by)),
+        source: Some(source_proto(&step.by)),
         denies: step.effect == Effect::Deny,
-        miss: step.miss.map(|miss| match miss {
+        miss: step.mismatch.map(|miss| match miss {
             Mismatch::Condition { key, .. } if context.values(key).is_empty() => {
                 format!("{miss}, which has no value")
             }
@@ -44,16 +44,16 @@ pub(super) fn step(step: &Step<'_>, context: &Context) -> proto::Step {
     }
 }
 
-fn source(by: &By<'_>) -> proto::Source {
+fn source_proto(by: &DecidedBy<'_>) -> proto::Source {
     match by {
-        By::Statement(statement) => proto::Source {
+        DecidedBy::Statement(statement) => proto::Source {
             kind: statement.source.to_string(),
-            name: statement.document.to_owned(),
+            name: statement.policy_name.to_owned(),
             statement: Some(statement_number(statement.index)),
             sid: statement.sid.map(str::to_owned),
         },
-        By::Grant(id) => named_source(GRANT, id),
-        By::Root => named_source("root", ""),
+        DecidedBy::Grant(id) => named_source(GRANT_SOURCE_KIND, id),
+        DecidedBy::Root => named_source("root", ""),
     }
 }
 

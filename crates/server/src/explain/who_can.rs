@@ -10,14 +10,14 @@ use keystead_policy::{Caller, NamedPrincipal};
 use keystead_state::{Key, View};
 use keystead_types::{AccountId, KeyId};
 
-use super::roles::{self, principals};
+use super::roles::{self, all_roots_and_users};
 use super::simulated_request::SimulatedRequest;
-use super::{ExplainError, Explainer, notes, to_proto};
+use super::{ExplainError, Explainer, obstacle_notes, to_proto};
 
 /// Finding who may assume a role takes one query for every user and role. Once either limit is
 /// reached (queries, or listed names), the remaining roles are listed without that information.
 const MAX_QUERIES: usize = 2_000_000;
-const MAX_NAMES: usize = 100_000;
+const MAX_LISTED_NAMES: usize = 100_000;
 
 impl Explainer<'_> {
     /// Returns the principals that may perform an action on a key, and why each is allowed.
@@ -28,21 +28,23 @@ impl Explainer<'_> {
         &self,
         asked: &proto::Supposition,
     ) -> Result<proto::WhoCanResponse, ExplainError> {
-        let supposition = SimulatedRequest::read(asked)?;
-        let account = supposition.account.or_else(|| self.owner(supposition.key));
+        let supposition = SimulatedRequest::parse(asked)?;
+        let account = supposition.account.or_else(|| self.infer_account(supposition.key));
         let account = account.ok_or_else(|| {
             ExplainError::Invalid("Name the account too, or the key by its ARN.".to_owned())
         })?;
-        let resource = supposition.resource(self, account)?;
+        let resource = supposition.resolve_resource(self, account)?;
         let key =
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
         let decide = |requester: &Requester<'_>| {
-            let decision =
-                requester.evaluate(&resource, |question| to_proto::decision(&question.decide()));
+            let decision = requester
+                .with_query(&resource, |question| to_proto::decision_proto(&question.decide()));
             decision.filter(|decision| decision.allowed)
         };
         let mut able = Vec::new();
-        for principal in principals(self.view).filter(|principal| !self.is_suspended(principal)) {
+        for principal in
+            all_roots_and_users(self.view).filter(|principal| !self.is_suspended(principal))
+        {
             let requester =
                 Requester::new(&principal, self.condition_context(&supposition.simulation));
             let kind = if principal.user_id().is_some() { "user" } else { "root" };
@@ -51,15 +53,16 @@ impl Explainer<'_> {
                 decide(&requester).map(|decision| allowed_principal(&name, kind, decision)),
             );
         }
-        let candidates = principals(self.view).count() + roles::all(self.view).count();
+        let candidates =
+            all_roots_and_users(self.view).count() + roles::all_roles(self.view).count();
         let (mut questions, mut names, mut left_out) = (0, 0, Vec::new());
-        for role in roles::all(self.view) {
-            let session = roles::session(role);
+        for role in roles::all_roles(self.view) {
+            let session = roles::simulated_session(role);
             let requester =
                 Requester::new(&session, self.condition_context(&supposition.simulation));
             if let Some(decision) = decide(&requester).filter(|_| !self.is_suspended(&session)) {
                 let mut one = allowed_principal(&role.arn().to_string(), "role", decision);
-                if questions < MAX_QUERIES && names < MAX_NAMES {
+                if questions < MAX_QUERIES && names < MAX_LISTED_NAMES {
                     one.taken_by = self.who_can_assume(role);
                     questions += candidates;
                     names += one.taken_by.len();
@@ -69,7 +72,7 @@ impl Explainer<'_> {
                 able.push(one);
             }
         }
-        for service in services(self.view, key) {
+        for service in named_services(self.view, key) {
             let simulation = service_simulation(service, &supposition.simulation);
             let requester =
                 Requester::external(Caller::service(service), self.condition_context(&simulation));
@@ -77,7 +80,7 @@ impl Explainer<'_> {
                 decide(&requester).map(|decision| allowed_principal(service, "service", decision)),
             );
         }
-        let mut notes = notes(supposition.action, key);
+        let mut notes = obstacle_notes(supposition.action, key);
         notes.extend(left_out.first().map(|first| {
             format!(
                 "There are too many users and roles: for the last {} roles, from {first} on, this \
@@ -87,15 +90,15 @@ impl Explainer<'_> {
         }));
         Ok(proto::WhoCanResponse {
             action: resource.action.to_owned(),
-            key: resource.name(self.region.name()),
+            key: resource.arn_for_policies(self.region.name()),
             able,
             notes,
-            index: self.view.applied(),
+            index: self.view.applied_index(),
         })
     }
 
     /// Infers the account for a key name: the key's owner, or else the Region's only account.
-    fn owner(&self, name: &str) -> Option<AccountId> {
+    fn infer_account(&self, name: &str) -> Option<AccountId> {
         let key = name.parse::<KeyId>().ok().and_then(|id| self.view.key(&id));
         let mut accounts = self.view.accounts();
         let only = accounts.next().filter(|_| accounts.next().is_none());
@@ -112,8 +115,8 @@ fn allowed_principal(principal: &str, kind: &str, decision: proto::Decision) -> 
 
 /// Returns the services that the key policy or a grant names. Identity providers are skipped: to be
 /// allowed, a provider would need its own policies, and it has none.
-fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
-    let grantees = view.grants_on(key.id, None).map(|grant| &grant.grantee.named);
+fn named_services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
+    let grantees = view.grants_on(key.id, None).map(|grant| &grant.grantee.resolved);
     let named = key.policy.document.principals().chain(grantees);
     named
         .filter_map(|named| match named {
@@ -127,6 +130,6 @@ fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
 fn service_simulation(name: &str, given: &Simulation) -> Simulation {
     let facts = [("aws:PrincipalIsAWSService", "true"), ("aws:PrincipalServiceName", name)];
     let facts = facts.map(|(key, value)| (key.to_owned(), vec![value.to_owned()]));
-    let given_too = given.given.iter().cloned();
-    Simulation { time: given.time, given: facts.into_iter().chain(given_too).collect() }
+    let given_too = given.overrides.iter().cloned();
+    Simulation { time: given.time, overrides: facts.into_iter().chain(given_too).collect() }
 }

@@ -9,15 +9,15 @@ const USER_INITIATED: &str = "none";
 
 /// Returns whether the browser reports that a page caused the request. `Origin` is not enough,
 /// because browsers omit it for images, scripts and links.
-pub fn is_from_page(headers: &HeaderMap) -> bool {
+pub fn is_from_web_page(headers: &HeaderMap) -> bool {
     headers.contains_key(header::ORIGIN)
         || headers.get_all(FETCH_SITE).iter().any(|site| site != USER_INITIATED)
 }
 
 /// Returns whether a page may have caused the request. Over plain HTTP, browsers send
 /// `Sec-Fetch-Site` only to loopback addresses and `localhost`, not to DNS aliases of those.
-pub(super) fn may_be_from_page(headers: &HeaderMap) -> bool {
-    is_from_page(headers) || (is_browser(headers) && !headers.contains_key(FETCH_SITE))
+pub(super) fn may_be_from_web_page(headers: &HeaderMap) -> bool {
+    is_from_web_page(headers) || (is_browser(headers) && !headers.contains_key(FETCH_SITE))
 }
 
 /// Detects a browser. PowerShell's user agent also says Mozilla, but it sends no `Accept-Language`.

@@ -21,9 +21,9 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-use super::health::SERVICE;
+use super::health::KMS_SERVICE;
 use super::request::{ConnectionInfo, HttpRequest, header_text};
-use super::{Front, add_state_headers, grpc_sts, serialization_error};
+use super::{Frontend, add_state_headers, grpc_sts, serialization_error};
 
 /// `ErrorInfo.domain` of every error.
 const ERROR_DOMAIN: &str = "keystead";
@@ -44,12 +44,12 @@ const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 const FRAME_HEADER_LEN: usize = 5;
 
 pub(super) async fn serve(
-    front: &Front,
+    front: &Frontend,
     mut request: HttpRequest,
     info: &ConnectionInfo,
 ) -> Response<Body> {
     let HttpRequest { head, context, .. } = &mut request;
-    context.credentials = match &info.certified {
+    context.credentials = match &info.cert_identity {
         Some(certified) => Credentials::Certificate(certified.clone()),
         None => bearer_credentials(
             &head.headers,
@@ -59,10 +59,10 @@ pub(super) async fn serve(
         .unwrap_or_else(Credentials::Invalid),
     };
     let request_id = context.request_id;
-    let Reply { result, index, leader } = invoke(front, request).await;
+    let Reply { result, log_index: index, leader } = invoke(front, request).await;
     let mut response = match result.and_then(|message| frame(&message)) {
         Ok(framed) => ok_response(framed, request_id),
-        Err(error) => status(&error, Some(request_id)).into_http(),
+        Err(error) => error_to_status(&error, Some(request_id)).into_http(),
     };
     add_state_headers(response.headers_mut(), index, leader.as_deref());
     response
@@ -77,7 +77,7 @@ fn bearer_credentials(
     // Accept tokens only over TLS: an eavesdropper could reuse them.
     let has_token = is_secure && headers.contains_key(header::AUTHORIZATION);
     if !has_token && !accepts_access_keys {
-        return Err(AuthenticationError::unrecognised(if is_secure {
+        return Err(AuthenticationError::unrecognised_client(if is_secure {
             "The call has no credentials. Send the metadata 'authorization: Bearer TOKEN' (`keystead \
             token` prints a token), or use a client certificate."
         } else {
@@ -89,14 +89,16 @@ fn bearer_credentials(
     let bearer = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let token = bearer.map(|(_, token)| token.trim()).filter(|token| !token.is_empty());
     let malformed = "The metadata 'authorization' must be 'Bearer TOKEN'.";
-    let token = token.ok_or_else(|| AuthenticationError::unrecognised(malformed))?;
+    let token = token.ok_or_else(|| AuthenticationError::unrecognised_client(malformed))?;
     Ok(match token.split_once(':').filter(|_| accepts_access_keys) {
         Some((id, secret)) => {
             Credentials::AccessKey { id: id.into(), secret: secret.to_owned().into() }
         }
-        None => {
-            Credentials::from_token(token, text(token_proof::METADATA), text(ROLE_ARN_METADATA))
-        }
+        None => Credentials::from_token(
+            token,
+            text(token_proof::GRPC_METADATA_KEY),
+            text(ROLE_ARN_METADATA),
+        ),
     })
 }
 
@@ -105,7 +107,7 @@ pub(super) fn deadline_exceeded() -> Response<Body> {
     Status::deadline_exceeded("The deadline of the call has passed.").into_http()
 }
 
-async fn invoke(front: &Front, request: HttpRequest) -> Reply<Bytes> {
+async fn invoke(front: &Frontend, request: HttpRequest) -> Reply<Bytes> {
     let HttpRequest { head, body, context } = request;
     let Some(default) = front.default_region() else { return Err(messages::internal()).into() };
     if let Some(method) = method_of(grpc_sts::SERVICE, head.uri.path()) {
@@ -113,7 +115,7 @@ async fn invoke(front: &Front, request: HttpRequest) -> Reply<Bytes> {
     }
     let found = || {
         let invoke =
-            front.registry.find(method_of(SERVICE, head.uri.path()).unwrap_or_default())?;
+            front.registry.find(method_of(KMS_SERVICE, head.uri.path()).unwrap_or_default())?;
         let region = match header_text(&head.headers, REGION_HEADER) {
             None => default,
             Some(name) => front.region(name).ok_or_else(|| messages::wrong_region(name))?,
@@ -132,7 +134,7 @@ fn method_of<'a>(service: &str, path: &'a str) -> Option<&'a str> {
 }
 
 /// Parses `grpc-timeout`: up to eight digits and a unit.
-pub(super) fn deadline(headers: &HeaderMap) -> Option<Duration> {
+pub(super) fn parse_timeout(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(TIMEOUT_HEADER)?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let amount: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
@@ -196,11 +198,11 @@ fn ok_response(framed: Bytes, request_id: RequestId) -> Response<Body> {
 }
 
 /// Converts an error to a status with `google.rpc.ErrorInfo`, whose reason is the AWS error code.
-pub(super) fn status(error: &Error, request_id: Option<RequestId>) -> Status {
+pub(super) fn error_to_status(error: &Error, request_id: Option<RequestId>) -> Status {
     let id = request_id.map(|id| id.to_string()).unwrap_or_default();
     let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
     let details = ErrorDetails::with_error_info(error.code().as_str(), ERROR_DOMAIN, metadata);
-    let text = &*with_proto_field_names(error.cause());
+    let text = &*with_proto_field_names(error.message_or_cause());
     let text = &text[..text.floor_char_boundary(MAX_ERROR_MESSAGE_BYTES)];
     let mut status = Status::with_error_details(Code::from(error.grpc_code()), text, details);
     insert_metadata(status.metadata_mut(), "x-amzn-requestid", &id);
@@ -247,7 +249,7 @@ mod tests {
     #[test]
     fn parses_the_grpc_timeout_header() {
         let read = |text: &str| {
-            deadline(&HeaderMap::from_iter([(
+            parse_timeout(&HeaderMap::from_iter([(
                 TIMEOUT_HEADER.parse().unwrap(),
                 text.parse().unwrap(),
             )]))

@@ -10,7 +10,7 @@ use tonic::body::Body;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
-use super::grpc::status;
+use super::grpc::error_to_status;
 use super::routes::is_grpc;
 use super::{body_error, health};
 use crate::readiness::Readiness;
@@ -23,7 +23,7 @@ const REFLECTION_PREFIX: &str = "/grpc.reflection.";
 const MAX_STANDARD_REQUEST_BYTES: usize = 4096;
 
 /// The memory that a stalled reflection call can hold: its requests and a few descriptors.
-const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW_BYTES as usize;
+const REFLECTION_MEMORY_BYTES: usize = 2 * CLIENT_WINDOW_BYTES as usize;
 
 /// The descriptors of all served services.
 const DESCRIPTORS: [&[u8]; 6] = [
@@ -50,15 +50,16 @@ impl StandardServices {
     /// Handles a call for which [`is_standard_service`] returns `true`.
     pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION_PREFIX);
-        let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
+        let bytes =
+            if is_reflection { REFLECTION_MEMORY_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
-            return status(&body_error(error), None).into_http();
+            return error_to_status(&body_error(error), None).into_http();
         }
-        let routes = self.routes.get_or_init(|| self.build()).clone();
+        let routes = self.routes.get_or_init(|| self.build_routes()).clone();
         routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {})
     }
 
-    fn build(&self) -> Routes {
+    fn build_routes(&self) -> Routes {
         let health = health::service(self.readiness.clone());
         let routes = Routes::new(health.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES));
         let reflection = || {

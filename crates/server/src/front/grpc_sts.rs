@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use keystead_access::context::RequestContext;
-use keystead_api::query::{Fault, FaultCode, Format, Params};
+use keystead_api::query::{Fault, FaultCode, Params, ResponseFormat};
 use keystead_api::{Error, ErrorCode, Message, Wire, messages, sts};
 use keystead_iam::service::STS;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
@@ -40,7 +40,7 @@ const OPERATIONS: &[Operation] = &[
 ];
 
 const fn operation<I: Message, O: Message>(name: &'static str) -> Operation {
-    (name, form::<I>, reply::<O>)
+    (name, request_to_params::<I>, result_to_protobuf::<O>)
 }
 
 /// Executes one call, whose protobuf message is `body`.
@@ -56,7 +56,8 @@ pub(super) async fn invoke(
         form.set("Action", name);
         form
     });
-    let result = STS.invoke(&region.server, &region.audit, context, form, Format::Json).await;
+    let result =
+        STS.invoke(&region.server, &region.audit, context, form, ResponseFormat::Json).await;
     let text = result.map_err(|fault| to_grpc_error(&fault))?;
     let result = serde_json::from_str::<Value>(&text).ok();
     let result = result
@@ -65,7 +66,7 @@ pub(super) async fn invoke(
 }
 
 /// Converts a protobuf message to the equivalent form.
-fn form<M: Message>(body: &[u8]) -> Result<Params, Error> {
+fn request_to_params<M: Message>(body: &[u8]) -> Result<Params, Error> {
     if has_too_many_fields(body) {
         let text = format!("The request has more than {MAX_FIELDS} fields and list items.");
         return Err(Error::new(ErrorCode::ValidationException, text));
@@ -74,7 +75,7 @@ fn form<M: Message>(body: &[u8]) -> Result<Params, Error> {
         Error::new(ErrorCode::SerializationException, "The request body is not a valid message.")
     })?;
     let mut form = Params::default();
-    flatten(&mut form, "", &serde_json::to_value(&message).unwrap_or_default());
+    flatten_into_params(&mut form, "", &serde_json::to_value(&message).unwrap_or_default());
     Ok(form)
 }
 
@@ -88,16 +89,16 @@ fn has_too_many_fields(mut body: &[u8]) -> bool {
 }
 
 /// Adds a value to a form: `Tags.member.1.Key` is the field `Key` of the first item of `Tags`.
-fn flatten(form: &mut Params, name: &str, value: &Value) {
+fn flatten_into_params(form: &mut Params, name: &str, value: &Value) {
     let below =
         |part: &str| if name.is_empty() { part.to_owned() } else { format!("{name}.{part}") };
     match value {
         Value::Object(members) => {
-            members.iter().for_each(|(part, value)| flatten(form, &below(part), value));
+            members.iter().for_each(|(part, value)| flatten_into_params(form, &below(part), value));
         }
         Value::Array(items) => {
             for (at, item) in items.iter().enumerate() {
-                flatten(form, &below(&format!("member.{}", at + 1)), item);
+                flatten_into_params(form, &below(&format!("member.{}", at + 1)), item);
             }
         }
         Value::Null => {}
@@ -107,7 +108,7 @@ fn flatten(form: &mut Params, name: &str, value: &Value) {
 }
 
 /// Converts a JSON result to a protobuf message.
-fn reply<M: Message>(result: &Value) -> Option<Bytes> {
+fn result_to_protobuf<M: Message>(result: &Value) -> Option<Bytes> {
     let text = if result.is_null() { "{}".to_owned() } else { result.to_string() };
     let message: M = keystead_api::decode(Wire::AwsJson, text.as_bytes()).ok()?;
     Some(keystead_api::encode(Wire::Proto, &message))

@@ -13,7 +13,7 @@ use super::grpc_sts;
 use crate::readiness::Readiness;
 
 /// The name of the KMS gRPC service.
-pub(super) const SERVICE: &str = "keystead.kms.v1.KeyManagementService";
+pub(super) const KMS_SERVICE: &str = "keystead.kms.v1.KeyManagementService";
 
 /// Returns the health service. The process and each of its services have the same status.
 pub(super) fn service(readiness: Arc<Readiness>) -> HealthServer<impl Health> {
@@ -49,7 +49,7 @@ impl Health for ReadinessHealth {
 
 /// Returns whether this process serves the named service. An empty name means the whole process.
 fn is_served(request: &Request<HealthCheckRequest>) -> bool {
-    matches!(request.get_ref().service.as_str(), "" | SERVICE | grpc_sts::SERVICE)
+    matches!(request.get_ref().service.as_str(), "" | KMS_SERVICE | grpc_sts::SERVICE)
 }
 
 fn health_response(ready: bool) -> HealthCheckResponse {

@@ -9,13 +9,13 @@ use keystead_types::RequestId;
 use tonic::body::Body;
 
 use super::request::{HttpRequest, header_text};
-use super::{Front, add_common_headers, add_state_headers, full_response};
+use super::{Frontend, add_common_headers, add_state_headers, full_response};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
 const TARGET_PREFIX: &str = "TrentService.";
 
-pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body> {
+pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
     let HttpRequest { head, body, mut context } = request;
     let request_id = Some(context.request_id);
     let Some(region) = front.region_or_default(scoped_region(&head.headers)) else {
@@ -24,7 +24,7 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
     let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
     let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
     let found = body.and_then(|body| Ok((front.registry.find(operation)?, body)));
-    let Reply { result, index, leader } = match found {
+    let Reply { result, log_index: index, leader } = match found {
         Err(error) => Err(region.kms.reject(&context, error).await).into(),
         Ok((invoke, body)) => {
             let signed = ReceivedRequest { head, presigned: None, body: body.clone() };

@@ -5,17 +5,17 @@
 
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
-use keystead_kms::published;
+use keystead_kms::published_keys;
 use tonic::body::Body;
 
 use super::routes::JWKS_PATH;
-use super::{Front, full_response, json, text_response};
+use super::{Frontend, full_response, json, text_response};
 
 /// For up to `max-age`, a cache may serve a withdrawn key or lack a new one.
 const CACHE_CONTROL_VALUE: &str = "public, max-age=60";
 
 /// Serves an account's key set.
-pub(super) async fn serve(front: &Front, head: &Parts) -> Response<Body> {
+pub(super) async fn serve(front: &Frontend, head: &Parts) -> Response<Body> {
     let (method, prefix) =
         (&head.method, head.uri.path().strip_suffix(JWKS_PATH).unwrap_or_default());
     if method != Method::GET && method != Method::HEAD {
@@ -32,7 +32,7 @@ pub(super) async fn serve(front: &Front, head: &Parts) -> Response<Body> {
                     The path without an account needs the setting jwks.account.\n";
         return text_response(StatusCode::NOT_FOUND, text);
     };
-    let set = match published::key_set(&region.server, account).await {
+    let set = match published_keys::jwk_set(&region.server, account).await {
         Ok(set) => set,
         Err(error) => return json::error_response(&error, None),
     };

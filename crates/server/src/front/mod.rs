@@ -39,7 +39,7 @@ use request::{ConnectionInfo, HttpRequest};
 use routes::{Route, is_grpc};
 use run_to_completion::RunToCompletion;
 
-pub use browser::is_from_page;
+pub use browser::is_from_web_page;
 pub use sealed::serve_sealed_until;
 
 /// The largest request body in bytes: the largest legal request is a policy of 128 KiB with tags,
@@ -51,7 +51,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Options for handling client requests.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct FrontOptions {
+pub struct FrontendOptions {
     /// Accept gRPC calls with `authorization: Bearer ACCESS_KEY:SECRET`.
     pub accept_access_keys: bool,
     /// Reject requests that a browser sent on behalf of a page.
@@ -61,29 +61,29 @@ pub struct FrontOptions {
 }
 
 /// Serves client requests for all Regions on one listener.
-pub struct Front {
+pub struct Frontend {
     regions: Vec<Arc<ServedRegion>>,
     registry: Registry,
-    options: FrontOptions,
+    options: FrontendOptions,
     proxies: Proxies,
     grpc: grpc_standard::StandardServices,
     scheduler: FairScheduler,
     /// Requests that are still running after their caller cancelled or disconnected.
-    detached: TaskTracker,
+    detached_requests: TaskTracker,
 }
 
-impl Front {
+impl Frontend {
     /// Creates the front end for these Regions. The first Region is the default.
     pub fn new(
         regions: Vec<Arc<ServedRegion>>,
         readiness: Arc<Readiness>,
-        options: FrontOptions,
+        options: FrontendOptions,
     ) -> Self {
         let grpc = grpc_standard::StandardServices::new(readiness);
         let proxies = Proxies::default();
         let (registry, scheduler) = (Registry::default(), FairScheduler::new());
         let detached = TaskTracker::new();
-        Self { regions, registry, options, proxies, grpc, scheduler, detached }
+        Self { regions, registry, options, proxies, grpc, scheduler, detached_requests: detached }
     }
 
     /// Sets the trusted proxies.
@@ -98,11 +98,11 @@ impl Front {
     }
 
     /// Waits up to `grace` for the requests whose callers cancelled or disconnected.
-    pub async fn finish(&self, grace: Duration) {
-        self.detached.close();
-        if tokio::time::timeout(grace, self.detached.wait()).await.is_err() {
+    pub async fn wait_for_detached_requests(&self, grace: Duration) {
+        self.detached_requests.close();
+        if tokio::time::timeout(grace, self.detached_requests.wait()).await.is_err() {
             tracing::warn!(
-                requests = self.detached.len(),
+                requests = self.detached_requests.len(),
                 "requests without a caller were aborted"
             );
         }
@@ -123,7 +123,7 @@ impl Front {
     }
 }
 
-impl Service for Front {
+impl Service for Frontend {
     type ConnectionInfo = Arc<ConnectionInfo>;
 
     fn connection_info(
@@ -140,8 +140,9 @@ impl Service for Front {
         info: Arc<ConnectionInfo>,
     ) -> ResponseFuture {
         Box::pin(async move {
-            let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
-            let detached = self.detached.clone();
+            let deadline =
+                is_grpc(request.headers()).then(|| grpc::parse_timeout(request.headers()));
+            let detached = self.detached_requests.clone();
             let answering = async move {
                 // Read the body before waiting for a permit or for the scheduler. Otherwise the
                 // connection's buffers would fill up while the request waits.
@@ -153,7 +154,7 @@ impl Service for Front {
                 let body = body::read(&mut request, MAX_BODY_BYTES, BODY_TIMEOUT)
                     .await
                     .map_err(body_error);
-                let permit = info.permits.clone().acquire_owned().await;
+                let permit = info.request_permits.clone().acquire_owned().await;
                 let answering = async move {
                     let _permit = permit;
                     let (head, _) = request.into_parts();
@@ -178,9 +179,9 @@ impl Service for Front {
     }
 }
 
-impl Front {
+impl Frontend {
     fn is_blocked_browser_request(&self, headers: &HeaderMap) -> bool {
-        self.options.reject_browsers && browser::may_be_from_page(headers)
+        self.options.reject_browsers && browser::may_be_from_web_page(headers)
     }
 
     async fn route(
@@ -211,7 +212,7 @@ impl Front {
         };
         match (route, HttpRequest::new(head, body, info, &self.proxies)) {
             (Route::Grpc, Ok(request)) => grpc::serve(self, request, info).await,
-            (Route::Grpc, Err(error)) => grpc::status(&error, None).into_http(),
+            (Route::Grpc, Err(error)) => grpc::error_to_status(&error, None).into_http(),
             (Route::Query, Ok(request)) => query::serve(self, request).await,
             (_, Ok(request)) => json::serve(self, request).await,
             (_, Err(error)) => json::error_response(&error, None),

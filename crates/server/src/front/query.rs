@@ -7,16 +7,16 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use keystead_access::credentials::Credentials;
 use keystead_access::token_proof;
 use keystead_api::Error;
-use keystead_api::query::{self, Fault, FaultCode, Format, Params, messages};
+use keystead_api::query::{self, Fault, FaultCode, Params, ResponseFormat, messages};
 use keystead_iam::service::Service;
-use keystead_sigv4::{Presigned, ReceivedRequest, scoped_region, scoped_service};
+use keystead_sigv4::{QuerySignature, ReceivedRequest, scoped_region, scoped_service};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
 use super::request::HttpRequest;
-use super::{Front, add_common_headers, full_response};
+use super::{Frontend, add_common_headers, full_response};
 
-pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body> {
+pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
     let HttpRequest { head, body, mut context } = request;
     let (request_id, format) = (context.request_id, response_format(&head.headers));
     let (form, presigned) = match parse_form(&head, body.as_ref()) {
@@ -24,9 +24,11 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
         Err(fault) => (Err(fault), None),
     };
     let action = form.as_ref().ok().and_then(|form| form.get("Action")).unwrap_or_default();
-    let scope_part = |at| presigned.as_ref().map(|presigned| presigned.scope_part(at));
-    let service =
-        Service::of(scope_part(3).unwrap_or_else(|| scoped_service(&head.headers)), action);
+    let scope_part = |at| presigned.as_ref().map(|presigned| presigned.credential_part(at));
+    let service = Service::for_request(
+        scope_part(3).unwrap_or_else(|| scoped_service(&head.headers)),
+        action,
+    );
     // Global services are signed for us-east-1, which this node may not serve.
     let region =
         front.region_or_default(scope_part(2).flatten().or_else(|| scoped_region(&head.headers)));
@@ -41,7 +43,9 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
         Err(fault) => fault_response(service, format, &fault, Some(request_id)),
     };
     if front.default_region().is_some_and(|region| token_proof::is_expected(&region.server)) {
-        response.headers_mut().insert(token_proof::HEADER, HeaderValue::from_static("true"));
+        response
+            .headers_mut()
+            .insert(token_proof::PROOF_EXPECTED_HEADER, HeaderValue::from_static("true"));
     }
     response
 }
@@ -51,7 +55,7 @@ pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body>
 fn parse_form(
     head: &Parts,
     body: Result<&Bytes, &Error>,
-) -> Result<(Params, Option<Presigned>), Fault> {
+) -> Result<(Params, Option<QuerySignature>), Fault> {
     let body = body.map_err(Error::clone)?;
     let malformed =
         |error: query::FormError| Fault::new(FaultCode::MalformedInput, error.to_string());
@@ -60,42 +64,42 @@ fn parse_form(
     }
     let text = head.uri.query().unwrap_or_default().replace('+', "%2B");
     let form = query::parse(text.as_bytes()).map_err(malformed)?;
-    let presigned = Presigned::read(&form).map_err(Error::from)?;
+    let presigned = QuerySignature::parse(&form).map_err(Error::from)?;
     Ok((form, presigned))
 }
 
-fn response_format(headers: &HeaderMap) -> Format {
+fn response_format(headers: &HeaderMap) -> ResponseFormat {
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     let accepted = accepted.unwrap_or_default();
     let is_json = accepted.contains("application/json") && !accepted.contains("xml");
-    if is_json { Format::Json } else { Format::Xml }
+    if is_json { ResponseFormat::Json } else { ResponseFormat::Xml }
 }
 
 /// Builds the error response of a node that cannot serve requests.
-pub(super) fn unavailable(
+pub(super) fn unavailable_response(
     headers: &HeaderMap,
     error: Error,
     request_id: Option<RequestId>,
 ) -> Response<Body> {
-    let service = Service::of(scoped_service(headers), "");
+    let service = Service::for_request(scoped_service(headers), "");
     fault_response(service, response_format(headers), &error.into(), request_id)
 }
 
 fn fault_response(
     service: &Service,
-    format: Format,
+    format: ResponseFormat,
     fault: &Fault,
     request_id: Option<RequestId>,
 ) -> Response<Body> {
     let id = request_id.as_ref().map(ToString::to_string).unwrap_or_default();
     let status = StatusCode::from_u16(fault.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    respond(status, format, format.fault(fault, service.namespace, &id), request_id)
+    respond(status, format, format.encode_fault(fault, service.namespace, &id), request_id)
 }
 
 fn respond(
     status: StatusCode,
-    format: Format,
+    format: ResponseFormat,
     body: String,
     request_id: Option<RequestId>,
 ) -> Response<Body> {

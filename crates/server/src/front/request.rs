@@ -17,10 +17,10 @@ use rustls::ServerConnection;
 use tokio::sync::Semaphore;
 
 /// The header that AWS SDKs set to the same value in all retries of one call.
-const INVOCATION_ID: &str = "amz-sdk-invocation-id";
+const INVOCATION_ID_HEADER: &str = "amz-sdk-invocation-id";
 
-/// The gRPC metadata key with the same purpose as [`INVOCATION_ID`].
-const GRPC_REQUEST_ID: &str = "keystead-request-id";
+/// The gRPC metadata key with the same purpose as [`INVOCATION_ID_HEADER`].
+const GRPC_REQUEST_ID_HEADER: &str = "keystead-request-id";
 
 /// The maximum number of concurrent requests per connection, including cancelled ones still
 /// running.
@@ -28,12 +28,12 @@ const MAX_REQUESTS_PER_CONNECTION: usize = 128;
 
 /// The state of one client connection.
 pub struct ConnectionInfo {
-    peer: IpAddr,
+    remote_ip: IpAddr,
     tls: Option<TlsDetails>,
     /// The identity in the client certificate, if there is one.
-    pub(super) certified: Option<CertIdentity>,
+    pub(super) cert_identity: Option<CertIdentity>,
     pub(super) connection: Arc<Connection>,
-    pub(super) permits: Arc<Semaphore>,
+    pub(super) request_permits: Arc<Semaphore>,
 }
 
 impl ConnectionInfo {
@@ -43,9 +43,15 @@ impl ConnectionInfo {
             cipher_suite: iana_name(session.negotiated_cipher_suite().map(|suite| suite.suite())),
         });
         let certificate = session.and_then(|session| session.peer_certificates()?.first());
-        let certified = certificate.and_then(client_certificate::identity);
+        let certified = certificate.and_then(client_certificate::parse_identity);
         let permits = Arc::new(Semaphore::new(MAX_REQUESTS_PER_CONNECTION));
-        Self { peer, tls, certified, connection: Connection::new(peer), permits }
+        Self {
+            remote_ip: peer,
+            tls,
+            cert_identity: certified,
+            connection: Connection::new(peer),
+            request_permits: permits,
+        }
     }
 }
 
@@ -58,8 +64,7 @@ pub(super) struct HttpRequest {
 }
 
 impl HttpRequest {
-    /// # Errors
-    /// The random generator failed.
+    /// Fails only if the random generator does.
     pub fn new(
         mut head: Parts,
         body: Result<Bytes, Error>,
@@ -70,10 +75,10 @@ impl HttpRequest {
         head.extensions.clear();
         let headers = &head.headers;
         let text = |name| header_text(headers, name).map(str::to_owned);
-        let origin = proxies.client(info.peer, headers);
+        let origin = proxies.client(info.remote_ip, headers);
         let client = ClientInfo {
             address: origin.address,
-            is_secure: origin.secure.unwrap_or(info.tls.is_some()),
+            is_secure: origin.used_tls.unwrap_or(info.tls.is_some()),
             tls: info.tls.clone(),
             user_agent: text("user-agent"),
             referer: text("referer"),
@@ -82,7 +87,8 @@ impl HttpRequest {
         };
         let trace = RequestTrace::start(header_text(headers, TRACEPARENT_HEADER));
         let mut context = RequestContext::new(client, info.connection.clone(), trace)?;
-        if let (Some(id), Ok(body)) = (text(INVOCATION_ID).or_else(|| text(GRPC_REQUEST_ID)), &body)
+        if let (Some(id), Ok(body)) =
+            (text(INVOCATION_ID_HEADER).or_else(|| text(GRPC_REQUEST_ID_HEADER)), &body)
         {
             let query = head.uri.query().unwrap_or_default().to_owned();
             context.invocation = Some(Invocation { id, body: body.clone(), query });

@@ -12,8 +12,8 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     /// `None` after the future has completed or panicked.
-    running: Option<Pin<Box<F>>>,
-    detached: TaskTracker,
+    future: Option<Pin<Box<F>>>,
+    detached_tasks: TaskTracker,
 }
 
 impl<F> RunToCompletion<F>
@@ -21,7 +21,7 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     pub(super) fn new(request: F, detached: &TaskTracker) -> Self {
-        Self { running: Some(Box::pin(request)), detached: detached.clone() }
+        Self { future: Some(Box::pin(request)), detached_tasks: detached.clone() }
     }
 }
 
@@ -32,10 +32,10 @@ where
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let mut running = self.running.take().expect("invariant: it is not polled after its end");
+        let mut running = self.future.take().expect("invariant: it is not polled after its end");
         let polled = running.as_mut().poll(context);
         if polled.is_pending() {
-            self.running = Some(running);
+            self.future = Some(running);
         }
         polled
     }
@@ -48,9 +48,9 @@ where
     fn drop(&mut self) {
         // If there is no runtime, the process is about to exit.
         if let (Some(running), Ok(runtime)) =
-            (self.running.take(), tokio::runtime::Handle::try_current())
+            (self.future.take(), tokio::runtime::Handle::try_current())
         {
-            self.detached.spawn_on(running, &runtime);
+            self.detached_tasks.spawn_on(running, &runtime);
         }
     }
 }

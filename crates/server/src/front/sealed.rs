@@ -28,9 +28,9 @@ impl Service for SealedService {
             let (headers, error) = (request.headers(), messages::node_sealed());
             let id = random::bytes().ok().map(RequestId::from_random);
             if is_grpc(headers) {
-                grpc::status(&error, id).into_http()
+                grpc::error_to_status(&error, id).into_http()
             } else if is_form(headers) {
-                query::unavailable(headers, error, id)
+                query::unavailable_response(headers, error, id)
             } else {
                 json::error_response(&error, id)
             }

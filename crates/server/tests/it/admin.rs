@@ -12,14 +12,14 @@ use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_admin_api::proto::Role;
 use keystead_audit::AuditTrail;
 use keystead_crypto::seal::Seal;
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_server::admin::{AdminSocket, AdminSocketError};
 use keystead_server::{Readiness, ServedRegion};
 use serde_json::Value;
 use tempfile::TempDir;
 
-fn folder() -> (TempDir, PathBuf) {
+fn temp_socket_path() -> (TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(AdminSocket::NAME);
     (folder, path)
@@ -27,8 +27,8 @@ fn folder() -> (TempDir, PathBuf) {
 
 async fn region(name: &str) -> Arc<ServedRegion> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
-    let audit = Arc::new(AuditTrail::standard_error());
+    let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
+    let audit = Arc::new(AuditTrail::to_stderr());
     ServedRegion::new(setup.open_or_initialise().await.unwrap(), audit, Default::default())
 }
 
@@ -44,7 +44,7 @@ fn mode(path: &Path) -> u32 {
 
 #[tokio::test]
 async fn socket_and_lock_file_have_mode_0600() {
-    let (_folder, path) = folder();
+    let (_folder, path) = temp_socket_path();
     let _socket = AdminSocket::bind(&path).await.unwrap();
     assert_eq!(mode(&path), 0o600);
     assert_eq!(mode(&path.with_extension("lock")), 0o600);
@@ -52,7 +52,7 @@ async fn socket_and_lock_file_have_mode_0600() {
 
 #[tokio::test]
 async fn status_reports_each_region() {
-    let (_folder, path) = folder();
+    let (_folder, path) = temp_socket_path();
     let regions = vec![region("us-east-1").await, region("eu-west-1").await];
     let account = NewAccount {
         account: "000000000000".parse().unwrap(),
@@ -61,7 +61,7 @@ async fn status_reports_each_region() {
         service: None,
     };
     accounts::ensure_account(&regions[0].server, &account).await.unwrap();
-    serve(&path, regions.clone(), AuditTrail::standard_error()).await;
+    serve(&path, regions.clone(), AuditTrail::to_stderr()).await;
 
     let status = AdminClient::connect(&path).await.unwrap().status().await.unwrap();
 
@@ -72,7 +72,7 @@ async fn status_reports_each_region() {
     assert_eq!(first.role(), Role::Leader);
     assert_eq!(first.leader.as_ref(), Some(&first.node_id));
     assert_eq!(first.node_id, regions[0].server.node().status().node_id.to_string());
-    assert_eq!(first.applied, Some(regions[0].server.view().applied()));
+    assert_eq!(first.applied, Some(regions[0].server.view().applied_index()));
     assert_ne!(first.cluster_id, second.cluster_id);
     assert_eq!((first.accounts, second.accounts), (1, 0));
     assert_eq!((first.keys, first.disk_full, &first.failure), (0, false, &None));
@@ -81,9 +81,9 @@ async fn status_reports_each_region() {
 
 #[tokio::test]
 async fn call_is_audited_before_the_response_is_sent() {
-    let (_folder, path) = folder();
+    let (_folder, path) = temp_socket_path();
     let trail = path.with_file_name("audit.json");
-    serve(&path, Vec::new(), AuditTrail::file(&trail).unwrap()).await;
+    serve(&path, Vec::new(), AuditTrail::open_file(&trail).unwrap()).await;
     let mut client = AdminClient::connect(&path).await.unwrap();
     assert_eq!(std::fs::read_to_string(&trail).unwrap(), "");
 
@@ -98,19 +98,19 @@ async fn call_is_audited_before_the_response_is_sent() {
 
 #[tokio::test]
 async fn call_fails_if_the_audit_record_cannot_be_written() {
-    let (_folder, path) = folder();
-    serve(&path, Vec::new(), AuditTrail::file(Path::new("/dev/full")).unwrap()).await;
+    let (_folder, path) = temp_socket_path();
+    serve(&path, Vec::new(), AuditTrail::open_file(Path::new("/dev/full")).unwrap()).await;
     let refused = AdminClient::connect(&path).await.unwrap().status().await;
     assert!(matches!(refused, Err(AdminClientError::Refused(_))), "{refused:?}");
 }
 
 #[tokio::test]
 async fn an_abandoned_socket_is_replaced() {
-    let (_folder, path) = folder();
+    let (_folder, path) = temp_socket_path();
     drop(UnixListener::bind(&path).unwrap());
     assert!(path.exists());
 
-    serve(&path, Vec::new(), AuditTrail::standard_error()).await;
+    serve(&path, Vec::new(), AuditTrail::to_stderr()).await;
 
     assert_eq!(mode(&path), 0o600);
     AdminClient::connect(&path).await.unwrap().status().await.unwrap();
@@ -118,8 +118,8 @@ async fn an_abandoned_socket_is_replaced() {
 
 #[tokio::test]
 async fn second_bind_fails_and_the_first_server_keeps_serving() {
-    let (_folder, path) = folder();
-    serve(&path, Vec::new(), AuditTrail::standard_error()).await;
+    let (_folder, path) = temp_socket_path();
+    serve(&path, Vec::new(), AuditTrail::to_stderr()).await;
 
     let second = AdminSocket::bind(&path).await;
     assert!(matches!(second, Err(AdminSocketError::InUse(_))));
@@ -133,7 +133,7 @@ async fn second_bind_fails_and_the_first_server_keeps_serving() {
 
 #[tokio::test]
 async fn bind_does_not_replace_a_regular_file() {
-    let (_folder, path) = folder();
+    let (_folder, path) = temp_socket_path();
     std::fs::write(&path, "somebody's notes").unwrap();
     let refused = AdminSocket::bind(&path).await;
     assert!(matches!(refused, Err(AdminSocketError::NotASocket(_))));
@@ -142,10 +142,10 @@ async fn bind_does_not_replace_a_regular_file() {
 
 #[tokio::test]
 async fn shutdown_removes_the_socket_and_clients_get_errors() {
-    let (_folder, path) = folder();
+    let (_folder, path) = temp_socket_path();
     let socket = AdminSocket::bind(&path).await.unwrap();
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let audit = Arc::new(AuditTrail::standard_error());
+    let audit = Arc::new(AuditTrail::to_stderr());
     let stopped = Box::pin(async { drop(stopped.await) });
     let serving = tokio::spawn(socket.serve(Arc::new(Readiness::new(Vec::new())), audit, stopped));
     // An idle connection does not keep the server from stopping.

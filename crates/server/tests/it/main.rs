@@ -1,4 +1,4 @@
 //! Tests the server through its public interface.
 
 mod admin;
-mod typed_entry;
+mod direct_invoke;

@@ -31,7 +31,7 @@ struct TestRequest {
 
 impl TestRequest {
     /// Returns a KMS request that Keystead's own signer has signed.
-    fn kms() -> Self {
+    fn signed() -> Self {
         let mut message = Self::unsigned();
         message.sign("AKIDEXAMPLE", None, "us-east-1", "kms", SUITE_TIME);
         message
@@ -81,12 +81,12 @@ impl TestRequest {
         }
     }
 
-    fn replace(&mut self, name: &'static str, value: &str) {
+    fn replace_header(&mut self, name: &'static str, value: &str) {
         self.headers.insert(name, HeaderValue::from_str(value).unwrap());
     }
 
-    fn set(&mut self, name: &'static str, value: &str) -> &mut Self {
-        self.replace(name, value);
+    fn set_header(&mut self, name: &'static str, value: &str) -> &mut Self {
+        self.replace_header(name, value);
         self
     }
 
@@ -95,7 +95,7 @@ impl TestRequest {
         let old = self.headers["authorization"].to_str().unwrap();
         assert!(old.contains(from), "{from} in {old}");
         let new = old.replace(from, to);
-        self.set("authorization", &new)
+        self.set_header("authorization", &new)
     }
 
     /// Verifies the request for KMS in us-east-1 at the suite's time.
@@ -116,7 +116,7 @@ impl TestRequest {
     }
 
     /// Returns the JSON error code and the message of the rejection.
-    fn refusal(&self) -> (&'static str, String) {
+    fn rejection_code_and_message(&self) -> (&'static str, String) {
         let rejection = self.verify().unwrap_err();
         (rejection.codes().json, rejection.to_string())
     }
@@ -129,27 +129,27 @@ fn signing_key(authorization: &Authorization<'_>, secret: &str) -> SigningKey {
 
 #[test]
 fn validly_signed_requests_are_accepted() {
-    assert_eq!(TestRequest::kms().verify(), Ok(()));
+    assert_eq!(TestRequest::signed().verify(), Ok(()));
 
-    let mut commas_without_spaces = TestRequest::kms();
+    let mut commas_without_spaces = TestRequest::signed();
     commas_without_spaces.edit_auth(", ", ",");
     assert_eq!(commas_without_spaces.verify(), Ok(()));
 
-    let mut unsigned_headers_of_no_weight = TestRequest::kms();
+    let mut unsigned_headers_of_no_weight = TestRequest::signed();
     unsigned_headers_of_no_weight
-        .set("user-agent", "another")
-        .set("x-amzn-trace-id", "Root=1")
-        .set("amz-sdk-request", "attempt=2");
+        .set_header("user-agent", "another")
+        .set_header("x-amzn-trace-id", "Root=1")
+        .set_header("amz-sdk-request", "attempt=2");
     assert_eq!(unsigned_headers_of_no_weight.verify(), Ok(()));
 }
 
 #[test]
 fn http2_authority_overrides_the_host_header() {
-    let mut message = TestRequest::kms();
+    let mut message = TestRequest::signed();
     message.headers.remove("host");
     message.authority = Some("localhost:9470".into());
     assert_eq!(message.verify(), Ok(()));
-    message.set("host", "other.example");
+    message.set_header("host", "other.example");
     assert_eq!(message.verify(), Ok(()));
     message.authority = Some("other.example".into());
     assert_eq!(message.verify(), Err(Rejection::SignatureMismatch));
@@ -158,7 +158,7 @@ fn http2_authority_overrides_the_host_header() {
 #[test]
 fn date_header_is_accepted_only_if_signed() {
     let mut message = TestRequest::unsigned();
-    message.set("date", "Sun, 30 Aug 2015 12:36:00 GMT");
+    message.set_header("date", "Sun, 30 Aug 2015 12:36:00 GMT");
     let names = ["content-type", "date", "host", "x-amz-target"];
     let scope = "20150830/us-east-1/kms/aws4_request";
     let authorization = |names: &[&str], signature: &str| {
@@ -173,16 +173,19 @@ fn date_header_is_accepted_only_if_signed() {
         canonical_request(&message.request(), &names, EMPTY_HASH, PathRule::Normalized).unwrap();
     let text = string_to_sign(&AmzDate::at(SUITE_TIME), scope, &canonical);
     let key = SigningKey::derive(SECRET, "20150830", "us-east-1", "kms");
-    message.set("authorization", &authorization(&names, &key.sign(text.as_bytes())));
+    message.set_header("authorization", &authorization(&names, &key.sign(text.as_bytes())));
     assert_eq!(message.verify(), Ok(()));
 
-    message.set("authorization", &authorization(&["content-type", "host", "x-amz-target"], "0"));
+    message.set_header(
+        "authorization",
+        &authorization(&["content-type", "host", "x-amz-target"], "0"),
+    );
     assert_eq!(message.verify(), Err(Rejection::HeaderNotSigned("date".into())));
 }
 
 #[test]
 fn clock_skew_is_limited_to_five_minutes() {
-    let message = TestRequest::kms();
+    let message = TestRequest::signed();
     let minutes = |count: u64| count * 60_000;
     let (earliest, latest) = (SUITE_TIME.0 - minutes(5), SUITE_TIME.0 + minutes(5));
     for now in [earliest, latest, latest + 999] {
@@ -213,7 +216,7 @@ fn wrong_credential_scope_is_rejected() {
     let scoped = |region: &str, service: &str| {
         let mut message = TestRequest::unsigned();
         message.sign("AKIDEXAMPLE", None, region, service, SUITE_TIME);
-        message.refusal()
+        message.rejection_code_and_message()
     };
     let invalid = |text: &str| ("InvalidSignatureException", text.to_owned());
     assert_eq!(
@@ -225,11 +228,13 @@ fn wrong_credential_scope_is_rejected() {
         invalid("Credential should be scoped to correct service: 'kms'.")
     );
     assert_eq!(
-        TestRequest::kms().edit_auth("aws4_request", "aws5_request").refusal(),
+        TestRequest::signed()
+            .edit_auth("aws4_request", "aws5_request")
+            .rejection_code_and_message(),
         invalid("Credential should be scoped with a valid terminator: 'aws4_request'.")
     );
     assert_eq!(
-        TestRequest::kms().edit_auth("/20150830/", "/20150829/").refusal(),
+        TestRequest::signed().edit_auth("/20150830/", "/20150829/").rejection_code_and_message(),
         invalid(
             "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from \
              HTTP: '20150829' != '20150830', from '20150830T123600Z'."
@@ -245,16 +250,16 @@ fn request_modified_after_signing_is_rejected() {
         |message| message.method = "GET".into(),
         |message| message.path = "/other".into(),
         |message| message.query = "a=b".into(),
-        |message| message.replace("host", "localhost:9471"),
-        |message| message.replace("x-amz-target", "TrentService.Decrypt"),
-        |message| message.replace("x-amz-date", "20150830T123601Z"),
+        |message| message.replace_header("host", "localhost:9471"),
+        |message| message.replace_header("x-amz-target", "TrentService.Decrypt"),
+        |message| message.replace_header("x-amz-date", "20150830T123601Z"),
         |message| {
             let second = HeaderValue::from_static("TrentService.Decrypt");
             message.headers.append("x-amz-target", second);
         },
     ];
     for (index, change) in changes.into_iter().enumerate() {
-        let mut message = TestRequest::kms();
+        let mut message = TestRequest::signed();
         change(&mut message);
         assert_eq!(message.verify(), Err(Rejection::SignatureMismatch), "change {index}");
     }
@@ -262,7 +267,7 @@ fn request_modified_after_signing_is_rejected() {
 
 #[test]
 fn wrong_secret_causes_a_signature_mismatch() {
-    let message = TestRequest::kms();
+    let message = TestRequest::signed();
     let request = message.request();
     let authorization = parse(&request).unwrap();
     let other = signing_key(&authorization, "another secret");
@@ -280,7 +285,7 @@ fn wrong_secret_causes_a_signature_mismatch() {
 
 #[test]
 fn truncated_extended_and_malformed_signatures_are_rejected() {
-    let message = TestRequest::kms();
+    let message = TestRequest::signed();
     let right = parse(&message.request()).unwrap().signature.to_owned();
     let longer = format!("{right}0");
     for wrong in ["0", &right[..63], &longer, &right.to_uppercase(), &"0".repeat(64)] {
@@ -296,7 +301,9 @@ fn truncated_extended_and_malformed_signatures_are_rejected() {
 #[test]
 fn host_date_and_target_headers_must_be_signed() {
     let without = |list: &str| {
-        TestRequest::kms().edit_auth("content-type;host;x-amz-date;x-amz-target", list).refusal()
+        TestRequest::signed()
+            .edit_auth("content-type;host;x-amz-date;x-amz-target", list)
+            .rejection_code_and_message()
     };
     let invalid = |text: &str| ("InvalidSignatureException", text.to_owned());
     assert_eq!(
@@ -322,7 +329,7 @@ fn content_sha256_header_must_match_the_body() {
     let declared = |hash: &str| {
         let mut message = TestRequest::unsigned();
         message.body.clear();
-        message.set("x-amz-content-sha256", hash);
+        message.set_header("x-amz-content-sha256", hash);
         message.sign("AKIDEXAMPLE", None, "us-east-1", "kms", SUITE_TIME);
         message.verify()
     };
@@ -362,20 +369,22 @@ fn session_token_is_required_for_temporary_keys_and_else_rejected() {
 #[test]
 fn unsigned_and_presigned_requests_are_rejected() {
     assert_eq!(
-        TestRequest::unsigned().refusal(),
+        TestRequest::unsigned().rejection_code_and_message(),
         ("MissingAuthenticationTokenException", "Missing Authentication Token".into())
     );
     let mut presigned = TestRequest::unsigned();
     presigned.query = "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Signature=0".into();
     assert_eq!(presigned.verify(), Err(Rejection::Presigned));
-    let mut both = TestRequest::kms();
+    let mut both = TestRequest::signed();
     both.query = presigned.query;
     assert_eq!(both.verify(), Err(Rejection::Presigned));
 }
 
 #[test]
 fn malformed_authorization_header_returns_a_specific_error() {
-    let refusal = |header: &str| TestRequest::kms().set("authorization", header).refusal();
+    let refusal = |header: &str| {
+        TestRequest::signed().set_header("authorization", header).rejection_code_and_message()
+    };
     let incomplete = |text: &str| ("IncompleteSignatureException", text.to_owned());
     assert_eq!(
         refusal("AWS4-HMAC-SHA256 Credential"),
@@ -397,7 +406,9 @@ fn malformed_authorization_header_returns_a_specific_error() {
         )
     );
     let unexpected = "Authorization header has a repeated or unknown parameter: ";
-    let edited = |from: &str, to: &str| TestRequest::kms().edit_auth(from, to).refusal();
+    let edited = |from: &str, to: &str| {
+        TestRequest::signed().edit_auth(from, to).rejection_code_and_message()
+    };
     assert_eq!(
         edited("Signature=", "Signature=0, Signature="),
         incomplete(&format!("{unexpected}'Signature'."))
@@ -420,16 +431,16 @@ fn duplicate_authentication_headers_are_rejected() {
         let copy = message.headers[name].clone();
         message.headers.append(name, copy);
         assert_eq!(message.verify(), Err(Rejection::RepeatedHeader(name)));
-        assert_eq!(message.refusal().0, "IncompleteSignatureException");
+        assert_eq!(message.rejection_code_and_message().0, "IncompleteSignatureException");
     }
 }
 
 #[test]
 fn missing_or_malformed_date_is_rejected() {
-    let mut message = TestRequest::kms();
-    message.set("x-amz-date", "2015-08-30T12:36:00Z");
+    let mut message = TestRequest::signed();
+    message.set_header("x-amz-date", "2015-08-30T12:36:00Z");
     assert_eq!(
-        message.refusal(),
+        message.rejection_code_and_message(),
         (
             "IncompleteSignatureException",
             "Date must be in ISO-8601 'basic format'. Got '2015-08-30T12:36:00Z'. \
@@ -442,7 +453,7 @@ fn missing_or_malformed_date_is_rejected() {
     assert_eq!(message.verify(), Err(Rejection::MalformedDate("yesterday".into())));
     message.headers.remove("date");
     assert_eq!(
-        message.refusal().1,
+        message.rejection_code_and_message().1,
         "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header."
     );
 }
@@ -450,7 +461,7 @@ fn missing_or_malformed_date_is_rejected() {
 #[test]
 fn signed_headers_list_must_be_canonical_and_bounded() {
     let signed = |list: &str| {
-        TestRequest::kms().edit_auth("content-type;host;x-amz-date;x-amz-target", list).verify()
+        TestRequest::signed().edit_auth("content-type;host;x-amz-date;x-amz-target", list).verify()
     };
     let malformed = Err(Rejection::MalformedSignedHeaders);
     assert_eq!(signed("host;content-type;x-amz-date;x-amz-target"), malformed);
@@ -478,7 +489,7 @@ fn errors_are_reported_in_the_documented_order() {
     assert_eq!(message.verify(), Err(Rejection::WrongService(vec!["kms".into()])));
     message.edit_auth("/s3/", "/kms/");
     assert!(matches!(message.verify(), Err(Rejection::Expired { .. })));
-    message.set("x-amz-date", "20150830T123600Z").edit_auth("/19700101/", "/20150830/");
+    message.set_header("x-amz-date", "20150830T123600Z").edit_auth("/19700101/", "/20150830/");
     assert_eq!(message.verify(), Err(Rejection::InvalidToken));
     message.edit_auth("AKIA", "ASIA");
     assert_eq!(message.verify(), Err(Rejection::SignatureMismatch));

@@ -17,7 +17,7 @@ use super::{EMPTY_HASH, SECRET, TestRequest, signing_key};
 /// One test vector of the suite.
 struct Case {
     name: String,
-    folder: PathBuf,
+    dir: PathBuf,
     message: TestRequest,
     path_rule: PathRule,
     secret: &'static str,
@@ -31,7 +31,7 @@ impl Case {
         let context: serde_json::Value =
             context.map_or_else(Default::default, |text| serde_json::from_str(&text).unwrap());
         let path_rule = match context["normalize"].as_bool() {
-            Some(false) => PathRule::AsSent,
+            Some(false) => PathRule::DoubleEncoded,
             _ => PathRule::Normalized,
         };
         // The two cases without `context.json` were signed with their own credentials.
@@ -39,18 +39,18 @@ impl Case {
             "double-encode-path" => "notrealrnrELgWzOk3IfjzDKtFBhDby",
             _ => SECRET,
         };
-        Self { name, folder: folder.to_owned(), message: message(&text), path_rule, secret }
+        Self { name, dir: folder.to_owned(), message: parse_request(&text), path_rule, secret }
     }
 
-    fn file(&self, name: &str) -> Option<String> {
-        let text = fs::read_to_string(self.folder.join(name)).ok()?;
+    fn read_file(&self, name: &str) -> Option<String> {
+        let text = fs::read_to_string(self.dir.join(name)).ok()?;
         Some(text.trim_end().to_owned())
     }
 }
 
 /// Reads a request as the suite writes it: the path may hold raw spaces, and a line that
 /// begins with a space continues the header before it.
-fn message(text: &str) -> TestRequest {
+fn parse_request(text: &str) -> TestRequest {
     let (head, body) = text.split_once("\n\n").unwrap_or((text, ""));
     let mut lines = head.lines();
     let (method, target) = lines.next().unwrap().split_once(' ').unwrap();
@@ -106,7 +106,7 @@ fn body_hash(case: &Case) -> String {
     }
 }
 
-fn canonical(case: &Case, message: &TestRequest) -> String {
+fn canonical_request_text(case: &Case, message: &TestRequest) -> String {
     let request = message.request();
     let authorization = parse(&request).unwrap();
     let names = &authorization.signed_headers;
@@ -120,10 +120,10 @@ fn canonical_requests_match_the_suite() {
         let mut message = case.message.clone();
         if case.name == "double-encode-path" {
             // In this vector, the canonical request and the signed request have different dates.
-            message.set(AmzDate::HEADER, "20210511T154045Z");
+            message.set_header(AmzDate::HEADER, "20210511T154045Z");
         }
-        let expected = case.file("header-canonical-request.txt").unwrap();
-        assert_eq!(canonical(&case, &message), expected, "{}", case.name);
+        let expected = case.read_file("header-canonical-request.txt").unwrap();
+        assert_eq!(canonical_request_text(&case, &message), expected, "{}", case.name);
     }
 }
 
@@ -133,17 +133,17 @@ fn strings_to_sign_and_signatures_match_the_suite() {
     for case in cases() {
         let request = case.message.request();
         let authorization = parse(&request).unwrap();
-        let canonical = canonical(&case, &case.message);
+        let canonical = canonical_request_text(&case, &case.message);
         let text =
             string_to_sign(&authorization.date, &authorization.scope(), canonical.as_bytes());
-        if let Some(expected) = case.file("header-string-to-sign.txt") {
+        if let Some(expected) = case.read_file("header-string-to-sign.txt") {
             assert_eq!(text, expected, "{}", case.name);
             *compared.get_mut("strings").unwrap() += 1;
         }
         let signature = signing_key(&authorization, case.secret).sign(text.as_bytes());
         assert_eq!(signature, authorization.signature, "{}", case.name);
         *compared.get_mut("signatures").unwrap() += 1;
-        if let Some(expected) = case.file("header-signature.txt") {
+        if let Some(expected) = case.read_file("header-signature.txt") {
             assert_eq!(signature, expected, "{}", case.name);
             *compared.get_mut("files").unwrap() += 1;
         }
@@ -159,7 +159,7 @@ fn verifier_accepts_all_cases_except_the_unsigned_token() {
         let regions = [authorization.region];
         let services = [authorization.service];
         let mut expect = ExpectedScope::new(&regions, &services);
-        expect.path = case.path_rule;
+        expect.path_rule = case.path_rule;
         let key = signing_key(&authorization, case.secret);
         let now = UnixMillis(u64::try_from(authorization.date.seconds).unwrap() * 1000);
         let verdict = verify(&request, &authorization, &key, now, &expect);
@@ -177,7 +177,7 @@ fn verifier_accepts_all_cases_except_the_unsigned_token() {
 #[test]
 fn signer_output_matches_the_suite() {
     for case in cases() {
-        if case.path_rule == PathRule::AsSent || case.name == "post-sts-header-after" {
+        if case.path_rule == PathRule::DoubleEncoded || case.name == "post-sts-header-after" {
             continue;
         }
         let mut message = case.message.clone();

@@ -2,7 +2,9 @@
 
 use keystead_types::{AccountId, AliasName};
 
-use super::{OpResult, Refusal, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
+use super::{
+    OpResult, Refusal, customer_key_unless_stale, done, parse_key_id, refuse_pending_deletion,
+};
 use crate::model::{Alias, Key};
 use crate::proto::{self, Reason};
 use crate::quotas::Quotas;
@@ -14,8 +16,8 @@ pub(super) fn create(
     quotas: Quotas,
     op: &proto::CreateAlias,
 ) -> OpResult {
-    let (account, name) = owner_and_name(op.account, &op.name)?;
-    let target = new_target(next, at, quotas, account, op.target.as_ref())?;
+    let (account, name) = parse_account_and_name(op.account, &op.name)?;
+    let target = validate_new_target(next, at, quotas, account, op.target.as_ref())?;
     if next.view.alias(account, &name).is_some() {
         return Err(Reason::AliasExists.into());
     }
@@ -32,14 +34,14 @@ pub(super) fn update(
     quotas: Quotas,
     op: &proto::UpdateAlias,
 ) -> OpResult {
-    let (account, name) = owner_and_name(op.account, &op.name)?;
+    let (account, name) = parse_account_and_name(op.account, &op.name)?;
     let alias = next.view.alias(account, &name).cloned().ok_or(Reason::AliasNotFound)?;
-    let old = target_of(next, at, &alias)?;
-    let target = if key_id(op.target.as_ref())? == old.id {
+    let old = target_unless_stale(next, at, &alias)?;
+    let target = if parse_key_id(op.target.as_ref())? == old.id {
         refuse_pending_deletion(&old)?;
         old.id
     } else {
-        let new = new_target(next, at, quotas, account, op.target.as_ref())?;
+        let new = validate_new_target(next, at, quotas, account, op.target.as_ref())?;
         if old.usage != new.usage || key_type(&old) != key_type(&new) {
             return Err(Reason::AliasTargetMismatch.into());
         }
@@ -54,9 +56,9 @@ pub(super) fn update(
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias) -> OpResult {
-    let (account, name) = owner_and_name(op.account, &op.name)?;
+    let (account, name) = parse_account_and_name(op.account, &op.name)?;
     let alias = next.view.alias(account, &name).cloned().ok_or(Reason::AliasNotFound)?;
-    let old = target_of(next, at, &alias)?;
+    let old = target_unless_stale(next, at, &alias)?;
     mark_rights_removed(next, old);
     next.remove_alias(account, &name);
     Ok(done())
@@ -64,7 +66,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias
 
 /// Returns the key that an alias points to. Changing the alias also needs a permission on that key,
 /// so the key gets the same staleness check as a key that the command names.
-fn target_of(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
+fn target_unless_stale(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
     let id = alias.target;
     let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
     customer_key_unless_stale(next, at, Some(&reference))
@@ -72,7 +74,7 @@ fn target_of(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refus
 
 /// Returns the new target of an alias: a key in the same account that is not pending deletion and
 /// is below its alias quota.
-fn new_target(
+fn validate_new_target(
     next: &Transition<'_>,
     at: u64,
     quotas: Quotas,
@@ -84,7 +86,7 @@ fn new_target(
         return Err(Reason::KeyNotFound.into());
     }
     refuse_pending_deletion(&key)?;
-    if next.view.aliases_to(key.id).count() >= quotas.aliases_per_key {
+    if next.view.aliases_of_key(key.id).count() >= quotas.aliases_per_key {
         return Err(Reason::AliasLimit.into());
     }
     Ok(key)
@@ -106,7 +108,7 @@ fn key_type(key: &Key) -> u8 {
     }
 }
 
-fn owner_and_name(account: u64, name: &str) -> Result<(AccountId, AliasName), Reason> {
+fn parse_account_and_name(account: u64, name: &str) -> Result<(AccountId, AliasName), Reason> {
     let account = AccountId::from_number(account).ok_or(Reason::Malformed)?;
     let name: AliasName = name.parse().map_err(|_| Reason::Malformed)?;
     if name.is_reserved() { Err(Reason::AliasReserved) } else { Ok((account, name)) }

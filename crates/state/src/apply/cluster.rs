@@ -3,7 +3,7 @@
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
 use super::{FIRST_VERSION, OpResult, done};
-use crate::model::{Account, Authority, Cluster, Credential};
+use crate::model::{Account, Cluster, Credential, StoredCa};
 use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
@@ -23,7 +23,7 @@ pub(super) fn initialise(
         id: records::read_cluster_id(&op.cluster_id).ok_or(Reason::Malformed)?,
         region: op.region.parse().map_err(|_| Reason::Malformed)?,
         version: version.max(FIRST_VERSION),
-        sealed_roots: op.sealed_roots.iter().cloned().map(Into::into).collect(),
+        wrapped_root_keys: op.sealed_roots.iter().cloned().map(Into::into).collect(),
         domain_key_epoch: domain_key.epoch,
         usage_tracked_since: None,
         incarnation: Incarnation::FIRST,
@@ -52,18 +52,18 @@ pub(super) fn raise_version(
     Ok(done())
 }
 
-pub(super) fn create_authority(next: &mut Transition<'_>, op: &proto::CreateAuthority) -> OpResult {
-    if next.view.authority().is_some() {
+pub(super) fn create_ca(next: &mut Transition<'_>, op: &proto::CreateAuthority) -> OpResult {
+    if next.view.ca().is_some() {
         return Err(Reason::AuthorityExists.into());
     }
     let (certificate, sealed_key) = (op.certificate.clone(), op.sealed_key.clone());
     let created = next.view.clock;
     let (step, next_one, previous) = (0, None, None);
-    next.put_authority(Authority {
+    next.put_ca(StoredCa {
         certificate,
-        sealed_key,
+        encrypted_key: sealed_key,
         created,
-        step,
+        ca_rotation_step: step,
         next: next_one,
         previous,
     });
@@ -71,37 +71,47 @@ pub(super) fn create_authority(next: &mut Transition<'_>, op: &proto::CreateAuth
 }
 
 /// Starts replacing the certificate authority. Does nothing if a replacement is in progress.
-pub(super) fn rotate_authority(next: &mut Transition<'_>, op: &proto::RotateAuthority) -> OpResult {
-    let authority = next.view.authority().ok_or(Reason::NotInitialised)?;
+pub(super) fn start_ca_rotation(
+    next: &mut Transition<'_>,
+    op: &proto::RotateAuthority,
+) -> OpResult {
+    let authority = next.view.ca().ok_or(Reason::NotInitialised)?;
     if op.certificate.is_empty() || op.sealed_key.is_empty() {
         return Err(Reason::Malformed.into());
     }
     if !authority.is_rotating() {
         let new = Some((op.certificate.clone(), op.sealed_key.clone()));
-        let step = authority.step + 1;
-        next.put_authority(Authority { step, next: new, ..authority.clone() });
+        let step = authority.ca_rotation_step + 1;
+        next.put_ca(StoredCa { ca_rotation_step: step, next: new, ..authority.clone() });
     }
     Ok(done())
 }
 
 /// Takes the next step of the CA replacement, unless another leader has already taken it.
-pub(super) fn advance_authority(
+pub(super) fn advance_ca_rotation(
     next: &mut Transition<'_>,
     op: &proto::AdvanceAuthority,
 ) -> OpResult {
-    let authority = next.view.authority().ok_or(Reason::NotInitialised)?;
-    if authority.step != op.step || !authority.is_rotating() {
+    let authority = next.view.ca().ok_or(Reason::NotInitialised)?;
+    if authority.ca_rotation_step != op.step || !authority.is_rotating() {
         return Ok(done());
     }
-    let step = authority.step + 1;
+    let step = authority.ca_rotation_step + 1;
     let advanced = match authority.next.clone() {
         Some((certificate, sealed_key)) => {
             let (created, previous) = (next.view.clock, Some(authority.certificate.clone()));
-            Authority { certificate, sealed_key, created, step, next: None, previous }
+            StoredCa {
+                certificate,
+                encrypted_key: sealed_key,
+                created,
+                ca_rotation_step: step,
+                next: None,
+                previous,
+            }
         }
-        None => Authority { step, previous: None, ..authority.clone() },
+        None => StoredCa { ca_rotation_step: step, previous: None, ..authority.clone() },
     };
-    next.put_authority(advanced);
+    next.put_ca(advanced);
     Ok(done())
 }
 
@@ -119,7 +129,7 @@ pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccoun
         name => Some(name.parse().map_err(|_| Reason::Malformed)?),
     };
     if let Some(name) = &service
-        && next.view.service(name).is_some()
+        && next.view.service_account(name).is_some()
     {
         return Err(Reason::ServiceExists.into());
     }

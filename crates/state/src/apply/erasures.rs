@@ -12,14 +12,14 @@ use crate::transition::Transition;
 const MAX_PRUNED_PER_COMMAND: usize = 1_000;
 
 /// Records a node's erasure report. Needs no permission, and makes no request stale.
-pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpResult {
+pub(super) fn record_report(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpResult {
     if op.through > next.index() {
         return Err(Reason::Malformed.into());
     }
     let (node, through) = (NodeId(op.node_id), op.through);
     if next.view.erasures().erased_through(node) < through {
         let at = next.view.clock;
-        next.put_erasure_report(ErasureReport { node, through, at });
+        next.put_erasure_report(ErasureReport { node, through_index: through, at });
     }
     prune_expired(next);
     Ok(done())
@@ -28,16 +28,16 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpR
 /// Removes expired records of lost key material, and reports that cover no remaining record.
 fn prune_expired(next: &mut Transition<'_>) {
     let clock = next.view.clock;
-    let lost = next.view.erasures().lost_after(0);
+    let lost = next.view.erasures().deletions_after(0);
     let old = lost.take_while(|lost| lost.at.plus(LOST_MATERIAL_RETENTION_MS) <= clock);
     let old: Vec<KeyId> = old.take(MAX_PRUNED_PER_COMMAND).map(|lost| lost.key).collect();
     old.iter().for_each(|key| next.remove_lost_material(key));
 
-    let Some(first) = next.view.erasures().lost_after(0).next().map(|lost| lost.index) else {
+    let Some(first) = next.view.erasures().deletions_after(0).next().map(|lost| lost.index) else {
         return;
     };
     let reported = next.view.erasures().reports();
     let useless: Vec<ErasureReport> =
-        reported.filter(|reported| reported.through < first).collect();
+        reported.filter(|reported| reported.through_index < first).collect();
     useless.into_iter().for_each(|reported| next.remove_erasure_report(reported));
 }

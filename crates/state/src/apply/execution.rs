@@ -38,7 +38,7 @@ pub(super) fn key_unless_stale(
     authorised_at: u64,
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, Refusal> {
-    let key = next.key(&key_id(key)?).ok_or(Reason::KeyNotFound)?;
+    let key = next.key(&parse_key_id(key)?).ok_or(Reason::KeyNotFound)?;
     if key.rights_removed_at > authorised_at {
         return Err(Refusal::Stale);
     }
@@ -59,7 +59,7 @@ pub(super) fn customer_key_unless_stale(
     }
 }
 
-pub(super) fn key_id(key: Option<&proto::KeyRef>) -> Result<KeyId, Reason> {
+pub(super) fn parse_key_id(key: Option<&proto::KeyRef>) -> Result<KeyId, Reason> {
     let key = key.ok_or(Reason::Malformed)?;
     let bytes = key.id.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     Ok(KeyId::new(bytes, key.multi_region))

@@ -4,7 +4,7 @@ use keystead_types::UnixMillis;
 
 use super::{OpResult, done};
 use crate::forwarded::ForwardedCall;
-use crate::limits::{FORWARDED_RETENTION_MS, MAX_FORWARDED_CALLS};
+use crate::limits::{FORWARDED_CALL_RETENTION_MS, MAX_FORWARDED_CALLS};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
@@ -16,11 +16,11 @@ const MAX_PRUNED_PER_COMMAND: usize = 4;
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordForwarded) -> OpResult {
     let digest = op.digest.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let forwarding = ForwardedCall { signed_at: UnixMillis(op.signed_ms), digest };
-    if is_expired(next, forwarding) || next.view.forwarded.contains(&forwarding) {
+    if is_expired(next, forwarding) || next.view.forwarded_calls.contains(&forwarding) {
         return Err(Reason::AlreadyForwarded.into());
     }
     prune_expired(next);
-    if next.view.forwarded.count() >= MAX_FORWARDED_CALLS {
+    if next.view.forwarded_calls.count() >= MAX_FORWARDED_CALLS {
         return Err(Reason::ForwardedLimit.into());
     }
     next.put_forwarded_call(forwarding);
@@ -29,7 +29,8 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordForwarded) -> 
 
 fn prune_expired(next: &mut Transition<'_>) {
     for _ in 0..MAX_PRUNED_PER_COMMAND {
-        let Some(first) = next.view.forwarded.first().filter(|first| is_expired(next, *first))
+        let Some(first) =
+            next.view.forwarded_calls.first().filter(|first| is_expired(next, *first))
         else {
             return;
         };
@@ -38,5 +39,5 @@ fn prune_expired(next: &mut Transition<'_>) {
 }
 
 fn is_expired(next: &Transition<'_>, forwarding: ForwardedCall) -> bool {
-    forwarding.signed_at.plus(FORWARDED_RETENTION_MS) <= next.view.clock
+    forwarding.signed_at.plus(FORWARDED_CALL_RETENTION_MS) <= next.view.clock
 }

@@ -21,12 +21,12 @@ pub(super) fn create(
         proto::KeyRef { id: grant.key.bytes().to_vec(), multi_region: grant.key.multi_region() };
     let key = key_unless_stale(next, at, Some(&reference))?;
     crate::apply::refuse_pending_deletion(&key)?;
-    let grantee = resolve(next, grant.grantee)?;
-    let retiring = match grant.retiring {
-        Some(retiring) => Some(resolve(next, retiring)?),
+    let grantee = resolve_principal(next, grant.grantee)?;
+    let retiring = match grant.retiring_principal {
+        Some(retiring) => Some(resolve_principal(next, retiring)?),
         None => None,
     };
-    let grant = Grant { grantee, retiring, created: next.view.clock, ..grant };
+    let grant = Grant { grantee, retiring_principal: retiring, created: next.view.clock, ..grant };
     let id = match find_equivalent(next, &grant) {
         Some(id) => id,
         None if next.view.grant(&grant.id).is_some() => return Err(Reason::Malformed.into()),
@@ -58,17 +58,20 @@ fn find_equivalent(next: &Transition<'_>, grant: &Grant) -> Option<keystead_type
     if grant.name.is_empty() {
         return None;
     }
-    let grantee = grant.grantee.lookup_key();
-    let mut others = next.view.grants_to(grant.key, &grantee);
+    let grantee = grant.grantee.index_key();
+    let mut others = next.view.grants_for_grantee(grant.key, &grantee);
     others.find(|other| other.is_equivalent(grant)).map(|other| other.id)
 }
 
 /// Binds a user or role to its current unique id. Rejects a principal that does not exist.
-fn resolve(next: &Transition<'_>, principal: GrantPrincipal) -> Result<GrantPrincipal, Reason> {
-    let named = match policies::resolve(next.view, &principal.named) {
+fn resolve_principal(
+    next: &Transition<'_>,
+    principal: GrantPrincipal,
+) -> Result<GrantPrincipal, Reason> {
+    let named = match policies::resolve_principal(next.view, &principal.resolved) {
         Some(Some((_, id))) => NamedPrincipal::UniqueId(id),
-        Some(None) => principal.named,
+        Some(None) => principal.resolved,
         None => return Err(Reason::GrantPrincipal),
     };
-    Ok(GrantPrincipal { name: principal.name, named })
+    Ok(GrantPrincipal { name: principal.name, resolved: named })
 }

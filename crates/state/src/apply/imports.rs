@@ -2,16 +2,18 @@
 
 use keystead_types::{KeySpec, KeyState, MaterialId, Origin, UnixMillis};
 
-use super::{OpResult, Refusal, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
+use super::{
+    OpResult, Refusal, customer_key_unless_stale, done, parse_key_id, refuse_pending_deletion,
+};
 use crate::model::{Key, Material, MaterialState};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, ImportIntent, Reason};
-use crate::records::code;
+use crate::records::enum_from_code;
 use crate::transition::Transition;
 
 pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMaterial) -> OpResult {
     let clock = next.view.clock;
-    let mut key = imported_key(next, at, op.key.as_ref())?;
+    let mut key = key_with_external_origin(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     let material = parse_material(op, clock).ok_or(Reason::Malformed)?;
     if op.token_expires_ms <= clock.0 {
@@ -50,7 +52,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMaterial) -> OpResult {
-    let mut key = imported_key(next, at, op.key.as_ref())?;
+    let mut key = key_with_external_origin(next, at, op.key.as_ref())?;
     let material = match op.material_id.as_slice() {
         [] => key.current_material(),
         id => {
@@ -74,11 +76,11 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMater
 
 pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> OpResult {
     // Parse all ids before the first change: a rejected command must change nothing.
-    let ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
+    let ids = op.keys.iter().map(|key| parse_key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
         let Some(key) = next.key(&id) else { continue };
         let mut key = Key::clone(&key);
-        if key.expire(next.view.clock) {
+        if key.remove_expired_material(next.view.clock) {
             key.rights_removed_at = next.index();
             next.put_key(key);
         }
@@ -87,7 +89,7 @@ pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> 
 }
 
 /// Returns the named key without its expired key material. Rejects origins other than `EXTERNAL`.
-fn imported_key(
+fn key_with_external_origin(
     next: &Transition<'_>,
     authorised_at: u64,
     key: Option<&proto::KeyRef>,
@@ -96,7 +98,7 @@ fn imported_key(
     if key.origin != Origin::External {
         return Err(Reason::KeyNotImported.into());
     }
-    if key.expire(next.view.clock) {
+    if key.remove_expired_material(next.view.clock) {
         key.rights_removed_at = next.index();
     }
     Ok(key)
@@ -105,7 +107,7 @@ fn imported_key(
 /// Parses the key material in the command. The result is in the state `PendingRotation`.
 fn parse_material(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
     let record = op.material.as_ref()?;
-    let origin = code(record.origin, Origin::from_code)?;
+    let origin = enum_from_code(record.origin, Origin::from_code)?;
     if origin != Origin::External || record.wrapped.is_empty() {
         return None;
     }

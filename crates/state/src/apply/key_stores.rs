@@ -26,12 +26,12 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateKeyStore) -> O
 }
 
 pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateKeyStore) -> OpResult {
-    let record = key_store_unless_stale(next, at, &op.id)?.record();
+    let record = key_store_unless_stale(next, at, &op.id)?.to_record();
     put(next, KeyStoreRecord { settings: op.settings.clone(), ..record })
 }
 
 pub(super) fn set_connection(next: &mut Transition<'_>, op: &proto::SetConnection) -> OpResult {
-    let record = key_store_unless_stale(next, op.revision, &op.id)?.record();
+    let record = key_store_unless_stale(next, op.revision, &op.id)?.to_record();
     let (connection, error_code) = (op.connection, op.error_code.clone());
     put(next, KeyStoreRecord { connection, error_code, ..record })
 }

@@ -4,13 +4,15 @@ use keystead_types::{
     AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
 };
 
-use super::{OpResult, customer_key_unless_stale, done, key_id, key_stores, policies, regions};
+use super::{
+    OpResult, customer_key_unless_stale, done, key_stores, parse_key_id, policies, regions,
+};
 use crate::apply::refuse_pending_deletion;
-use crate::model::{Key, MultiRegion, RelatedSecret};
+use crate::model::{Key, MultiRegion, RelatedKeysSecret};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
-use crate::records::{code, read_material};
+use crate::records::{enum_from_code, read_material};
 use crate::transition::Transition;
 
 pub(super) fn create(
@@ -19,7 +21,7 @@ pub(super) fn create(
     quotas: Quotas,
     op: &proto::CreateKey,
 ) -> OpResult {
-    let id = key_id(op.key.as_ref())?;
+    let id = parse_key_id(op.key.as_ref())?;
     let account = AccountId::from_number(op.account).ok_or(Reason::Malformed)?;
     if next.view.account(account).is_none() {
         return Err(Reason::AccountNotFound.into());
@@ -55,14 +57,14 @@ pub(super) fn create(
         }
         None => None,
     };
-    let origin = code(op.origin, Origin::from_code).ok_or(Reason::Malformed)?;
-    let spec = code(op.spec, KeySpec::from_code).ok_or(Reason::Malformed)?;
-    let usage = code(op.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?;
-    let family = RelatedSecret::read(&op.family).ok_or(Reason::Malformed)?;
+    let origin = enum_from_code(op.origin, Origin::from_code).ok_or(Reason::Malformed)?;
+    let spec = enum_from_code(op.spec, KeySpec::from_code).ok_or(Reason::Malformed)?;
+    let usage = enum_from_code(op.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?;
+    let family = RelatedKeysSecret::from_bytes(&op.family).ok_or(Reason::Malformed)?;
     let related = || Box::new(MultiRegion::new_primary(region, family));
     let policy = match given {
         Some(policy) => next.intern_policy(policy),
-        None => next.intern_text(&op.policy),
+        None => next.intern_policy_text(&op.policy),
     };
     let key = Key {
         id,
@@ -183,7 +185,7 @@ pub(super) fn cancel_deletion(
 
 pub(super) fn delete_due(next: &mut Transition<'_>, op: &proto::DeleteDueKeys) -> OpResult {
     // Parse all ids before the first deletion: a rejected command must change nothing.
-    let ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
+    let ids = op.keys.iter().map(|key| parse_key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
         if let Some(key) = next.key(&id).filter(|key| key.is_deletion_due(next.view.clock)) {
             next.remove_key(&key);

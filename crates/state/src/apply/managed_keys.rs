@@ -8,7 +8,7 @@ use keystead_types::{
     AccountId, AliasName, KeyId, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
 };
 
-use super::{OpResult, key_id, rotation};
+use super::{OpResult, parse_key_id, rotation};
 use crate::model::{Alias, Key, Material, MaterialState, Policy};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -39,7 +39,7 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
         created: now,
         materials: Box::new([material]),
         current_material: Some(0),
-        policy: next.intern_text(&op.policy),
+        policy: next.intern_policy_text(&op.policy),
         rotation: Some(Box::new(rotation::schedule_from_now(next, ROTATION_DAYS))),
         ..key
     };
@@ -53,7 +53,7 @@ impl Key {
     /// so that policies can be evaluated before the key exists. `None` if `op` is malformed.
     pub fn aws_managed(op: &proto::CreateManagedKey) -> Option<Self> {
         Some(Self {
-            id: key_id(op.key.as_ref()).ok().filter(|id| !id.multi_region())?,
+            id: parse_key_id(op.key.as_ref()).ok().filter(|id| !id.multi_region())?,
             account: AccountId::from_number(op.account)?,
             manager: KeyManager::Aws,
             spec: KeySpec::SymmetricDefault,

@@ -21,7 +21,7 @@ mod uses;
 mod versions;
 
 use execution::{
-    OpResult, Refusal, customer_key_unless_stale, done, key_id, key_unless_stale,
+    OpResult, Refusal, customer_key_unless_stale, done, key_unless_stale, parse_key_id,
     refuse_pending_deletion,
 };
 use keystead_types::UnixMillis;
@@ -69,7 +69,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     }
     let uninitialised = (!view.is_initialised()).then(|| view.at_index(index));
     let mut next = Transition::new(view, index);
-    next.tag = requests::tag(command);
+    next.command_tag = requests::short_request_id(command);
     next.advance_clock(UnixMillis(command.time_ms));
     requests::prune_expired(&mut next);
     let repeated = requests::request_id(command);
@@ -100,9 +100,9 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
     let (at, quotas) = (command.authorised_at, Quotas::of(command));
     match operation {
         Operation::Initialise(_) => Err(Reason::AlreadyInitialised.into()),
-        Operation::CreateAuthority(op) => cluster::create_authority(next, op),
-        Operation::RotateAuthority(op) => cluster::rotate_authority(next, op),
-        Operation::AdvanceAuthority(op) => cluster::advance_authority(next, op),
+        Operation::CreateAuthority(op) => cluster::create_ca(next, op),
+        Operation::RotateAuthority(op) => cluster::start_ca_rotation(next, op),
+        Operation::AdvanceAuthority(op) => cluster::advance_ca_rotation(next, op),
         Operation::CreateAccount(op) => cluster::create_account(next, op),
         Operation::CreateKey(op) => keys::create(next, command, quotas, op),
         Operation::CreateManagedKey(op) => managed_keys::create(next, op),
@@ -129,7 +129,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::RotateKey(op) => rotation::rotate(next, at, op),
         Operation::RotateDueKeys(op) => rotation::rotate_due(next, op),
         Operation::RecordKeyUses(op) => uses::record(next, op),
-        Operation::RecordErased(op) => erasures::record(next, op),
+        Operation::RecordErased(op) => erasures::record_report(next, op),
         Operation::RecordForwarded(op) => forwarded::record(next, op),
         Operation::RaiseVersion(op) => cluster::raise_version(next, command.version, op),
         Operation::ImportMaterial(op) => imports::import(next, at, op),
@@ -145,7 +145,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::UpdatePrimaryRegion(op) => regions::update_primary(next, at, op),
         Operation::FailOver(op) => regions::fail_over(next, op),
         Operation::ChangeSeals(op) => root_of_trust::change_seals(next, op),
-        Operation::RotateRoot(op) => root_of_trust::rotate_root(next, op),
+        Operation::RotateRoot(op) => root_of_trust::rotate_root_key(next, op),
         Operation::UseJoinToken(op) => root_of_trust::use_join_token(next, op),
         Operation::BeginIncarnation(op) => root_of_trust::begin_incarnation(next, op),
         Operation::RotateDomainKey(op) => root_of_trust::rotate_domain_key(next, op),
@@ -162,8 +162,8 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::DeleteInlinePolicy(op) => iam::inline::delete(next, at, op),
         Operation::AttachPolicy(op) => iam::attachments::attach(next, at, op),
         Operation::DetachPolicy(op) => iam::attachments::detach(next, at, op),
-        Operation::PutPermissionsBoundary(op) => iam::boundaries::put(next, at, op),
-        Operation::DeletePermissionsBoundary(op) => iam::boundaries::delete(next, at, op),
+        Operation::PutPermissionsBoundary(op) => iam::boundaries::put_for_user(next, at, op),
+        Operation::DeletePermissionsBoundary(op) => iam::boundaries::delete_for_user(next, at, op),
         Operation::AddUserToGroup(op) => iam::groups::add_user(next, at, op),
         Operation::RemoveUserFromGroup(op) => iam::groups::remove_user(next, at, op),
         Operation::CreatePolicyVersion(op) => iam::versions::create(next, at, op),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::{
-    Attached, Caller, Context, Document, Kind, NamedPrincipal, Policies, Query, Rules,
+    Caller, Context, Document, Kind, NamedDocument, NamedPrincipal, Policies, Query, Rules,
     can_put_key_policy,
 };
 use keystead_types::{IamArn, KeyArn, PrincipalArn, SessionArn};
@@ -13,7 +13,7 @@ use super::{OpResult, customer_key_unless_stale, done};
 use crate::model::Policy;
 use crate::proto::{self, Command, Reason};
 use crate::transition::Transition;
-use crate::view::{NamedPolicy, View, default_document};
+use crate::view::{NamedPolicy, View, default_version_policy};
 
 pub(super) fn put(
     next: &mut Transition<'_>,
@@ -40,7 +40,7 @@ pub(super) fn parse_key_policy(view: &View, text: &str) -> Result<Policy, Reason
 
 /// Parses a trust policy, and checks that all its principals exist.
 pub(super) fn parse_trust_policy(view: &View, text: &str) -> Result<Policy, Reason> {
-    bind_principals(view, Kind::Trust, |principals| Policy::trust(text, principals))
+    bind_principals(view, Kind::Trust, |principals| Policy::new_trust_policy(text, principals))
 }
 
 impl Policy {
@@ -48,7 +48,7 @@ impl Policy {
     /// Principals that do not exist here stay unbound, because they make no requests here.
     pub fn from_other_region(view: &View, text: &str) -> Self {
         let unbound = Self::new(text, BTreeMap::new());
-        let known = |named| resolve(view, named).flatten();
+        let known = |named| resolve_principal(view, named).flatten();
         let ids: BTreeMap<_, _> = unbound.document.principals().filter_map(known).collect();
         if ids.is_empty() { unbound } else { Self::new(text, ids) }
     }
@@ -62,14 +62,14 @@ fn bind_principals(
 ) -> Result<Policy, Reason> {
     let unbound = make(BTreeMap::new());
     // A peer Region with a newer version may offer a replica whose policy version 8 cannot parse.
-    let is_too_new = rules(view) == Rules::Version8
+    let is_too_new = rules_for_cluster_version(view) == Rules::Version8
         && Document::parse_with_rules(Rules::Version8, kind, &unbound.text).is_err();
-    if unbound.error.is_some() || unbound.document.kind() != kind || is_too_new {
+    if unbound.parse_error.is_some() || unbound.document.kind() != kind || is_too_new {
         return Err(Reason::PolicyMalformed);
     }
     let mut ids = BTreeMap::new();
     for named in unbound.document.principals() {
-        if let Some((arn, id)) = resolve(view, named).ok_or(Reason::PolicyPrincipal)? {
+        if let Some((arn, id)) = resolve_principal(view, named).ok_or(Reason::PolicyPrincipal)? {
             ids.insert(arn, id);
         }
     }
@@ -78,13 +78,18 @@ fn bind_principals(
 
 /// Returns the ARN and unique id of a user or role that is named by ARN, `Some(None)` for any other
 /// valid principal, and `None` if the principal does not exist.
-pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(String, String)>> {
+pub(super) fn resolve_principal(
+    view: &View,
+    named: &NamedPrincipal,
+) -> Option<Option<(String, String)>> {
     match named {
         NamedPrincipal::Wildcard | NamedPrincipal::Service(_) | NamedPrincipal::Federated(_) => {
             Some(None)
         }
         NamedPrincipal::Account(account) => view.account(*account).map(|_| None),
-        NamedPrincipal::Arn(_) if named.is_federated_user() && rules(view) == Rules::Current => {
+        NamedPrincipal::Arn(_)
+            if named.is_federated_user() && rules_for_cluster_version(view) == Rules::Current =>
+        {
             view.account(named.account()?).map(|_| None)
         }
         NamedPrincipal::Arn(arn) => {
@@ -108,7 +113,7 @@ pub(super) fn refuse_lockout(
     key: &KeyArn,
     policy: &Policy,
 ) -> Result<(), Reason> {
-    let caller = author(view, command)?;
+    let caller = author_as_caller(view, command)?;
     let id = if command.role_id.is_empty() { &command.user_id } else { &command.role_id };
     let own = view.principal_policies(id).ok_or(Reason::PolicyLockout)?;
     let resource = key.to_string();
@@ -117,17 +122,18 @@ pub(super) fn refuse_lockout(
         action: "kms:PutKeyPolicy",
         resource: &resource,
         owner: key.account,
-        context: &context(check),
+        context: &lockout_context(check),
         encryption_context: &[],
-        rules: rules(view),
+        rules: rules_for_cluster_version(view),
     };
-    let identity: Vec<Attached<'_>> = own.identity.iter().map(NamedPolicy::attached).collect();
+    let identity: Vec<NamedDocument<'_>> =
+        own.identity.iter().map(NamedPolicy::as_attached).collect();
     let session = session_policies(view, command, check)?;
-    let session: Vec<Attached<'_>> = session.iter().map(NamedPolicy::attached).collect();
+    let session: Vec<NamedDocument<'_>> = session.iter().map(NamedPolicy::as_attached).collect();
     let policies = Policies {
-        key: Some(&policy.document),
+        resource: Some(&policy.document),
         identity: &identity,
-        boundary: own.boundary.as_ref().map(NamedPolicy::attached),
+        boundary: own.boundary.as_ref().map(NamedPolicy::as_attached),
         session: &session,
         ..Policies::default()
     };
@@ -135,7 +141,7 @@ pub(super) fn refuse_lockout(
 }
 
 /// Selects the policy rules by cluster version, so that all releases get the same result.
-fn rules(view: &View) -> Rules {
+fn rules_for_cluster_version(view: &View) -> Rules {
     if view.cluster_version() < AWS_POLICY_VERSION { Rules::Version8 } else { Rules::Current }
 }
 
@@ -151,30 +157,32 @@ fn session_policies(
     });
     let managed = command.session_policy_ids.iter().map(|id| {
         let id = id.parse().map_err(|_| Reason::Malformed)?;
-        view.managed_policy(&id).map(|policy| default_document(policy)).ok_or(Reason::PolicyLockout)
+        view.managed_policy(&id)
+            .map(|policy| default_version_policy(policy))
+            .ok_or(Reason::PolicyLockout)
     });
     inline.into_iter().chain(managed).collect()
 }
 
 /// Returns the command's author as a caller for the policy evaluator.
-fn author(view: &View, command: &Command) -> Result<Caller, Reason> {
+fn author_as_caller(view: &View, command: &Command) -> Result<Caller, Reason> {
     let text = command.principal.as_str();
     if !command.role_id.is_empty() {
         let id = command.role_id.parse().map_err(|_| Reason::Malformed)?;
         let role = view.role(&id).ok_or(Reason::PolicyLockout)?.arn();
         let session = text.rsplit_once('/').ok_or(Reason::Malformed)?.1;
-        let caller = Caller::session(role.account, &role.friendly_name(), session);
+        let caller = Caller::session(role.account, &role.path_and_name(), session);
         return Ok(caller.with_unique_id(&command.role_id));
     }
     if let Ok(user) = text.parse::<IamArn>() {
-        let caller = Caller::user(user.account, &user.friendly_name());
+        let caller = Caller::user(user.account, &user.path_and_name());
         return Ok(caller.with_unique_id(&command.user_id));
     }
     let root: PrincipalArn = text.parse().map_err(|_| Reason::Malformed)?;
     Ok(Caller::root(root.account()))
 }
 
-fn context(check: &proto::LockoutCheck) -> Context {
+fn lockout_context(check: &proto::LockoutCheck) -> Context {
     let mut context = Context::new();
     for proto::ConditionKey { name, values, defaulted } in &check.context {
         for value in values {

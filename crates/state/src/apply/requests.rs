@@ -15,7 +15,12 @@ pub(super) fn store_result(next: &mut Transition<'_>, command: &Command, outcome
         return;
     }
     let (at, index) = (next.view.clock, next.index());
-    next.put_request_result(&RequestResult { id, at, index, outcome: outcome.encode_to_vec() });
+    next.put_request_result(&RequestResult {
+        id,
+        executed_at: at,
+        index,
+        outcome: outcome.encode_to_vec(),
+    });
 }
 
 /// Removes the oldest chunk of results if all have expired, or if too many are stored. Removing one
@@ -23,14 +28,16 @@ pub(super) fn store_result(next: &mut Transition<'_>, command: &Command, outcome
 pub(super) fn prune_expired(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
     let newest = chunk.newest_time();
-    if next.view.is_result_expired(newest) || next.view.requests.size() >= MAX_REQUEST_RESULTS {
+    if next.view.is_result_expired(newest)
+        || next.view.request_log_indexes.size() >= MAX_REQUEST_RESULTS
+    {
         next.remove_request_chunk(number);
     }
 }
 
 /// Returns the first 8 bytes of the request id, which identify the command in revisions and peer
 /// messages. A command without a request id gets 0; it initiates no messages to other Regions.
-pub(super) fn tag(command: &Command) -> u64 {
+pub(super) fn short_request_id(command: &Command) -> u64 {
     command.request_id.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }
 

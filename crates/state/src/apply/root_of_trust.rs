@@ -4,8 +4,8 @@ use keystead_crypto::envelope;
 use keystead_crypto::seal::newest_epoch;
 use keystead_types::{Incarnation, UnixMillis};
 
-use super::{OpResult, done, iam, key_id};
-use crate::model::{Cluster, DomainKey, Key, SealedRoot};
+use super::{OpResult, done, iam, parse_key_id};
+use crate::model::{Cluster, DomainKey, Key, WrappedRootKey};
 use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
@@ -13,30 +13,31 @@ use crate::transition::Transition;
 /// Adds and removes seals atomically. At least one seal must remain.
 pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
-    let known = |id: &String| cluster.sealed_roots.iter().any(|root| root.seal_id == *id);
+    let known = |id: &String| cluster.wrapped_root_keys.iter().any(|root| root.seal_id == *id);
     if !op.remove.iter().all(known) {
         return Err(Reason::SealNotFound.into());
     }
-    let sealed_roots = updated_seals(&cluster.sealed_roots, &op.remove, &op.add);
+    let sealed_roots = updated_wrapped_root_keys(&cluster.wrapped_root_keys, &op.remove, &op.add);
     if sealed_roots.is_empty() {
         return Err(Reason::LastSeal.into());
     }
     // A seal that wraps only an earlier root key would be useless.
-    let current = newest_epoch(&cluster.sealed_roots);
-    if sealed_roots.iter().any(|root| root_epoch(root) != current) {
+    let current = newest_epoch(&cluster.wrapped_root_keys);
+    if sealed_roots.iter().any(|root| root_key_epoch(root) != current) {
         return Err(Reason::RootChanged.into());
     }
-    next.put_cluster(Cluster { sealed_roots, ..cluster });
+    next.put_cluster(Cluster { wrapped_root_keys: sealed_roots, ..cluster });
     Ok(done())
 }
 
 /// Switches to a new root key, unless seals or domain keys changed since the command was built.
-pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> OpResult {
+pub(super) fn rotate_root_key(next: &mut Transition<'_>, op: &proto::RotateRoot) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
-    let sealed_roots: Vec<SealedRoot> = op.sealed_roots.iter().cloned().map(Into::into).collect();
-    let known = cluster.sealed_roots.iter().map(|root| &root.seal_id);
-    let current = newest_epoch(&cluster.sealed_roots);
-    let succeeds = |root| root_epoch(root).checked_sub(1) == Some(current);
+    let sealed_roots: Vec<WrappedRootKey> =
+        op.sealed_roots.iter().cloned().map(Into::into).collect();
+    let known = cluster.wrapped_root_keys.iter().map(|root| &root.seal_id);
+    let current = newest_epoch(&cluster.wrapped_root_keys);
+    let succeeds = |root| root_key_epoch(root).checked_sub(1) == Some(current);
     if sealed_roots.is_empty() || !sealed_roots.iter().all(succeeds) || !known.eq(&op.replaced) {
         return Err(Reason::RootChanged.into());
     }
@@ -49,11 +50,12 @@ pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> 
         return Err(Reason::DomainKeyExists.into());
     }
     let (now, index) = (next.view.clock, next.index());
-    next.put_cluster(Cluster { sealed_roots, domain_key_epoch, ..cluster });
+    next.put_cluster(Cluster { wrapped_root_keys: sealed_roots, domain_key_epoch, ..cluster });
     for key in domain_keys {
-        let since = next.view.domain_key(key.epoch).map(|known| (known.created, known.index));
+        let since =
+            next.view.domain_key(key.epoch).map(|known| (known.created, known.added_at_index));
         let (created, index) = since.unwrap_or((now, index));
-        next.put_domain_key(DomainKey { created, index, ..key });
+        next.put_domain_key(DomainKey { created, added_at_index: index, ..key });
     }
     Ok(done())
 }
@@ -91,8 +93,8 @@ pub(super) fn begin_incarnation(
     if incarnation == Incarnation::FIRST {
         return Err(Reason::Malformed.into());
     }
-    let sealed_roots = updated_seals(&cluster.sealed_roots, &[], &op.add_seals);
-    next.put_cluster(Cluster { incarnation, sealed_roots, ..cluster });
+    let sealed_roots = updated_wrapped_root_keys(&cluster.wrapped_root_keys, &[], &op.add_seals);
+    next.put_cluster(Cluster { incarnation, wrapped_root_keys: sealed_roots, ..cluster });
     iam::sessions::revoke_all(next);
     let reprieved = next.view.clock.plus(DELETION_GRACE_MS);
     let due: Vec<_> = next.view.deletions_due(reprieved).collect();
@@ -116,7 +118,7 @@ pub(super) fn rotate_domain_key(
     }
     let (created, index) = (next.view.clock, next.index());
     next.put_cluster(Cluster { domain_key_epoch: key.epoch, ..cluster });
-    next.put_domain_key(DomainKey { created, index, ..key });
+    next.put_domain_key(DomainKey { created, added_at_index: index, ..key });
     Ok(done())
 }
 
@@ -124,7 +126,9 @@ pub(super) fn rotate_domain_key(
 pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMaterials) -> OpResult {
     for new in &op.materials {
         let known = next.view.domain_key(wrapping_epoch(&new.wrapped)).is_some();
-        let Some(key) = next.key(&key_id(new.key.as_ref())?).filter(|_| known) else { continue };
+        let Some(key) = next.key(&parse_key_id(new.key.as_ref())?).filter(|_| known) else {
+            continue;
+        };
         let mut key = Key::clone(&key);
         let material = key.materials.iter_mut().find(|material| {
             material.id.bytes()[..] == new.material_id[..]
@@ -140,7 +144,7 @@ pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMate
 }
 
 /// Returns the epoch of the root key that a seal wraps, or 0 if it has none.
-fn root_epoch(sealed: &SealedRoot) -> u32 {
+fn root_key_epoch(sealed: &WrappedRootKey) -> u32 {
     sealed.epoch().unwrap_or_default()
 }
 
@@ -149,11 +153,11 @@ fn wrapping_epoch(wrapped: &[u8]) -> u32 {
     envelope::epoch(wrapped).unwrap_or_default()
 }
 
-fn updated_seals(
-    roots: &[SealedRoot],
+fn updated_wrapped_root_keys(
+    roots: &[WrappedRootKey],
     remove: &[String],
     add: &[proto::SealedRootRecord],
-) -> Vec<SealedRoot> {
+) -> Vec<WrappedRootKey> {
     let replaced =
         |id: &String| remove.contains(id) || add.iter().any(|added| added.seal_id == *id);
     let kept = roots.iter().filter(|root| !replaced(&root.seal_id)).cloned();

@@ -2,7 +2,7 @@
 
 use keystead_types::{KeyState, Origin, UnixMillis};
 
-use super::{OpResult, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
+use super::{OpResult, customer_key_unless_stale, done, parse_key_id, refuse_pending_deletion};
 use crate::apply::execution::refuse_until_resynced;
 use crate::limits::MAX_ON_DEMAND_ROTATIONS;
 use crate::model::{Key, Material, MaterialRotation, MaterialState, Rotation};
@@ -46,10 +46,10 @@ pub(super) fn disable(
 pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) -> OpResult {
     let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     let clock = next.view.clock;
-    if key.expire(clock) {
+    if key.remove_expired_material(clock) {
         key.rights_removed_at = next.index();
     }
-    refuse_unusable(&key)?;
+    check_state_allows_rotation(&key)?;
     refuse_until_resynced(next, &key)?;
     if !key.can_rotate() {
         return Err(Reason::Malformed.into());
@@ -60,7 +60,7 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
     if key.on_demand_rotation_count() >= MAX_ON_DEMAND_ROTATIONS {
         return Err(Reason::RotationLimit.into());
     }
-    if key.rotation_due().is_some_and(|due| due <= clock.plus(MIN_ROTATION_GAP_MS)) {
+    if key.next_rotation_at().is_some_and(|due| due <= clock.plus(MIN_ROTATION_GAP_MS)) {
         return Err(Reason::RotationNear.into());
     }
     let rotation = MaterialRotation { at: clock, on_demand: true };
@@ -78,8 +78,8 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
     let mut rotated: Vec<(_, Key)> = Vec::with_capacity(op.rotations.len());
     // Prepare all rotations before storing any: a rejected command must change nothing.
     for due in &op.rotations {
-        let id = key_id(due.key.as_ref())?;
-        let is_due = |key: &Key| key.rotation_due().is_some_and(|due| due <= clock);
+        let id = parse_key_id(due.key.as_ref())?;
+        let is_due = |key: &Key| key.next_rotation_at().is_some_and(|due| due <= clock);
         let Some(key) = next.key(&id).filter(|key| is_due(key)) else { continue };
         if refuse_until_resynced(next, &key).is_err() {
             continue;
@@ -109,7 +109,7 @@ fn auto_rotatable_key(
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, super::Refusal> {
     let key = customer_key_unless_stale(next, at, key)?;
-    refuse_unusable(&key)?;
+    check_state_allows_rotation(&key)?;
     refuse_until_resynced(next, &key)?;
     if !key.can_rotate() || key.origin != Origin::AwsKms {
         return Err(Reason::Malformed.into());
@@ -117,7 +117,7 @@ fn auto_rotatable_key(
     Ok(key)
 }
 
-fn refuse_unusable(key: &Key) -> Result<(), Reason> {
+fn check_state_allows_rotation(key: &Key) -> Result<(), Reason> {
     refuse_pending_deletion(key)?;
     if key.as_replica().is_some() {
         return Err(Reason::KeyNotPrimary);

@@ -30,7 +30,8 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> Op
     for reported in op.identities.iter().map(IdentityUse::from_record) {
         let reported = IdentityUse { at: reported.at.min(latest), ..reported };
         let known = next.view.last_identity_use(&reported.id);
-        if known.is_none_or(|known| known.at < reported.at) && next.view.has_identity(&reported.id)
+        if known.is_none_or(|known| known.at < reported.at)
+            && next.view.has_access_key_or_role(&reported.id)
         {
             next.put_identity_use(reported);
         }

@@ -44,7 +44,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_VERSION,
         _ if attaches_aws_policy(operation) => AWS_POLICY_VERSION,
         _ => match policy_in(operation) {
-            Some((kind, text)) if Document::is_unknown_to_version8(kind, text) => {
+            Some((kind, text)) if Document::is_rejected_by_version8(kind, text) => {
                 AWS_POLICY_VERSION
             }
             _ => FIRST_VERSION,

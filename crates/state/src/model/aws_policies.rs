@@ -13,8 +13,8 @@ struct PublishedPolicy {
     name: &'static str,
     id: &'static str,
     /// The creation time, in seconds since 1970.
-    created: u64,
-    updated: u64,
+    created_secs: u64,
+    updated_secs: u64,
     version: u32,
     description: &'static str,
     document: &'static str,
@@ -25,8 +25,8 @@ const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     PublishedPolicy {
         name: "AdministratorAccess",
         id: "ANPAIWMBCKSKIEE64ZLYK",
-        created: 1_423_247_986,
-        updated: 1_423_247_986,
+        created_secs: 1_423_247_986,
+        updated_secs: 1_423_247_986,
         version: 1,
         description: "Provides full access to AWS services and resources.",
         document: r#"{
@@ -37,8 +37,8 @@ const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     PublishedPolicy {
         name: "AWSKeyManagementServicePowerUser",
         id: "ANPAJNPP7PPPPMJRV2SA4",
-        created: 1_423_248_020,
-        updated: 1_488_848_111,
+        created_secs: 1_423_248_020,
+        updated_secs: 1_488_848_111,
         version: 2,
         description: "Provides access to AWS Key Management Service (KMS).",
         document: r#"{
@@ -57,8 +57,8 @@ const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     PublishedPolicy {
         name: "IAMFullAccess",
         id: "ANPAI7XKCFMBPM3QQRRVQ",
-        created: 1_423_248_038,
-        updated: 1_561_146_060,
+        created_secs: 1_423_248_038,
+        updated_secs: 1_561_146_060,
         version: 2,
         description: "Provides full access to IAM via the AWS Management Console.",
         document: r#"{
@@ -79,8 +79,8 @@ const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     PublishedPolicy {
         name: "IAMReadOnlyAccess",
         id: "ANPAJKSO7NDY4T57MWDSQ",
-        created: 1_423_248_039,
-        updated: 1_516_907_487,
+        created_secs: 1_423_248_039,
+        updated_secs: 1_516_907_487,
         version: 4,
         description: "Provides read only access to IAM via the AWS Management Console.",
         document: r#"{
@@ -98,8 +98,8 @@ const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     PublishedPolicy {
         name: "PowerUserAccess",
         id: "ANPAJYRXTHIB4FOVS3ZXS",
-        created: 1_423_247_987,
-        updated: 1_688_681_040,
+        created_secs: 1_423_247_987,
+        updated_secs: 1_688_681_040,
         version: 5,
         description: "Provides full access to AWS services and resources, but does not allow \
                       management of Users and groups.",
@@ -122,8 +122,9 @@ const PUBLISHED_POLICIES: &[PublishedPolicy] = &[
     },
 ];
 
-static POLICIES: LazyLock<Vec<Arc<ManagedPolicy>>> =
-    LazyLock::new(|| PUBLISHED_POLICIES.iter().filter_map(PublishedPolicy::policy).collect());
+static POLICIES: LazyLock<Vec<Arc<ManagedPolicy>>> = LazyLock::new(|| {
+    PUBLISHED_POLICIES.iter().filter_map(PublishedPolicy::to_managed_policy).collect()
+});
 
 /// Returns all AWS managed policies, ordered by name, ignoring case.
 pub(crate) fn all() -> &'static [Arc<ManagedPolicy>] {
@@ -135,13 +136,14 @@ pub(crate) fn by_id(id: &PolicyId) -> Option<&'static Arc<ManagedPolicy>> {
 }
 
 /// Returns the policy with this name, ignoring case.
-pub(crate) fn named(name: &PolicyName) -> Option<&'static Arc<ManagedPolicy>> {
+pub(crate) fn by_name(name: &PolicyName) -> Option<&'static Arc<ManagedPolicy>> {
     all().iter().find(|policy| policy.name.case_folded() == name.case_folded())
 }
 
 impl PublishedPolicy {
-    fn policy(&self) -> Option<Arc<ManagedPolicy>> {
-        let [created, updated] = [self.created, self.updated].map(|at| UnixMillis(at * 1000));
+    fn to_managed_policy(&self) -> Option<Arc<ManagedPolicy>> {
+        let [created, updated] =
+            [self.created_secs, self.updated_secs].map(|at| UnixMillis(at * 1000));
         let policy = Arc::new(Policy::new(self.document, BTreeMap::new()));
         Some(Arc::new(ManagedPolicy {
             id: self.id.parse().ok()?,

@@ -1,6 +1,6 @@
 //! Cluster-wide records: settings, domain keys and the certificate authority.
 
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 
 use crate::proto::UsedJoinToken;
@@ -11,7 +11,7 @@ pub(crate) struct Cluster {
     pub(crate) id: ClusterId,
     pub(crate) region: Region,
     pub(crate) version: u32,
-    pub(crate) sealed_roots: Vec<SealedRoot>,
+    pub(crate) wrapped_root_keys: Vec<WrappedRootKey>,
     pub(crate) domain_key_epoch: u32,
     pub(crate) usage_tracked_since: Option<UnixMillis>,
     pub(crate) incarnation: Incarnation,
@@ -28,27 +28,27 @@ pub struct DomainKey {
     /// The creation time.
     pub created: UnixMillis,
     /// The log index at which the domain key was added; 0 for the first one.
-    pub index: u64,
+    pub added_at_index: u64,
 }
 
 /// The certificate authority (CA) that signs the certificates of members.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Authority {
+pub struct StoredCa {
     /// The CA certificate, in DER.
     pub certificate: Vec<u8>,
     /// The CA's private key, in PKCS#8, sealed.
-    pub sealed_key: Vec<u8>,
+    pub encrypted_key: Vec<u8>,
     /// The creation time.
     pub created: UnixMillis,
     /// A counter that increases with each step of a CA replacement.
-    pub step: u64,
+    pub ca_rotation_step: u64,
     /// The certificate and sealed private key of the next CA, which members already trust.
     pub next: Option<(Vec<u8>, Vec<u8>)>,
     /// The certificate of the previous CA, while members still trust it.
     pub previous: Option<Vec<u8>>,
 }
 
-impl Authority {
+impl StoredCa {
     /// Returns whether the CA is being replaced.
     pub fn is_rotating(&self) -> bool {
         self.next.is_some() || self.previous.is_some()

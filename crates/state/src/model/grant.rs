@@ -20,7 +20,7 @@ pub struct Grant {
     /// The principal that may use the key.
     pub grantee: GrantPrincipal,
     /// The principal that may retire the grant.
-    pub retiring: Option<GrantPrincipal>,
+    pub retiring_principal: Option<GrantPrincipal>,
     /// The allowed operations, sorted and without duplicates.
     pub operations: Box<[GrantOperation]>,
     /// The conditions under which the grant applies.
@@ -35,13 +35,13 @@ pub struct GrantPrincipal {
     /// An ARN, or a service's name.
     pub name: Arc<str>,
     /// The principal that `name` referred to when the grant was created.
-    pub named: NamedPrincipal,
+    pub resolved: NamedPrincipal,
 }
 
 impl GrantPrincipal {
     /// Returns the index key for grants: the unique id of a user or role, otherwise the name.
-    pub(crate) fn lookup_key(&self) -> Arc<str> {
-        match &self.named {
+    pub(crate) fn index_key(&self) -> Arc<str> {
+        match &self.resolved {
             NamedPrincipal::UniqueId(id) => id.as_str().into(),
             _ => self.name.clone(),
         }
@@ -63,11 +63,12 @@ impl Grant {
     /// Returns whether two grants are equal apart from their ids, their creation times and the
     /// names of principals that were renamed in between.
     pub fn is_equivalent(&self, other: &Self) -> bool {
-        let named = |principal: &GrantPrincipal| principal.named.clone();
+        let named = |principal: &GrantPrincipal| principal.resolved.clone();
         let Self { id, created, .. } = *self;
-        let (grantee, retiring) = (self.grantee.clone(), self.retiring.clone());
+        let (grantee, retiring) = (self.grantee.clone(), self.retiring_principal.clone());
         named(&self.grantee) == named(&other.grantee)
-            && self.retiring.as_ref().map(named) == other.retiring.as_ref().map(named)
-            && *self == Self { id, created, grantee, retiring, ..other.clone() }
+            && self.retiring_principal.as_ref().map(named)
+                == other.retiring_principal.as_ref().map(named)
+            && *self == Self { id, created, grantee, retiring_principal: retiring, ..other.clone() }
     }
 }

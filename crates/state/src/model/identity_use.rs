@@ -19,7 +19,7 @@ pub struct IdentityUse {
 
 impl IdentityUse {
     /// Converts the use to its protobuf record.
-    pub fn record(&self) -> proto::IdentityUseRecord {
+    pub fn to_record(&self) -> proto::IdentityUseRecord {
         let (id, service) = (self.id.to_string(), self.service.to_string());
         proto::IdentityUseRecord { id, at_ms: self.at.0, service }
     }

@@ -162,12 +162,12 @@ impl Key {
             return self.clone();
         }
         let mut key = Self::clone(self);
-        key.expire(time);
+        key.remove_expired_material(time);
         Arc::new(key)
     }
 
     /// Removes the key material that has expired by `time`. Returns whether there was any.
-    pub(crate) fn expire(&mut self, time: UnixMillis) -> bool {
+    pub(crate) fn remove_expired_material(&mut self, time: UnixMillis) -> bool {
         let expired = |material: &Material| material.expires.is_some_and(|at| at <= time);
         let gone = self.materials.iter().filter(|material| expired(material));
         let gone: Vec<MaterialId> = gone.map(|material| material.id).collect();
@@ -203,7 +203,7 @@ impl Key {
 
     /// Returns the time of the next automatic rotation. Returns `None` for a key that is not
     /// enabled, a replica, or a primary whose newest key material has not reached all replicas.
-    pub fn rotation_due(&self) -> Option<UnixMillis> {
+    pub fn next_rotation_at(&self) -> Option<UnixMillis> {
         let rotates = self.state == KeyState::Enabled
             && self.as_replica().is_none()
             && !self.is_propagating();

@@ -14,16 +14,16 @@ mod related_keys;
 
 pub use account::{Account, Credential};
 pub(crate) use cluster::Cluster;
-pub use cluster::{Authority, DomainKey};
+pub use cluster::{DomainKey, StoredCa};
 pub use grant::{Grant, GrantConstraints, GrantPrincipal};
 pub use iam::{Group, ManagedPolicy, OidcProvider, Permissions, PolicyVersion, Role, User};
 pub use identity_use::IdentityUse;
 pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, Rotation};
-pub use keystead_crypto::seal::SealedRoot;
+pub use keystead_crypto::seal::WrappedRootKey;
 pub use policy::{Policy, policy_size};
 pub use regions::{RegionIdentity, RegionPeer, RegionStream};
-pub(crate) use regions::{generation, stream_name};
-pub(crate) use related_keys::read_optional_id;
+pub(crate) use regions::{stream_generation, stream_name};
+pub(crate) use related_keys::parse_optional_id;
 pub use related_keys::{
-    DiscardedChanges, MultiRegion, RefusedOffer, RelatedSecret, Replica, Revision,
+    DiscardedChanges, MultiRegion, RefusedOffer, RelatedKeysSecret, Replica, Revision,
 };

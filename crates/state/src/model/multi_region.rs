@@ -16,7 +16,7 @@ impl Key {
     }
 
     /// Leaves the state `Updating`. Imported key material may have expired in the meantime.
-    pub(crate) fn leave_updating(&mut self) {
+    pub(crate) fn leave_updating_state(&mut self) {
         if self.state == KeyState::Updating {
             self.state =
                 if self.has_all_material() { KeyState::Enabled } else { KeyState::PendingImport };
@@ -70,7 +70,7 @@ impl Key {
             is_predecessor && replica.known_revision.is_none_or(|holds| holds.epoch < epoch)
         });
         if !waits {
-            self.leave_updating();
+            self.leave_updating_state();
         }
     }
 }

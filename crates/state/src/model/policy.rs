@@ -16,7 +16,7 @@ pub struct Policy {
     /// The parsed document. If the text is invalid, this document denies everything.
     pub document: Document,
     /// The parse error, if the text is invalid.
-    pub error: Option<PolicyError>,
+    pub parse_error: Option<PolicyError>,
 }
 
 impl Policy {
@@ -29,7 +29,7 @@ impl Policy {
     }
 
     /// Parses a role's trust policy, which gets a different id from a key policy with equal text.
-    pub(crate) fn trust(text: &str, principals: BTreeMap<String, String>) -> Self {
+    pub(crate) fn new_trust_policy(text: &str, principals: BTreeMap<String, String>) -> Self {
         let parsed = Document::parse(Kind::Trust, text);
         Self::from_parsed(Kind::Trust, parsed, text, principals)
     }
@@ -48,14 +48,14 @@ impl Policy {
             identity.extend_from_slice(part.as_bytes());
         }
         let (document, error) = match parsed {
-            Ok(document) => (document.bound(|arn| principals.get(arn).cloned()), None),
+            Ok(document) => (document.bind_to_unique_ids(|arn| principals.get(arn).cloned()), None),
             Err(error) => (Document::deny_all(kind), Some(error)),
         };
         let id = keystead_crypto::digest::sha256(&identity);
-        Self { id, text: text.to_owned(), principals, document, error }
+        Self { id, text: text.to_owned(), principals, document, parse_error: error }
     }
 
-    pub(crate) fn is_trust(&self) -> bool {
+    pub(crate) fn is_trust_policy(&self) -> bool {
         self.document.kind() == Kind::Trust
     }
 }

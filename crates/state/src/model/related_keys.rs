@@ -17,23 +17,23 @@ pub struct Revision {
     /// Counts the changes within the epoch.
     pub number: u64,
     /// Identifies the command that made the change, as a rolled-back Region may reuse a number.
-    pub tag: u64,
+    pub command_tag: u64,
 }
 
 impl Revision {
     /// The revision of a new key.
-    pub(crate) const FIRST: Self = Self { epoch: 1, number: 1, tag: 0 };
+    pub(crate) const FIRST: Self = Self { epoch: 1, number: 1, command_tag: 0 };
 
     /// Returns the revision for the next change by the same primary.
     #[must_use]
     pub(crate) fn next(self, tag: u64) -> Self {
-        Self { number: self.number.saturating_add(1), tag, ..self }
+        Self { number: self.number.saturating_add(1), command_tag: tag, ..self }
     }
 
     /// Returns the first revision of the epoch that is `epochs` later.
     #[must_use]
     pub(crate) fn after_epochs(self, epochs: u64, tag: u64) -> Self {
-        Self { epoch: self.epoch.saturating_add(epochs), number: 1, tag }
+        Self { epoch: self.epoch.saturating_add(epochs), number: 1, command_tag: tag }
     }
 }
 
@@ -57,12 +57,12 @@ impl Revision {
 /// A secret that only related keys share; a Region uses it to prove that it has such a key. The
 /// seeded keys of a development node have no secret.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub struct RelatedSecret(Option<[u8; 16]>);
+pub struct RelatedKeysSecret(Option<[u8; 16]>);
 
-impl RelatedSecret {
+impl RelatedKeysSecret {
     /// Parses 16 bytes, or an empty slice for no secret. Returns `None` for any other length.
-    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
-        read_optional_id(bytes).map(Self)
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        parse_optional_id(bytes).map(Self)
     }
 
     pub(crate) fn bytes(self) -> Vec<u8> {
@@ -82,7 +82,7 @@ impl RelatedSecret {
     }
 }
 
-impl fmt::Debug for RelatedSecret {
+impl fmt::Debug for RelatedKeysSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Family(..)")
     }
@@ -98,13 +98,13 @@ pub struct Replica {
     /// The newest revision that the replica is known to have; `None` until it is known to exist.
     pub known_revision: Option<Revision>,
     /// The key material that is pending rotation, if the replica has imported it.
-    pub imported: Option<MaterialId>,
+    pub imported_material: Option<MaterialId>,
 }
 
 impl Replica {
     /// Returns a replica that was offered but is not yet known to exist.
     pub fn offered(region: Region, offer_revision: Revision) -> Self {
-        Self { region, offer_revision, known_revision: None, imported: None }
+        Self { region, offer_revision, known_revision: None, imported_material: None }
     }
 
     /// Returns whether the replica has yet to confirm any shared properties.
@@ -130,11 +130,11 @@ pub struct MultiRegion {
     /// On a primary: the Region that was asked to take over, until it answers.
     pub successor: Option<Region>,
     /// The secret that only the related keys know.
-    pub secret: RelatedSecret,
+    pub secret: RelatedKeysSecret,
     /// The changes that were discarded because a failover left the key with two primaries.
-    pub discarded: Option<Box<DiscardedChanges>>,
+    pub discarded_changes: Option<Box<DiscardedChanges>>,
     /// The last refused replica offer for each Region.
-    pub refused: Vec<RefusedOffer>,
+    pub refused_offers: Vec<RefusedOffer>,
 }
 
 /// The changes discarded in a conflict between two primaries, as far as this Region saw them.
@@ -171,7 +171,7 @@ pub struct RefusedOffer {
 
 impl MultiRegion {
     /// Returns the configuration of a new primary without replicas.
-    pub(crate) fn new_primary(region: Region, secret: RelatedSecret) -> Self {
+    pub(crate) fn new_primary(region: Region, secret: RelatedKeysSecret) -> Self {
         Self {
             primary: region,
             replicas: Vec::new(),
@@ -180,13 +180,13 @@ impl MultiRegion {
             material_revision: None,
             successor: None,
             secret,
-            discarded: None,
-            refused: Vec::new(),
+            discarded_changes: None,
+            refused_offers: Vec::new(),
         }
     }
 
     /// Returns whether `region` is known to have a related key.
-    pub fn is_related(&self, region: &Region) -> bool {
+    pub fn has_related_key_in(&self, region: &Region) -> bool {
         self.primary == *region || self.replica(region).is_some()
     }
 
@@ -202,7 +202,7 @@ impl MultiRegion {
 
 /// Parses a 16-byte id, or an empty slice for no id. Returns `None` for any other length.
 #[expect(clippy::option_option, reason = "absent and malformed are two things")]
-pub(crate) fn read_optional_id(bytes: &[u8]) -> Option<Option<[u8; 16]>> {
+pub(crate) fn parse_optional_id(bytes: &[u8]) -> Option<Option<[u8; 16]>> {
     match bytes {
         [] => Some(None),
         id => Some(Some(id.try_into().ok()?)),

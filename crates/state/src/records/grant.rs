@@ -8,17 +8,17 @@ use prost::Message;
 
 use crate::model::{Grant, GrantConstraints, GrantPrincipal};
 use crate::proto;
-use crate::records::code;
+use crate::records::enum_from_code;
 
-pub(crate) fn grant(grant: &Grant) -> Vec<u8> {
+pub(crate) fn encode_grant(grant: &Grant) -> Vec<u8> {
     proto::GrantRecord {
         id: grant.id.bytes().to_vec(),
         key_id: grant.key.bytes().to_vec(),
         key_multi_region: grant.key.multi_region(),
         issuing_account: grant.issuing_account.number(),
         name: grant.name.to_string(),
-        grantee: Some(principal(&grant.grantee)),
-        retiring: grant.retiring.as_ref().map(principal),
+        grantee: Some(principal_record(&grant.grantee)),
+        retiring: grant.retiring_principal.as_ref().map(principal_record),
         operations: grant.operations.iter().map(|operation| operation.code().into()).collect(),
         constraints: Some(constraints_record(&grant.constraints)),
         created_ms: grant.created.0,
@@ -36,7 +36,7 @@ impl Grant {
 /// Parses a grant record. Does not check that its principals exist.
 pub(crate) fn read_grant(record: proto::GrantRecord) -> Option<Grant> {
     let operations: Option<Vec<_>> =
-        record.operations.iter().map(|&op| code(op, GrantOperation::from_code)).collect();
+        record.operations.iter().map(|&op| enum_from_code(op, GrantOperation::from_code)).collect();
     let mut operations = operations?;
     operations.sort_unstable();
     operations.dedup();
@@ -50,15 +50,15 @@ pub(crate) fn read_grant(record: proto::GrantRecord) -> Option<Grant> {
         issuing_account: AccountId::from_number(record.issuing_account)?,
         name: record.name.into(),
         grantee: read_principal(record.grantee?)?,
-        retiring,
+        retiring_principal: retiring,
         operations: operations.into(),
         constraints: read_constraints(record.constraints.unwrap_or_default()),
         created: UnixMillis(record.created_ms),
     })
 }
 
-fn principal(principal: &GrantPrincipal) -> proto::GrantPrincipalRecord {
-    let unique_id = match &principal.named {
+fn principal_record(principal: &GrantPrincipal) -> proto::GrantPrincipalRecord {
+    let unique_id = match &principal.resolved {
         NamedPrincipal::UniqueId(id) => id.clone(),
         _ => String::new(),
     };
@@ -75,7 +75,7 @@ fn read_principal(record: proto::GrantPrincipalRecord) -> Option<GrantPrincipal>
     } else {
         NamedPrincipal::Service(record.name.clone())
     };
-    Some(GrantPrincipal { name: record.name.into(), named })
+    Some(GrantPrincipal { name: record.name.into(), resolved: named })
 }
 
 fn constraints_record(constraints: &GrantConstraints) -> proto::GrantConstraintsRecord {

@@ -15,7 +15,7 @@ use crate::records::Arc;
 /// Looks up a shared policy by its stored id.
 pub(crate) type PolicyLookup<'a> = dyn Fn(&[u8]) -> Option<Arc<Policy>> + 'a;
 
-pub(crate) fn user(user: &User) -> Vec<u8> {
+pub(crate) fn encode_user(user: &User) -> Vec<u8> {
     proto::UserRecord {
         id: user.id.to_string(),
         account: user.account.number(),
@@ -50,7 +50,7 @@ pub(crate) fn read_user(record: proto::UserRecord, shared: &PolicyLookup<'_>) ->
     })
 }
 
-pub(crate) fn role(role: &Role) -> Vec<u8> {
+pub(crate) fn encode_role(role: &Role) -> Vec<u8> {
     proto::RoleRecord {
         id: role.id.to_string(),
         account: role.account.number(),
@@ -80,7 +80,7 @@ pub(crate) fn read_role(record: proto::RoleRecord, shared: &PolicyLookup<'_>) ->
         name: record.name.parse().ok()?,
         description: record.description.into(),
         max_session_seconds: record.max_session_seconds,
-        trust_policy: trust_policy.is_trust().then_some(trust_policy)?,
+        trust_policy: trust_policy.is_trust_policy().then_some(trust_policy)?,
         created: UnixMillis(record.created_ms),
         tags: record.tags,
         permissions,
@@ -91,7 +91,7 @@ pub(crate) fn read_role(record: proto::RoleRecord, shared: &PolicyLookup<'_>) ->
     Some(role)
 }
 
-pub(crate) fn oidc_provider(provider: &OidcProvider) -> Vec<u8> {
+pub(crate) fn encode_oidc_provider(provider: &OidcProvider) -> Vec<u8> {
     proto::OidcProviderRecord {
         id: provider.id.to_string(),
         account: provider.account.number(),
@@ -118,7 +118,7 @@ pub(crate) fn read_oidc_provider(record: proto::OidcProviderRecord) -> Option<Oi
     })
 }
 
-pub(crate) fn group(group: &Group) -> Vec<u8> {
+pub(crate) fn encode_group(group: &Group) -> Vec<u8> {
     proto::GroupRecord {
         id: group.id.to_string(),
         account: group.account.number(),
@@ -145,7 +145,7 @@ pub(crate) fn read_group(record: proto::GroupRecord, shared: &PolicyLookup<'_>) 
     })
 }
 
-pub(crate) fn managed_policy(policy: &ManagedPolicy) -> Vec<u8> {
+pub(crate) fn encode_managed_policy(policy: &ManagedPolicy) -> Vec<u8> {
     let version = |version: &PolicyVersion| proto::PolicyVersionRecord {
         number: version.number,
         policy_id: version.policy.id.to_vec(),

@@ -4,11 +4,11 @@ use keystead_types::{CryptographicOperation, KeyId, RequestId, UnixMillis};
 
 use crate::model::KeyUse;
 use crate::proto;
-use crate::records::code;
+use crate::records::enum_from_code;
 
 impl KeyUse {
     /// Converts the use to its protobuf record.
-    pub fn record(&self) -> proto::KeyUseRecord {
+    pub fn to_record(&self) -> proto::KeyUseRecord {
         proto::KeyUseRecord {
             key_id: self.key.bytes().to_vec(),
             key_multi_region: self.key.multi_region(),
@@ -25,7 +25,7 @@ impl KeyUse {
         Some(Self {
             key: KeyId::new(key, record.key_multi_region),
             at: UnixMillis(record.at_ms),
-            operation: code(record.operation, CryptographicOperation::from_code)?,
+            operation: enum_from_code(record.operation, CryptographicOperation::from_code)?,
             request_id: id(&record.request_id)?,
             event_id: id(&record.event_id)?,
         })

@@ -15,35 +15,38 @@ use keystead_types::{
 use prost::Message;
 
 use crate::model::{
-    Account, Alias, Authority, Cluster, Credential, DomainKey, Key, Material, MaterialRotation,
-    MaterialState, Policy, Rotation, SealedRoot,
+    Account, Alias, Cluster, Credential, DomainKey, Key, Material, MaterialRotation, MaterialState,
+    Policy, Rotation, StoredCa, WrappedRootKey,
 };
 use crate::proto;
 
-pub(crate) use grant::{grant, read_grant};
+pub(crate) use grant::{encode_grant, read_grant};
 pub(crate) use iam::{
-    group, managed_policy, oidc_provider, read_group, read_managed_policy, read_oidc_provider,
-    read_role, read_user, role, user,
+    encode_group, encode_managed_policy, encode_oidc_provider, encode_role, encode_user,
+    read_group, read_managed_policy, read_oidc_provider, read_role, read_user,
 };
-pub(crate) use regions::{identity, outgoing, peer, read_identity, read_peer, read_stream, stream};
+pub(crate) use regions::{
+    encode_identity, encode_outgoing_message, encode_peer, encode_stream, read_identity, read_peer,
+    read_stream,
+};
 pub(crate) use related_keys::{
-    read_material_id, read_replica, read_revision, revision, shared_replica_record,
+    read_material_id, read_replica, read_revision, revision_record, shared_replica_record,
 };
 
 /// A stored row that this version does not understand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("corrupt or unknown {what} record in the state")]
+#[error("corrupt or unknown {record_kind} record in the state")]
 pub struct CorruptRecord {
-    pub(crate) what: &'static str,
+    pub(crate) record_kind: &'static str,
 }
 
-pub(crate) fn cluster(cluster: &Cluster, clock: UnixMillis) -> Vec<u8> {
+pub(crate) fn encode_cluster(cluster: &Cluster, clock: UnixMillis) -> Vec<u8> {
     proto::ClusterRecord {
         cluster_id: cluster.id.bytes().to_vec(),
         region: cluster.region.to_string(),
         version: cluster.version,
         clock_ms: clock.0,
-        sealed_roots: cluster.sealed_roots.iter().cloned().map(Into::into).collect(),
+        sealed_roots: cluster.wrapped_root_keys.iter().cloned().map(Into::into).collect(),
         domain_key_epoch: cluster.domain_key_epoch,
         uses_known_since_ms: cluster.usage_tracked_since.map(|since| since.0),
         losses_known: true,
@@ -58,7 +61,7 @@ pub(crate) fn read_cluster(record: proto::ClusterRecord) -> Option<Cluster> {
         id: read_cluster_id(&record.cluster_id)?,
         region: record.region.parse().ok()?,
         version: record.version,
-        sealed_roots: record.sealed_roots.into_iter().map(Into::into).collect(),
+        wrapped_root_keys: record.sealed_roots.into_iter().map(Into::into).collect(),
         domain_key_epoch: record.domain_key_epoch,
         usage_tracked_since: record.uses_known_since_ms.map(UnixMillis),
         incarnation: Incarnation(record.incarnation),
@@ -70,26 +73,26 @@ pub(crate) fn read_cluster_id(bytes: &[u8]) -> Option<ClusterId> {
     Some(ClusterId::new(bytes.try_into().ok()?))
 }
 
-impl From<proto::SealedRootRecord> for SealedRoot {
+impl From<proto::SealedRootRecord> for WrappedRootKey {
     fn from(record: proto::SealedRootRecord) -> Self {
         let proto::SealedRootRecord { seal_id, check_value, blob, parameters } = record;
         Self { seal_id, parameters, check_value, blob }
     }
 }
 
-impl From<SealedRoot> for proto::SealedRootRecord {
-    fn from(root: SealedRoot) -> Self {
-        let SealedRoot { seal_id, parameters, check_value, blob } = root;
+impl From<WrappedRootKey> for proto::SealedRootRecord {
+    fn from(root: WrappedRootKey) -> Self {
+        let WrappedRootKey { seal_id, parameters, check_value, blob } = root;
         Self { seal_id, check_value, blob, parameters }
     }
 }
 
-pub(crate) fn domain_key(key: &DomainKey) -> Vec<u8> {
+pub(crate) fn encode_domain_key(key: &DomainKey) -> Vec<u8> {
     proto::DomainKeyRecord {
         epoch: key.epoch,
         wrapped: key.wrapped.clone(),
         created_ms: key.created.0,
-        index: key.index,
+        index: key.added_at_index,
     }
     .encode_to_vec()
 }
@@ -99,17 +102,17 @@ pub(crate) fn read_domain_key(record: proto::DomainKeyRecord) -> DomainKey {
         epoch: record.epoch,
         wrapped: record.wrapped,
         created: UnixMillis(record.created_ms),
-        index: record.index,
+        added_at_index: record.index,
     }
 }
 
-pub(crate) fn authority(authority: &Authority) -> Vec<u8> {
+pub(crate) fn encode_ca(authority: &StoredCa) -> Vec<u8> {
     let next = authority.next.clone().unwrap_or_default();
     proto::AuthorityRecord {
         certificate: authority.certificate.clone(),
-        sealed_key: authority.sealed_key.clone(),
+        sealed_key: authority.encrypted_key.clone(),
         created_ms: authority.created.0,
-        step: authority.step,
+        step: authority.ca_rotation_step,
         next_certificate: next.0,
         next_sealed_key: next.1,
         former: authority.previous.clone().unwrap_or_default(),
@@ -117,19 +120,19 @@ pub(crate) fn authority(authority: &Authority) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn read_authority(record: proto::AuthorityRecord) -> Authority {
-    Authority {
+pub(crate) fn read_ca(record: proto::AuthorityRecord) -> StoredCa {
+    StoredCa {
         certificate: record.certificate,
-        sealed_key: record.sealed_key,
+        encrypted_key: record.sealed_key,
         created: UnixMillis(record.created_ms),
-        step: record.step,
+        ca_rotation_step: record.step,
         next: Some((record.next_certificate, record.next_sealed_key))
             .filter(|new| !new.0.is_empty()),
         previous: Some(record.former).filter(|former| !former.is_empty()),
     }
 }
 
-pub(crate) fn account(account: &Account) -> Vec<u8> {
+pub(crate) fn encode_account(account: &Account) -> Vec<u8> {
     proto::AccountRecord {
         account: account.id.number(),
         created_ms: account.created.0,
@@ -157,7 +160,7 @@ pub(crate) fn read_account(record: &proto::AccountRecord) -> Option<Account> {
     })
 }
 
-pub(crate) fn credential(credential: &Credential) -> Vec<u8> {
+pub(crate) fn encode_credential(credential: &Credential) -> Vec<u8> {
     proto::CredentialRecord {
         access_key_id: credential.id.to_string(),
         account: credential.account.number(),
@@ -187,12 +190,12 @@ pub(crate) fn read_credential(record: proto::CredentialRecord) -> Option<Credent
     })
 }
 
-pub(crate) fn policy(policy: &Policy) -> Vec<u8> {
+pub(crate) fn encode_policy(policy: &Policy) -> Vec<u8> {
     let (text, principals) = (policy.text.clone(), policy.principals.clone());
-    proto::PolicyRecord { text, principals, trust: policy.is_trust() }.encode_to_vec()
+    proto::PolicyRecord { text, principals, trust: policy.is_trust_policy() }.encode_to_vec()
 }
 
-pub(crate) fn key(key: &Key) -> Vec<u8> {
+pub(crate) fn encode_key(key: &Key) -> Vec<u8> {
     proto::KeyRecord {
         id: key.id.bytes().to_vec(),
         multi_region: key.id.multi_region(),
@@ -204,16 +207,19 @@ pub(crate) fn key(key: &Key) -> Vec<u8> {
         state: key.state.code().into(),
         description: key.description.to_string(),
         created_ms: key.created.0,
-        materials: key.materials.iter().map(material).collect(),
+        materials: key.materials.iter().map(material_record).collect(),
         current_material: key.current_material,
         policy_id: key.policy.id.to_vec(),
         tags: key.tags.clone(),
         deletion_ms: key.deletion_at.map(|deletion_at| deletion_at.0),
         pending_window_days: key.pending_window_days,
         stored: key.backing_key.as_deref().cloned(),
-        multi_region_configuration: key.multi_region.as_deref().map(related_keys::multi_region),
+        multi_region_configuration: key
+            .multi_region
+            .as_deref()
+            .map(related_keys::multi_region_record),
         rights_removed_at: key.rights_removed_at,
-        rotation: key.rotation.as_deref().map(rotation),
+        rotation: key.rotation.as_deref().map(rotation_record),
     }
     .encode_to_vec()
 }
@@ -226,11 +232,11 @@ pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<
     Some(Key {
         id: KeyId::new(record.id.try_into().ok()?, record.multi_region),
         account: AccountId::from_number(record.account)?,
-        manager: code(record.manager, KeyManager::from_code)?,
-        spec: code(record.spec, KeySpec::from_code)?,
-        usage: code(record.usage, KeyUsage::from_code)?,
-        origin: code(record.origin, Origin::from_code)?,
-        state: code(record.state, KeyState::from_code)?,
+        manager: enum_from_code(record.manager, KeyManager::from_code)?,
+        spec: enum_from_code(record.spec, KeySpec::from_code)?,
+        usage: enum_from_code(record.usage, KeyUsage::from_code)?,
+        origin: enum_from_code(record.origin, Origin::from_code)?,
+        state: enum_from_code(record.state, KeyState::from_code)?,
         description: record.description.into(),
         created: UnixMillis(record.created_ms),
         materials: record.materials.into_iter().map(read_material).collect::<Option<_>>()?,
@@ -246,7 +252,7 @@ pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<
     })
 }
 
-pub(crate) fn rotation(rotation: &Rotation) -> proto::RotationRecord {
+pub(crate) fn rotation_record(rotation: &Rotation) -> proto::RotationRecord {
     proto::RotationRecord { period_days: rotation.period_days, next_ms: rotation.next.0 }
 }
 
@@ -254,7 +260,7 @@ pub(crate) fn read_rotation(record: proto::RotationRecord) -> Rotation {
     Rotation { period_days: record.period_days, next: UnixMillis(record.next_ms) }
 }
 
-pub(crate) fn material(material: &Material) -> proto::MaterialRecord {
+pub(crate) fn material_record(material: &Material) -> proto::MaterialRecord {
     let state = match material.state {
         MaterialState::Current => proto::MaterialState::Current,
         MaterialState::NonCurrent => proto::MaterialState::NonCurrent,
@@ -287,7 +293,7 @@ pub(crate) fn read_material(record: proto::MaterialRecord) -> Option<Material> {
     Some(Material {
         id: MaterialId::new(record.id.try_into().ok()?),
         wrapped: record.wrapped.into(),
-        origin: code(record.origin, Origin::from_code)?,
+        origin: enum_from_code(record.origin, Origin::from_code)?,
         state,
         created: UnixMillis(record.created_ms),
         expires: record.expires_ms.map(UnixMillis),
@@ -299,7 +305,7 @@ pub(crate) fn read_material(record: proto::MaterialRecord) -> Option<Material> {
     })
 }
 
-pub(crate) fn alias(alias: &Alias) -> Vec<u8> {
+pub(crate) fn encode_alias(alias: &Alias) -> Vec<u8> {
     proto::AliasRecord {
         account: alias.account.number(),
         name: alias.name.to_string(),
@@ -321,6 +327,6 @@ pub(crate) fn read_alias(record: &proto::AliasRecord) -> Option<Alias> {
     })
 }
 
-pub(crate) fn code<T>(code: u32, member: impl Fn(u16) -> Option<T>) -> Option<T> {
+pub(crate) fn enum_from_code<T>(code: u32, member: impl Fn(u16) -> Option<T>) -> Option<T> {
     member(u16::try_from(code).ok()?)
 }

@@ -3,7 +3,8 @@
 use keystead_types::{MaterialId, Origin, UnixMillis};
 
 use crate::model::{
-    DiscardedChanges, Key, Material, MultiRegion, RefusedOffer, RelatedSecret, Replica, Revision,
+    DiscardedChanges, Key, Material, MultiRegion, RefusedOffer, RelatedKeysSecret, Replica,
+    Revision,
 };
 use crate::proto::{self, Reason};
 use crate::records;
@@ -14,7 +15,7 @@ impl Key {
     pub fn shared_properties(&self) -> Option<proto::SharedKeyRecord> {
         let related = self.multi_region.as_deref()?;
         let material = |material: &Material| {
-            let record = records::material(material);
+            let record = records::material_record(material);
             match self.origin {
                 Origin::External => {
                     proto::MaterialRecord { wrapped: Vec::new(), expires_ms: None, ..record }
@@ -26,12 +27,12 @@ impl Key {
             spec: self.spec.code().into(),
             usage: self.usage.code().into(),
             origin: self.origin.code().into(),
-            revision: Some(revision(related.revision)),
+            revision: Some(revision_record(related.revision)),
             primary_region: related.primary.to_string(),
             replicas: related.replicas.iter().map(shared_replica_record).collect(),
             materials: self.materials.iter().map(material).collect(),
             current_material: self.current_material,
-            rotation: self.rotation.as_deref().map(records::rotation),
+            rotation: self.rotation.as_deref().map(records::rotation_record),
             family: related.secret.bytes(),
         })
     }
@@ -41,17 +42,22 @@ pub(crate) fn read_material_id(bytes: &[u8]) -> Option<MaterialId> {
     bytes.try_into().ok().map(MaterialId::new)
 }
 
-pub(crate) fn revision(revision: Revision) -> proto::RevisionRecord {
-    proto::RevisionRecord { epoch: revision.epoch, number: revision.number, tag: revision.tag }
+pub(crate) fn revision_record(revision: Revision) -> proto::RevisionRecord {
+    proto::RevisionRecord {
+        epoch: revision.epoch,
+        number: revision.number,
+        tag: revision.command_tag,
+    }
 }
 
 pub(crate) fn read_revision(record: proto::RevisionRecord) -> Revision {
-    Revision { epoch: record.epoch, number: record.number, tag: record.tag }
+    Revision { epoch: record.epoch, number: record.number, command_tag: record.tag }
 }
 
 /// Returns the replica's record for messages to peers, without `holds` and `imported`.
 pub(crate) fn shared_replica_record(replica: &Replica) -> proto::ReplicaRecord {
-    let (region, since) = (replica.region.to_string(), Some(revision(replica.offer_revision)));
+    let (region, since) =
+        (replica.region.to_string(), Some(revision_record(replica.offer_revision)));
     proto::ReplicaRecord { region, since, holds: None, imported: Vec::new() }
 }
 
@@ -60,27 +66,27 @@ pub(crate) fn read_replica(record: &proto::ReplicaRecord) -> Option<Replica> {
         region: record.region.parse().ok()?,
         offer_revision: record.since.map(read_revision).unwrap_or_default(),
         known_revision: record.holds.map(read_revision),
-        imported: read_material_id(&record.imported),
+        imported_material: read_material_id(&record.imported),
     })
 }
 
-pub(crate) fn multi_region(related: &MultiRegion) -> proto::MultiRegionRecord {
+pub(crate) fn multi_region_record(related: &MultiRegion) -> proto::MultiRegionRecord {
     let replica = |replica: &Replica| proto::ReplicaRecord {
-        holds: replica.known_revision.map(revision),
-        imported: replica.imported.map(|id| id.bytes().to_vec()).unwrap_or_default(),
+        holds: replica.known_revision.map(revision_record),
+        imported: replica.imported_material.map(|id| id.bytes().to_vec()).unwrap_or_default(),
         ..shared_replica_record(replica)
     };
     let is_first = related.revision == Revision::FIRST;
     proto::MultiRegionRecord {
         replicas: related.replicas.iter().map(replica).collect(),
-        revision: (!is_first).then(|| revision(related.revision)),
+        revision: (!is_first).then(|| revision_record(related.revision)),
         primary_region: related.primary.to_string(),
-        since: related.offer_revision.map(revision),
-        spreads: related.material_revision.map(revision),
+        since: related.offer_revision.map(revision_record),
+        spreads: related.material_revision.map(revision_record),
         successor: related.successor.as_ref().map(ToString::to_string).unwrap_or_default(),
         family: related.secret.bytes(),
-        given_up: related.discarded.as_deref().map(discarded_record),
-        refused: related.refused.iter().map(refused).collect(),
+        given_up: related.discarded_changes.as_deref().map(discarded_record),
+        refused: related.refused_offers.iter().map(refused_offer_record).collect(),
     }
 }
 
@@ -95,7 +101,7 @@ fn discarded_record(given_up: &DiscardedChanges) -> proto::GivenUpRecord {
     }
 }
 
-fn read_discarded(record: &proto::GivenUpRecord) -> Option<DiscardedChanges> {
+fn read_discarded_changes(record: &proto::GivenUpRecord) -> Option<DiscardedChanges> {
     let materials = record.material_ids.iter().map(|id| read_material_id(id));
     Some(DiscardedChanges {
         region: record.region.parse().ok()?,
@@ -110,7 +116,7 @@ fn read_discarded(record: &proto::GivenUpRecord) -> Option<DiscardedChanges> {
     })
 }
 
-fn refused(offer: &RefusedOffer) -> proto::RefusedOfferRecord {
+fn refused_offer_record(offer: &RefusedOffer) -> proto::RefusedOfferRecord {
     let region = offer.region.to_string();
     let reason = u32::try_from(i32::from(offer.reason)).unwrap_or_default();
     proto::RefusedOfferRecord { region, reason, at_ms: offer.at.0 }
@@ -133,11 +139,11 @@ pub(crate) fn read_multi_region(record: proto::MultiRegionRecord) -> Option<Mult
             "" => None,
             region => Some(region.parse().ok()?),
         },
-        secret: RelatedSecret::read(&record.family)?,
-        discarded: match &record.given_up {
-            Some(given_up) => Some(Box::new(read_discarded(given_up)?)),
+        secret: RelatedKeysSecret::from_bytes(&record.family)?,
+        discarded_changes: match &record.given_up {
+            Some(given_up) => Some(Box::new(read_discarded_changes(given_up)?)),
             None => None,
         },
-        refused: record.refused.iter().map(read_refused_offer).collect::<Option<_>>()?,
+        refused_offers: record.refused.iter().map(read_refused_offer).collect::<Option<_>>()?,
     })
 }

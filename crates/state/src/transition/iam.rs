@@ -10,115 +10,119 @@ use crate::{records, rows};
 
 impl Transition<'_> {
     pub(crate) fn put_user(&mut self, user: User) {
-        let old = self.view.directory.users.get(user.id).cloned();
-        let record = records::user;
-        self.put(rows::user(user.id), old.as_deref().map(record), record(&user));
+        let old = self.view.iam.users.get(user.id).cloned();
+        let record = records::encode_user;
+        self.put_row(rows::user(user.id), old.as_deref().map(record), record(&user));
         self.update_policy_refcounts(
             old.as_ref().map_or(Vec::new(), |old| inline_policy_ids(&old.permissions)),
             inline_policy_ids(&user.permissions),
         );
         if let Some(old) = old {
-            self.view.directory.index_user(&old, false);
+            self.view.iam.index_user(&old, false);
         }
-        self.view.directory.index_user(&user, true);
-        self.view.directory.users.put(Arc::new(user));
+        self.view.iam.index_user(&user, true);
+        self.view.iam.users.put(Arc::new(user));
     }
 
     pub(crate) fn remove_user(&mut self, user: &User) {
-        let old = self.view.directory.users.get(user.id).map(|old| records::user(old));
-        self.delete(rows::user(user.id), old);
+        let old = self.view.iam.users.get(user.id).map(|old| records::encode_user(old));
+        self.delete_row(rows::user(user.id), old);
         self.update_policy_refcounts(inline_policy_ids(&user.permissions), Vec::new());
-        self.view.directory.index_user(user, false);
-        self.view.directory.users.remove(user);
+        self.view.iam.index_user(user, false);
+        self.view.iam.users.remove(user);
     }
 
     pub(crate) fn put_role(&mut self, role: Role) {
-        let old = self.view.directory.roles.get(role.id).cloned();
-        let record = records::role;
-        self.put(rows::role(role.id), old.as_deref().map(record), record(&role));
+        let old = self.view.iam.roles.get(role.id).cloned();
+        let record = records::encode_role;
+        self.put_row(rows::role(role.id), old.as_deref().map(record), record(&role));
         self.update_policy_refcounts(
             old.as_ref().map_or(Vec::new(), |old| role_policy_ids(old)),
             role_policy_ids(&role),
         );
         if let Some(old) = old {
-            self.view.directory.index_role(&old, false);
+            self.view.iam.index_role(&old, false);
         }
-        self.view.directory.index_role(&role, true);
-        self.view.directory.roles.put(Arc::new(role));
+        self.view.iam.index_role(&role, true);
+        self.view.iam.roles.put(Arc::new(role));
     }
 
     pub(crate) fn remove_role(&mut self, role: &Role) {
         self.remove_identity_use(&role.id.to_string());
-        let old = self.view.directory.roles.get(role.id).map(|old| records::role(old));
-        self.delete(rows::role(role.id), old);
+        let old = self.view.iam.roles.get(role.id).map(|old| records::encode_role(old));
+        self.delete_row(rows::role(role.id), old);
         self.update_policy_refcounts(role_policy_ids(role), Vec::new());
-        self.view.directory.index_role(role, false);
-        self.view.directory.roles.remove(role);
+        self.view.iam.index_role(role, false);
+        self.view.iam.roles.remove(role);
     }
 
     pub(crate) fn put_group(&mut self, group: Group) {
-        let old = self.view.directory.groups.get(group.id).cloned();
-        let record = records::group;
-        self.put(rows::group(group.id), old.as_deref().map(record), record(&group));
+        let old = self.view.iam.groups.get(group.id).cloned();
+        let record = records::encode_group;
+        self.put_row(rows::group(group.id), old.as_deref().map(record), record(&group));
         self.update_policy_refcounts(
             old.as_ref().map_or(Vec::new(), |old| inline_policy_ids(&old.permissions)),
             inline_policy_ids(&group.permissions),
         );
         if let Some(old) = old {
-            self.view.directory.index_group(&old, false);
+            self.view.iam.index_group(&old, false);
         }
-        self.view.directory.index_group(&group, true);
-        self.view.directory.groups.put(Arc::new(group));
+        self.view.iam.index_group(&group, true);
+        self.view.iam.groups.put(Arc::new(group));
     }
 
     pub(crate) fn remove_group(&mut self, group: &Group) {
-        let old = self.view.directory.groups.get(group.id).map(|old| records::group(old));
-        self.delete(rows::group(group.id), old);
+        let old = self.view.iam.groups.get(group.id).map(|old| records::encode_group(old));
+        self.delete_row(rows::group(group.id), old);
         self.update_policy_refcounts(inline_policy_ids(&group.permissions), Vec::new());
-        self.view.directory.index_group(group, false);
-        self.view.directory.groups.remove(group);
+        self.view.iam.index_group(group, false);
+        self.view.iam.groups.remove(group);
     }
 
     pub(crate) fn put_managed_policy(&mut self, policy: ManagedPolicy) {
-        let old = self.view.directory.policies.get(policy.id).cloned();
-        let record = records::managed_policy;
-        self.put(rows::managed_policy(policy.id), old.as_deref().map(record), record(&policy));
+        let old = self.view.iam.policies.get(policy.id).cloned();
+        let record = records::encode_managed_policy;
+        self.put_row(rows::managed_policy(policy.id), old.as_deref().map(record), record(&policy));
         self.update_policy_refcounts(
             old.map_or(Vec::new(), |old| version_policy_ids(&old)),
             version_policy_ids(&policy),
         );
-        self.view.directory.policies.put(Arc::new(policy));
+        self.view.iam.policies.put(Arc::new(policy));
     }
 
     pub(crate) fn remove_managed_policy(&mut self, policy: &ManagedPolicy) {
         let old =
-            self.view.directory.policies.get(policy.id).map(|old| records::managed_policy(old));
-        self.delete(rows::managed_policy(policy.id), old);
+            self.view.iam.policies.get(policy.id).map(|old| records::encode_managed_policy(old));
+        self.delete_row(rows::managed_policy(policy.id), old);
         self.update_policy_refcounts(version_policy_ids(policy), Vec::new());
-        self.view.directory.policies.remove(policy);
+        self.view.iam.policies.remove(policy);
     }
 
     pub(crate) fn put_oidc_provider(&mut self, provider: OidcProvider) {
-        let old = self.view.directory.oidc_providers.get(provider.id);
-        let old = old.map(|old| records::oidc_provider(old));
-        self.put(rows::oidc_provider(provider.id), old, records::oidc_provider(&provider));
-        self.view.directory.oidc_providers.put(Arc::new(provider));
+        let old = self.view.iam.oidc_providers.get(provider.id);
+        let old = old.map(|old| records::encode_oidc_provider(old));
+        self.put_row(
+            rows::oidc_provider(provider.id),
+            old,
+            records::encode_oidc_provider(&provider),
+        );
+        self.view.iam.oidc_providers.put(Arc::new(provider));
     }
 
     pub(crate) fn remove_oidc_provider(&mut self, provider: &OidcProvider) {
-        let old = self.view.directory.oidc_providers.get(provider.id);
-        let old = old.map(|old| records::oidc_provider(old));
-        self.delete(rows::oidc_provider(provider.id), old);
-        self.view.directory.oidc_providers.remove(provider);
+        let old = self.view.iam.oidc_providers.get(provider.id);
+        let old = old.map(|old| records::encode_oidc_provider(old));
+        self.delete_row(rows::oidc_provider(provider.id), old);
+        self.view.iam.oidc_providers.remove(provider);
     }
 
     pub(crate) fn remove_credential(&mut self, credential: &Credential) {
         self.remove_identity_use(credential.id.as_str());
-        let old = self.view.credential(&credential.id).map(|old| records::credential(old));
-        self.delete(rows::credential(&credential.id), old);
+        let old = self.view.credential(&credential.id).map(|old| records::encode_credential(old));
+        self.delete_row(rows::credential(&credential.id), old);
         self.view.credentials.remove_mut(&credential.id);
         let entry = (credential.account, credential.user, credential.id.clone());
-        self.view.directory.access_keys.remove_mut(&entry);
+        self.view.iam.access_keys.remove_mut(&entry);
     }
 
     /// Updates policy reference counts. Adds first, so that a policy in both lists is not deleted.

@@ -12,12 +12,12 @@ use keystead_types::{AccountId, AliasName, KeyId, KeyManager, UnixMillis};
 use prost::Message;
 use rpds::HashTrieMapSync;
 
-use crate::erasures::{ErasureReport, LostMaterial, loses_material};
+use crate::erasures::{DeletedMaterial, ErasureReport, removes_material};
 use crate::forwarded::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{
-    Account, Alias, Authority, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse,
-    Policy,
+    Account, Alias, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
+    StoredCa,
 };
 use crate::records;
 use crate::requests::{RequestChunk, RequestResult, chunk_number};
@@ -31,19 +31,19 @@ pub(crate) struct Transition<'v> {
     pub(crate) view: &'v mut View,
     changes: Vec<RowChange>,
     /// Identifies the command in revisions and peer messages; unique even after a rollback.
-    pub(crate) tag: u64,
+    pub(crate) command_tag: u64,
 }
 
 impl<'v> Transition<'v> {
     /// Starts changing `view` for the log entry at `index`.
     pub(crate) fn new(view: &'v mut View, index: u64) -> Self {
-        view.applied = index;
-        Self { view, changes: Vec::new(), tag: 0 }
+        view.applied_index = index;
+        Self { view, changes: Vec::new(), command_tag: 0 }
     }
 
     /// The log index of the command being applied.
     pub(crate) fn index(&self) -> u64 {
-        self.view.applied
+        self.view.applied_index
     }
 
     pub(crate) fn finish(self) -> Vec<RowChange> {
@@ -51,7 +51,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Writes a row. `old` is the record that is replaced, if any.
-    fn put(&mut self, key: Vec<u8>, old: Option<Vec<u8>>, new: Vec<u8>) {
+    fn put_row(&mut self, key: Vec<u8>, old: Option<Vec<u8>>, new: Vec<u8>) {
         if let Some(old) = old {
             self.view.digest.subtract(&key, &old);
         }
@@ -60,7 +60,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Deletes a row. `old` is the record that is deleted, if any.
-    fn delete(&mut self, key: Vec<u8>, old: Option<Vec<u8>>) {
+    fn delete_row(&mut self, key: Vec<u8>, old: Option<Vec<u8>>) {
         if let Some(old) = old {
             self.view.digest.subtract(&key, &old);
         }
@@ -68,8 +68,8 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_cluster(&mut self, cluster: Cluster) {
-        let record = |cluster: &Cluster| records::cluster(cluster, self.view.clock);
-        self.put(rows::cluster(), self.view.cluster.as_deref().map(record), record(&cluster));
+        let record = |cluster: &Cluster| records::encode_cluster(cluster, self.view.clock);
+        self.put_row(rows::cluster(), self.view.cluster.as_deref().map(record), record(&cluster));
         self.view.cluster = Some(Arc::new(cluster));
     }
 
@@ -79,8 +79,8 @@ impl<'v> Transition<'v> {
             return;
         }
         if let Some(cluster) = self.view.cluster.as_deref() {
-            let old = records::cluster(cluster, self.view.clock);
-            self.put(rows::cluster(), Some(old), records::cluster(cluster, time));
+            let old = records::encode_cluster(cluster, self.view.clock);
+            self.put_row(rows::cluster(), Some(old), records::encode_cluster(cluster, time));
         }
         self.view.clock = time;
     }
@@ -95,34 +95,34 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_domain_key(&mut self, key: DomainKey) {
-        let old = self.view.domain_key(key.epoch).map(records::domain_key);
-        self.put(rows::domain_key(key.epoch), old, records::domain_key(&key));
+        let old = self.view.domain_key(key.epoch).map(records::encode_domain_key);
+        self.put_row(rows::domain_key(key.epoch), old, records::encode_domain_key(&key));
         self.view.domain_keys.insert_mut(key.epoch, Arc::new(key));
     }
 
-    pub(crate) fn put_authority(&mut self, authority: Authority) {
-        let old = self.view.authority().map(records::authority);
-        self.put(rows::authority(), old, records::authority(&authority));
-        self.view.authority = Some(Arc::new(authority));
+    pub(crate) fn put_ca(&mut self, authority: StoredCa) {
+        let old = self.view.ca().map(records::encode_ca);
+        self.put_row(rows::ca(), old, records::encode_ca(&authority));
+        self.view.ca = Some(Arc::new(authority));
     }
 
     pub(crate) fn put_account(&mut self, account: Account) {
-        let old = self.view.account(account.id).map(records::account);
-        self.put(rows::account(account.id), old, records::account(&account));
+        let old = self.view.account(account.id).map(records::encode_account);
+        self.put_row(rows::account(account.id), old, records::encode_account(&account));
         self.view.accounts.insert_mut(account.id, account);
     }
 
     pub(crate) fn put_credential(&mut self, credential: Credential) {
         let row = rows::credential(&credential.id);
-        let old = self.view.credential(&credential.id).map(|old| records::credential(old));
-        self.put(row, old, records::credential(&credential));
+        let old = self.view.credential(&credential.id).map(|old| records::encode_credential(old));
+        self.put_row(row, old, records::encode_credential(&credential));
         let owner = (credential.account, credential.user, credential.id.clone());
-        self.view.directory.access_keys.insert_mut(owner);
+        self.view.iam.access_keys.insert_mut(owner);
         self.view.credentials.insert_mut(credential.id.clone(), Arc::new(credential));
     }
 
     /// Returns the interned policy with this text, storing it first if it is new.
-    pub(crate) fn intern_text(&mut self, text: &str) -> Arc<Policy> {
+    pub(crate) fn intern_policy_text(&mut self, text: &str) -> Arc<Policy> {
         let id = keystead_crypto::digest::sha256(text.as_bytes());
         match self.view.policies.get(&id) {
             Some(shared) => shared.policy.clone(),
@@ -142,7 +142,7 @@ impl<'v> Transition<'v> {
 
     /// Stores a policy that is not stored yet.
     pub(crate) fn put_policy(&mut self, policy: Arc<Policy>) {
-        self.put(rows::policy(&policy.id), None, records::policy(&policy));
+        self.put_row(rows::policy(&policy.id), None, records::encode_policy(&policy));
         self.view.policies.insert_mut(policy.id, InternedPolicy { policy, refcount: 0 });
     }
 
@@ -151,11 +151,15 @@ impl<'v> Transition<'v> {
         if let Some(old) = &old {
             self.propagate_shared_change(old, &mut key);
         }
-        self.put(rows::key(&key.id), old.as_deref().map(records::key), records::key(&key));
+        self.put_row(
+            rows::key(&key.id),
+            old.as_deref().map(records::encode_key),
+            records::encode_key(&key),
+        );
         match old {
             Some(old) => {
                 self.reindex_key(&old, &key);
-                if loses_material(&old, Some(&key)) {
+                if removes_material(&old, Some(&key)) {
                     self.record_lost_material(&key);
                 }
             }
@@ -177,7 +181,7 @@ impl<'v> Transition<'v> {
     /// Updates the indices only if an indexed field has changed, which is rare.
     fn reindex_key(&mut self, old: &Key, new: &Key) {
         let indexed =
-            |key: &Key| (key.policy.id, key.deletion_at, key.rotation_due(), key.next_expiry());
+            |key: &Key| (key.policy.id, key.deletion_at, key.next_rotation_at(), key.next_expiry());
         if indexed(old) != indexed(new) {
             // Count the new policy first, so that a policy that both versions use is not deleted.
             self.adjust_policy_refcount(&new.policy.id, true);
@@ -193,13 +197,13 @@ impl<'v> Transition<'v> {
 
     fn index_dates(&mut self, key: &Key) {
         if let Some(deletion_at) = key.deletion_at {
-            self.view.deletions.insert_mut((deletion_at, key.id));
+            self.view.keys_by_deletion_time.insert_mut((deletion_at, key.id));
         }
-        if let Some(rotation) = key.rotation_due() {
-            self.view.rotations.insert_mut((rotation, key.id));
+        if let Some(rotation) = key.next_rotation_at() {
+            self.view.keys_by_rotation_time.insert_mut((rotation, key.id));
         }
         if let Some(expiry) = key.next_expiry() {
-            self.view.expiries.insert_mut((expiry, key.id));
+            self.view.keys_by_material_expiry.insert_mut((expiry, key.id));
         }
     }
 
@@ -209,12 +213,12 @@ impl<'v> Transition<'v> {
         for grant in grants {
             self.remove_grant(&grant);
         }
-        let names: Vec<AliasName> = self.view.aliases_to(key.id).cloned().collect();
+        let names: Vec<AliasName> = self.view.aliases_of_key(key.id).cloned().collect();
         for name in names {
             self.remove_alias(key.account, &name);
         }
         if let Some(old) = self.view.key_uses.get(&key.id) {
-            self.delete(rows::key_use(&key.id), Some(old.record().encode_to_vec()));
+            self.delete_row(rows::key_use(&key.id), Some(old.to_record().encode_to_vec()));
             self.view.key_uses.remove_mut(&key.id);
         }
         self.unindex_key(key);
@@ -224,10 +228,13 @@ impl<'v> Transition<'v> {
         if let Some(stored) = &key.backing_key {
             self.view.key_stores.keys.remove_mut(&stored.index_entry());
         }
-        self.delete(rows::key(&key.id), self.view.keys.get(&key.id).map(|old| records::key(old)));
+        self.delete_row(
+            rows::key(&key.id),
+            self.view.keys.get(&key.id).map(|old| records::encode_key(old)),
+        );
         self.view.keys.remove_mut(&key.id);
         self.view.regions.keys.remove_mut(&key.id);
-        if loses_material(key, None) {
+        if removes_material(key, None) {
             self.record_lost_material(key);
         }
     }
@@ -242,76 +249,85 @@ impl<'v> Transition<'v> {
     /// Records that every node must erase key material of this key.
     fn record_lost_material(&mut self, key: &Key) {
         let (index, at) = (self.index(), self.view.clock);
-        self.put_lost_material(LostMaterial { key: key.id, account: key.account, index, at });
+        self.put_lost_material(DeletedMaterial { key: key.id, account: key.account, index, at });
     }
 
-    pub(crate) fn put_lost_material(&mut self, lost: LostMaterial) {
-        let old = self.view.erasures.last_loss(&lost.key).map(|old| old.record().encode_to_vec());
-        self.put(rows::lost_material(&lost.key), old, lost.record().encode_to_vec());
-        self.view.erasures.put(lost);
+    pub(crate) fn put_lost_material(&mut self, lost: DeletedMaterial) {
+        let old =
+            self.view.erasures.last_deletion(&lost.key).map(|old| old.to_record().encode_to_vec());
+        self.put_row(rows::deleted_material(&lost.key), old, lost.to_record().encode_to_vec());
+        self.view.erasures.put_deletion(lost);
     }
 
     /// Removes the record that a key lost key material.
     pub(crate) fn remove_lost_material(&mut self, key: &KeyId) {
-        let old = self.view.erasures.last_loss(key).map(|old| old.record().encode_to_vec());
-        self.delete(rows::lost_material(key), old);
-        self.view.erasures.remove(key);
+        let old = self.view.erasures.last_deletion(key).map(|old| old.to_record().encode_to_vec());
+        self.delete_row(rows::deleted_material(key), old);
+        self.view.erasures.remove_deletion(key);
     }
 
     pub(crate) fn put_erasure_report(&mut self, erased: ErasureReport) {
-        let old = self.view.erasures.stored_report(erased).map(|old| old.record().encode_to_vec());
-        self.put(rows::erased(erased.node, erased.through), old, erased.record().encode_to_vec());
+        let old =
+            self.view.erasures.stored_report(erased).map(|old| old.to_record().encode_to_vec());
+        self.put_row(
+            rows::erasure_report(erased.node, erased.through_index),
+            old,
+            erased.to_record().encode_to_vec(),
+        );
         self.view.erasures.put_erasure_report(erased);
     }
 
     pub(crate) fn remove_erasure_report(&mut self, erased: ErasureReport) {
-        let old = self.view.erasures.stored_report(erased).map(|old| old.record().encode_to_vec());
-        self.delete(rows::erased(erased.node, erased.through), old);
+        let old =
+            self.view.erasures.stored_report(erased).map(|old| old.to_record().encode_to_vec());
+        self.delete_row(rows::erasure_report(erased.node, erased.through_index), old);
         self.view.erasures.remove_erasure_report(erased);
     }
 
     pub(crate) fn put_forwarded_call(&mut self, forwarding: ForwardedCall) {
-        let record = forwarding.record().encode_to_vec();
-        let old = self.view.forwarded.contains(&forwarding).then(|| record.clone());
-        self.put(rows::forwarded(forwarding.signed_at, &forwarding.digest), old, record);
-        self.view.forwarded.put(forwarding);
+        let record = forwarding.to_record().encode_to_vec();
+        let old = self.view.forwarded_calls.contains(&forwarding).then(|| record.clone());
+        self.put_row(rows::forwarded_call(forwarding.signed_at, &forwarding.digest), old, record);
+        self.view.forwarded_calls.put(forwarding);
     }
 
     pub(crate) fn remove_forwarded_call(&mut self, forwarding: ForwardedCall) {
-        let record = || forwarding.record().encode_to_vec();
-        let old = self.view.forwarded.contains(&forwarding).then(record);
-        self.delete(rows::forwarded(forwarding.signed_at, &forwarding.digest), old);
-        self.view.forwarded.remove(forwarding);
+        let record = || forwarding.to_record().encode_to_vec();
+        let old = self.view.forwarded_calls.contains(&forwarding).then(record);
+        self.delete_row(rows::forwarded_call(forwarding.signed_at, &forwarding.digest), old);
+        self.view.forwarded_calls.remove(forwarding);
     }
 
     pub(crate) fn put_key_store(&mut self, store: KeyStore) {
-        let old = self.view.key_stores.by_id.get(&store.id).map(|old| old.record().encode_to_vec());
-        self.put(rows::key_store(&store.id), old, store.record().encode_to_vec());
+        let old =
+            self.view.key_stores.by_id.get(&store.id).map(|old| old.to_record().encode_to_vec());
+        self.put_row(rows::key_store(&store.id), old, store.to_record().encode_to_vec());
         self.view.key_stores.by_id.insert_mut(store.id.clone(), Arc::new(store));
     }
 
     pub(crate) fn remove_key_store(&mut self, id: &str) {
-        let old = self.view.key_stores.by_id.get(id).map(|old| old.record().encode_to_vec());
-        self.delete(rows::key_store(id), old);
+        let old = self.view.key_stores.by_id.get(id).map(|old| old.to_record().encode_to_vec());
+        self.delete_row(rows::key_store(id), old);
         self.view.key_stores.by_id.remove_mut(id);
     }
 
     pub(crate) fn put_key_use(&mut self, key_use: KeyUse) {
-        let old = self.view.key_uses.get(&key_use.key).map(|old| old.record().encode_to_vec());
-        self.put(rows::key_use(&key_use.key), old, key_use.record().encode_to_vec());
+        let old = self.view.key_uses.get(&key_use.key).map(|old| old.to_record().encode_to_vec());
+        self.put_row(rows::key_use(&key_use.key), old, key_use.to_record().encode_to_vec());
         self.view.key_uses.insert_mut(key_use.key, key_use);
     }
 
     pub(crate) fn put_identity_use(&mut self, reported: IdentityUse) {
-        let old = self.view.identity_uses.get(&reported.id).map(|old| old.record().encode_to_vec());
-        self.put(rows::identity_use(&reported.id), old, reported.record().encode_to_vec());
+        let old =
+            self.view.identity_uses.get(&reported.id).map(|old| old.to_record().encode_to_vec());
+        self.put_row(rows::identity_use(&reported.id), old, reported.to_record().encode_to_vec());
         self.view.identity_uses.insert_mut(reported.id.clone(), reported);
     }
 
     /// Removes the last use of a deleted access key or role.
     pub(crate) fn remove_identity_use(&mut self, id: &str) {
         if let Some(old) = self.view.identity_uses.get(id) {
-            self.delete(rows::identity_use(id), Some(old.record().encode_to_vec()));
+            self.delete_row(rows::identity_use(id), Some(old.to_record().encode_to_vec()));
             self.view.identity_uses.remove_mut(id);
         }
     }
@@ -319,13 +335,13 @@ impl<'v> Transition<'v> {
     fn unindex_key(&mut self, key: &Key) {
         self.adjust_policy_refcount(&key.policy.id, false);
         if let Some(deletion_at) = key.deletion_at {
-            self.view.deletions.remove_mut(&(deletion_at, key.id));
+            self.view.keys_by_deletion_time.remove_mut(&(deletion_at, key.id));
         }
-        if let Some(rotation) = key.rotation_due() {
-            self.view.rotations.remove_mut(&(rotation, key.id));
+        if let Some(rotation) = key.next_rotation_at() {
+            self.view.keys_by_rotation_time.remove_mut(&(rotation, key.id));
         }
         if let Some(expiry) = key.next_expiry() {
-            self.view.expiries.remove_mut(&(expiry, key.id));
+            self.view.keys_by_material_expiry.remove_mut(&(expiry, key.id));
         }
     }
 
@@ -335,7 +351,7 @@ impl<'v> Transition<'v> {
         let refcount = if add { shared.refcount + 1 } else { shared.refcount.saturating_sub(1) };
         if refcount == 0 {
             self.view.policies.remove_mut(id);
-            self.delete(rows::policy(id), Some(records::policy(&shared.policy)));
+            self.delete_row(rows::policy(id), Some(records::encode_policy(&shared.policy)));
         } else {
             self.view.policies.insert_mut(*id, InternedPolicy { refcount, ..shared });
         }
@@ -343,16 +359,16 @@ impl<'v> Transition<'v> {
 
     pub(crate) fn put_alias(&mut self, alias: Alias) {
         let row = rows::alias(alias.account, &alias.name);
-        let old = self.view.alias(alias.account, &alias.name).map(records::alias);
-        self.put(row, old, records::alias(&alias));
+        let old = self.view.alias(alias.account, &alias.name).map(records::encode_alias);
+        self.put_row(row, old, records::encode_alias(&alias));
         self.unindex_alias(alias.account, &alias.name);
         self.view.aliases_by_key.insert_mut((alias.target, alias.name.clone()));
         self.view.aliases.insert_mut((alias.account, alias.name.clone()), Arc::new(alias));
     }
 
     pub(crate) fn remove_alias(&mut self, account: AccountId, name: &AliasName) {
-        let old = self.view.alias(account, name).map(records::alias);
-        self.delete(rows::alias(account, name), old);
+        let old = self.view.alias(account, name).map(records::encode_alias);
+        self.delete_row(rows::alias(account, name), old);
         self.unindex_alias(account, name);
         self.view.aliases.remove_mut(&(account, name.clone()));
     }
@@ -364,16 +380,16 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_grant(&mut self, grant: Grant) {
-        let old = self.view.grants.get(&grant.id).map(|old| records::grant(old));
-        self.put(rows::grant(&grant.key, &grant.id), old, records::grant(&grant));
+        let old = self.view.grants.get(&grant.id).map(|old| records::encode_grant(old));
+        self.put_row(rows::grant(&grant.key, &grant.id), old, records::encode_grant(&grant));
         let (key, id) = (grant.key, grant.id);
         if !self.view.grants_by_key.contains(&(key, id)) {
             adjust_count(&mut self.view.grant_counts, key, true);
         }
         self.view.grants_by_key.insert_mut((key, id));
-        self.view.grants_by_grantee.insert_mut((key, grant.grantee.lookup_key(), id));
-        if let Some(retiring) = &grant.retiring {
-            self.view.grants_by_retiring.insert_mut((retiring.lookup_key(), id));
+        self.view.grants_by_grantee.insert_mut((key, grant.grantee.index_key(), id));
+        if let Some(retiring) = &grant.retiring_principal {
+            self.view.grants_by_retiring_principal.insert_mut((retiring.index_key(), id));
         }
         self.view.grants.insert_mut(id, Arc::new(grant));
     }
@@ -383,13 +399,13 @@ impl<'v> Transition<'v> {
         if self.view.grants_by_key.remove_mut(&(key, id)) {
             adjust_count(&mut self.view.grant_counts, key, false);
         }
-        self.view.grants_by_grantee.remove_mut(&(key, grant.grantee.lookup_key(), id));
-        if let Some(retiring) = &grant.retiring {
-            self.view.grants_by_retiring.remove_mut(&(retiring.lookup_key(), id));
+        self.view.grants_by_grantee.remove_mut(&(key, grant.grantee.index_key(), id));
+        if let Some(retiring) = &grant.retiring_principal {
+            self.view.grants_by_retiring_principal.remove_mut(&(retiring.index_key(), id));
         }
-        self.delete(
+        self.delete_row(
             rows::grant(&key, &id),
-            self.view.grants.get(&id).map(|old| records::grant(old)),
+            self.view.grants.get(&id).map(|old| records::encode_grant(old)),
         );
         self.view.grants.remove_mut(&id);
     }
@@ -404,17 +420,17 @@ impl<'v> Transition<'v> {
         let Some(chunk) = self.view.request_chunks.get_mut(&number) else { return };
         let chunk = Arc::make_mut(chunk);
         chunk.push(request);
-        self.view.requests.insert_mut(request.id, request.index);
+        self.view.request_log_indexes.insert_mut(request.id, request.index);
         let key = rows::request_chunk(number);
-        self.view.digest.add(&key, &request.record().encode_to_vec());
+        self.view.digest.add(&key, &request.to_record().encode_to_vec());
         self.changes.push(RowChange { key, value: Some(chunk.record().to_vec()) });
     }
 
     pub(crate) fn load_request_chunk(&mut self, number: u64, chunk: RequestChunk) {
         let key = rows::request_chunk(number);
         for request in chunk.requests() {
-            self.view.digest.add(&key, &request.record().encode_to_vec());
-            self.view.requests.insert_mut(request.id, request.index);
+            self.view.digest.add(&key, &request.to_record().encode_to_vec());
+            self.view.request_log_indexes.insert_mut(request.id, request.index);
         }
         self.view.request_chunks.insert_mut(number, Arc::new(chunk));
     }
@@ -424,10 +440,10 @@ impl<'v> Transition<'v> {
         let Some(chunk) = self.view.request_chunks.get(&number).cloned() else { return };
         let key = rows::request_chunk(number);
         for request in chunk.requests() {
-            self.view.digest.subtract(&key, &request.record().encode_to_vec());
+            self.view.digest.subtract(&key, &request.to_record().encode_to_vec());
             // An expired request may have been sent again, and then also appears in a later chunk.
-            if self.view.requests.get(&request.id) == Some(&request.index) {
-                self.view.requests.remove_mut(&request.id);
+            if self.view.request_log_indexes.get(&request.id) == Some(&request.index) {
+                self.view.request_log_indexes.remove_mut(&request.id);
             }
         }
         self.view.request_chunks.remove_mut(&number);

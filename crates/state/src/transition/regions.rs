@@ -7,41 +7,48 @@ use keystead_types::{KeyId, Region};
 use crate::model::{Key, MaterialState, MultiRegion, RegionIdentity, RegionPeer, RegionStream};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, RegionMessage};
-use crate::records::{self, identity, peer, revision, stream};
+use crate::records::{self, encode_identity, encode_peer, encode_stream, revision_record};
 use crate::rows;
 use crate::transition::Transition;
 
 impl Transition<'_> {
     pub(crate) fn put_region_identity(&mut self, new: RegionIdentity) {
-        let old = self.view.regions.identity.as_deref().map(identity);
-        self.put(rows::region_identity(), old, identity(&new));
+        let old = self.view.regions.identity.as_deref().map(encode_identity);
+        self.put_row(rows::region_identity(), old, encode_identity(&new));
         self.view.regions.identity = Some(Arc::new(new));
     }
 
     pub(crate) fn put_region_peer(&mut self, new: RegionPeer) {
-        let old = self.view.regions.peers.get(&new.region).map(|old| peer(old));
-        self.put(rows::region_peer(&new.region), old, peer(&new));
+        let old = self.view.regions.peers.get(&new.region).map(|old| encode_peer(old));
+        self.put_row(rows::region_peer(&new.region), old, encode_peer(&new));
         self.view.regions.peers.insert_mut(new.region.clone(), Arc::new(new));
     }
 
     pub(crate) fn put_region_stream(&mut self, region: &Region, new: RegionStream) {
-        let old = self.view.regions.streams.get(region).map(|old| stream(region, old));
-        self.put(rows::region_stream(region), old, stream(region, &new));
+        let old = self.view.regions.streams.get(region).map(|old| encode_stream(region, old));
+        self.put_row(rows::region_stream(region), old, encode_stream(region, &new));
         self.view.regions.streams.insert_mut(region.clone(), new);
     }
 
-    pub(crate) fn put_outgoing(&mut self, region: Region, sequence: u64, new: Arc<RegionMessage>) {
-        let record = |message: &Arc<RegionMessage>| records::outgoing(&region, sequence, message);
+    pub(crate) fn put_outbox_message(
+        &mut self,
+        region: Region,
+        sequence: u64,
+        new: Arc<RegionMessage>,
+    ) {
+        let record = |message: &Arc<RegionMessage>| {
+            records::encode_outgoing_message(&region, sequence, message)
+        };
         let old = self.view.regions.outbox.get(&(region.clone(), sequence)).map(record);
-        self.put(rows::outgoing(&region, sequence), old, record(&new));
+        self.put_row(rows::outgoing_message(&region, sequence), old, record(&new));
         self.view.regions.outbox.insert_mut((region, sequence), new);
     }
 
-    pub(crate) fn remove_outgoing(&mut self, region: &Region, sequence: u64) {
+    pub(crate) fn remove_outbox_message(&mut self, region: &Region, sequence: u64) {
         let place = (region.clone(), sequence);
         let old = self.view.regions.outbox.get(&place);
-        let old = old.map(|old| records::outgoing(region, sequence, old));
-        self.delete(rows::outgoing(region, sequence), old);
+        let old = old.map(|old| records::encode_outgoing_message(region, sequence, old));
+        self.delete_row(rows::outgoing_message(region, sequence), old);
         self.view.regions.outbox.remove_mut(&place);
     }
 
@@ -49,12 +56,12 @@ impl Transition<'_> {
     pub(crate) fn remove_region_peer(&mut self, region: &Region) {
         let unconfirmed: Vec<u64> =
             self.view.outbox(region).map(|(sequence, _)| sequence).collect();
-        unconfirmed.into_iter().for_each(|sequence| self.remove_outgoing(region, sequence));
-        let old = self.view.regions.streams.get(region).map(|old| stream(region, old));
-        self.delete(rows::region_stream(region), old);
+        unconfirmed.into_iter().for_each(|sequence| self.remove_outbox_message(region, sequence));
+        let old = self.view.regions.streams.get(region).map(|old| encode_stream(region, old));
+        self.delete_row(rows::region_stream(region), old);
         self.view.regions.streams.remove_mut(region);
-        let old = self.view.regions.peers.get(region).map(|old| peer(old));
-        self.delete(rows::region_peer(region), old);
+        let old = self.view.regions.peers.get(region).map(|old| encode_peer(old));
+        self.delete_row(rows::region_peer(region), old);
         self.view.regions.peers.remove_mut(region);
     }
 
@@ -69,17 +76,17 @@ impl Transition<'_> {
     }
 
     fn enqueue_new(&mut self, region: &Region, key_id: Vec<u8>, kind: Kind) {
-        let (kind, told_ms, tag) = (Some(kind), self.view.clock.0, self.tag);
+        let (kind, told_ms, tag) = (Some(kind), self.view.clock.0, self.command_tag);
         self.requeue(region, &RegionMessage { key_id, kind, told_ms, tag });
     }
 
     /// Adds a copy of `message` to a peer's outbox, with a new sequence number and tag.
     pub(crate) fn requeue(&mut self, region: &Region, message: &RegionMessage) {
         let Some(stream) = self.view.region_stream(region).copied() else { return };
-        let sequence = stream.sent + 1;
-        self.put_region_stream(region, RegionStream { sent: sequence, ..stream });
-        let message = RegionMessage { tag: self.tag, ..message.clone() };
-        self.put_outgoing(region.clone(), sequence, Arc::new(message));
+        let sequence = stream.sent_sequence + 1;
+        self.put_region_stream(region, RegionStream { sent_sequence: sequence, ..stream });
+        let message = RegionMessage { tag: self.command_tag, ..message.clone() };
+        self.put_outbox_message(region.clone(), sequence, Arc::new(message));
     }
 
     /// Starts a new, empty stream to a peer. Returns the unconfirmed messages of the old stream,
@@ -92,7 +99,7 @@ impl Transition<'_> {
         let unconfirmed: Vec<_> =
             self.view.outbox(region).map(|(at, message)| (at, message.clone())).collect();
         for (sequence, _) in &unconfirmed {
-            self.remove_outgoing(region, *sequence);
+            self.remove_outbox_message(region, *sequence);
         }
         self.put_region_stream(region, new);
         let mut unconfirmed: Vec<_> = unconfirmed.into_iter().map(|(_, message)| message).collect();
@@ -133,7 +140,7 @@ impl Transition<'_> {
     /// Gives a primary its next revision and notifies its existing replicas. `adds_material`
     /// means that this revision adds key material that the replicas must receive.
     pub(crate) fn bump_revision(&mut self, key: &mut Key, adds_material: bool) {
-        let tag = self.tag;
+        let tag = self.command_tag;
         let Some(related) = key.multi_region.as_deref_mut() else { return };
         if related.offer_revision.is_some() {
             return;
@@ -163,7 +170,7 @@ impl Transition<'_> {
             replica.known_revision.is_some() && self.view.region_peer(&replica.region).is_some()
         });
         if let Some(pending) = key.pending_material().map(|pending| pending.id) {
-            let waits = reachable.any(|replica| replica.imported != Some(pending));
+            let waits = reachable.any(|replica| replica.imported_material != Some(pending));
             let state =
                 if waits { MaterialState::Propagating } else { MaterialState::PendingRotation };
             let mut materials = key.materials.iter_mut();
@@ -179,7 +186,8 @@ impl Transition<'_> {
 
 /// Builds the message that announces a key's current revision to a peer.
 pub(crate) fn change_message(related: &MultiRegion) -> Kind {
-    let revisions = (Some(revision(related.revision)), related.offer_revision.map(revision));
+    let revisions =
+        (Some(revision_record(related.revision)), related.offer_revision.map(revision_record));
     let (revision, since) = revisions;
     Kind::Change(proto::SharedChange { revision, since, ..proto::SharedChange::default() })
 }

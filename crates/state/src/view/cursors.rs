@@ -2,46 +2,46 @@
 
 use keystead_types::Region;
 
-use crate::model::{RegionStream, generation, read_optional_id};
+use crate::model::{RegionStream, parse_optional_id, stream_generation};
 use crate::proto::StreamCursors;
 use crate::view::View;
 
 /// The stream positions that a peer reported: a validated [`StreamCursors`].
 pub(crate) struct Cursors {
-    pub(crate) outgoing: [u8; 16],
-    pub(crate) confirmed: u64,
+    pub(crate) outgoing_stream_id: [u8; 16],
+    pub(crate) confirmed_sequence: u64,
     pub(crate) confirmed_tag: u64,
-    pub(crate) incoming: Option<[u8; 16]>,
-    pub(crate) received: u64,
+    pub(crate) incoming_stream_id: Option<[u8; 16]>,
+    pub(crate) received_sequence: u64,
     pub(crate) received_tag: u64,
     pub(crate) sync_request: Option<[u8; 16]>,
 }
 
 impl Cursors {
     /// Validates a peer's stream positions. Returns `None` if they are malformed.
-    pub(crate) fn read(cursors: &StreamCursors) -> Option<Self> {
+    pub(crate) fn from_proto(cursors: &StreamCursors) -> Option<Self> {
         let outgoing = cursors.outgoing.as_slice().try_into().ok()?;
-        let incoming = read_optional_id(&cursors.incoming)?;
+        let incoming = parse_optional_id(&cursors.incoming)?;
         // Generations and sequence numbers are counters, so a huge value cannot be genuine.
-        let is_count = |name: &[u8; 16]| generation(name) < u64::MAX / 2;
+        let is_count = |name: &[u8; 16]| stream_generation(name) < u64::MAX / 2;
         let is_sane = cursors.confirmed.max(cursors.received) < u64::MAX / 2;
         if !is_sane || !is_count(&outgoing) || !incoming.as_ref().is_none_or(is_count) {
             return None;
         }
         Some(Self {
-            outgoing,
-            confirmed: cursors.confirmed,
+            outgoing_stream_id: outgoing,
+            confirmed_sequence: cursors.confirmed,
             confirmed_tag: cursors.confirmed_tag,
-            incoming,
-            received: cursors.received,
+            incoming_stream_id: incoming,
+            received_sequence: cursors.received,
             received_tag: cursors.received_tag,
-            sync_request: read_optional_id(&cursors.wanted)?,
+            sync_request: parse_optional_id(&cursors.wanted)?,
         })
     }
 
     /// Returns whether the peer has requested a full sync that this Region has not sent yet.
     pub(crate) fn needs_full_sync(&self, stream: &RegionStream) -> bool {
-        self.sync_request.is_some() && stream.answered != self.sync_request
+        self.sync_request.is_some() && stream.answered_sync_request != self.sync_request
     }
 }
 
@@ -51,11 +51,11 @@ impl View {
         let stream = self.region_stream(region)?;
         let id = |id: Option<[u8; 16]>| id.map(Vec::from).unwrap_or_default();
         Some(StreamCursors {
-            outgoing: stream.outgoing.to_vec(),
-            confirmed: self.last_confirmed(region),
+            outgoing: stream.outgoing_name.to_vec(),
+            confirmed: self.last_confirmed_sequence(region),
             confirmed_tag: stream.confirmed_tag,
-            incoming: id(stream.incoming),
-            received: stream.received,
+            incoming: id(stream.incoming_name),
+            received: stream.received_sequence,
             received_tag: stream.received_tag,
             wanted: id(stream.sync_request),
         })
@@ -64,7 +64,7 @@ impl View {
     /// Returns whether the peer's positions show that this Region was rolled back, or that the peer
     /// needs a full sync. Also returns `true` for malformed positions, for `apply` to reject.
     pub fn needs_resync(&self, region: &Region, peer: &StreamCursors) -> bool {
-        let read = Cursors::read(peer).zip(self.region_stream(region));
+        let read = Cursors::from_proto(peer).zip(self.region_stream(region));
         read.is_none_or(|(peer, stream)| {
             self.is_rolled_back(region, &peer) || peer.needs_full_sync(stream)
         })
@@ -73,19 +73,22 @@ impl View {
     /// Returns whether the peer has a message or a confirmation that this Region has no record of.
     pub(crate) fn is_rolled_back(&self, region: &Region, peer: &Cursors) -> bool {
         let Some(stream) = self.region_stream(region) else { return false };
-        let has_got_more = match peer.incoming {
-            Some(name) if name == stream.outgoing => {
-                let tag = self.sent_tag(region, stream, peer.received);
-                peer.received > stream.sent || tag.is_some_and(|tag| tag != peer.received_tag)
+        let has_got_more = match peer.incoming_stream_id {
+            Some(name) if name == stream.outgoing_name => {
+                let tag = self.sent_tag(region, stream, peer.received_sequence);
+                peer.received_sequence > stream.sent_sequence
+                    || tag.is_some_and(|tag| tag != peer.received_tag)
             }
-            Some(name) => generation(&name) >= generation(&stream.outgoing),
+            Some(name) => stream_generation(&name) >= stream_generation(&stream.outgoing_name),
             None => false,
         };
-        let has_sent_more = match stream.incoming {
-            Some(name) if name == peer.outgoing => peer.confirmed > stream.received,
+        let has_sent_more = match stream.incoming_name {
+            Some(name) if name == peer.outgoing_stream_id => {
+                peer.confirmed_sequence > stream.received_sequence
+            }
             other => {
-                let newest = other.as_ref().map_or(0, generation);
-                peer.confirmed > 0 && generation(&peer.outgoing) >= newest
+                let newest = other.as_ref().map_or(0, stream_generation);
+                peer.confirmed_sequence > 0 && stream_generation(&peer.outgoing_stream_id) >= newest
             }
         };
         has_got_more || has_sent_more
@@ -93,7 +96,7 @@ impl View {
 
     /// Returns the tag of an outgoing message, if it is still known.
     fn sent_tag(&self, region: &Region, stream: &RegionStream, sequence: u64) -> Option<u64> {
-        if sequence == self.last_confirmed(region) {
+        if sequence == self.last_confirmed_sequence(region) {
             return Some(stream.confirmed_tag);
         }
         let message = self.regions.outbox.get(&(region.clone(), sequence))?;

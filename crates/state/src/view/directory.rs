@@ -18,7 +18,7 @@ pub enum PolicyUse {
     /// The policy is attached to a group.
     Group(GroupId),
     /// The policy is a user's permissions boundary.
-    Boundary(UserId),
+    UserBoundary(UserId),
     /// The policy is attached to a role.
     Role(RoleId),
     /// The policy is a role's permissions boundary.
@@ -28,29 +28,29 @@ pub enum PolicyUse {
 impl PolicyUse {
     /// Returns whether the policy is used as a permissions boundary.
     pub fn is_boundary(&self) -> bool {
-        matches!(self, Self::Boundary(_) | Self::RoleBoundary(_))
+        matches!(self, Self::UserBoundary(_) | Self::RoleBoundary(_))
     }
 }
 
 /// The IAM part of a View.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Directory {
+pub(crate) struct IamDirectory {
     pub(crate) users: Table<User>,
     pub(crate) groups: Table<Group>,
     pub(crate) roles: Table<Role>,
     pub(crate) policies: Table<ManagedPolicy>,
     pub(crate) oidc_providers: Table<OidcProvider>,
-    pub(crate) members: RedBlackTreeSetSync<(GroupId, UserId)>,
-    pub(crate) uses: RedBlackTreeSetSync<(PolicyId, PolicyUse)>,
+    pub(crate) group_members: RedBlackTreeSetSync<(GroupId, UserId)>,
+    pub(crate) policy_uses: RedBlackTreeSetSync<(PolicyId, PolicyUse)>,
     /// Access keys by owner: a user, or `None` for the account root.
     pub(crate) access_keys: RedBlackTreeSetSync<(AccountId, Option<UserId>, AccessKeyId)>,
 }
 
-impl Directory {
+impl IamDirectory {
     /// Returns whether every group, policy and user that the indices refer to exists.
     pub(crate) fn is_consistent(&self) -> bool {
-        self.members.iter().all(|(group, _)| self.groups.get(*group).is_some())
-            && self.uses.iter().all(|(policy, _)| {
+        self.group_members.iter().all(|(group, _)| self.groups.get(*group).is_some())
+            && self.policy_uses.iter().all(|(policy, _)| {
                 self.policies.get(*policy).is_some() || aws_policies::by_id(policy).is_some()
             })
             && self.access_keys.iter().all(|(account, user, _)| {
@@ -61,28 +61,36 @@ impl Directory {
     /// Adds a user's groups, attached policies and boundary to the indices, or removes them.
     pub(crate) fn index_user(&mut self, user: &User, add: bool) {
         for group in &user.groups {
-            insert_or_remove(&mut self.members, (*group, user.id), add);
+            insert_or_remove(&mut self.group_members, (*group, user.id), add);
         }
         for policy in &user.permissions.attached {
-            insert_or_remove(&mut self.uses, (*policy, PolicyUse::User(user.id)), add);
+            insert_or_remove(&mut self.policy_uses, (*policy, PolicyUse::User(user.id)), add);
         }
         if let Some(policy) = user.boundary {
-            insert_or_remove(&mut self.uses, (policy, PolicyUse::Boundary(user.id)), add);
+            insert_or_remove(
+                &mut self.policy_uses,
+                (policy, PolicyUse::UserBoundary(user.id)),
+                add,
+            );
         }
     }
 
     pub(crate) fn index_role(&mut self, role: &Role, add: bool) {
         for policy in &role.permissions.attached {
-            insert_or_remove(&mut self.uses, (*policy, PolicyUse::Role(role.id)), add);
+            insert_or_remove(&mut self.policy_uses, (*policy, PolicyUse::Role(role.id)), add);
         }
         if let Some(policy) = role.boundary {
-            insert_or_remove(&mut self.uses, (policy, PolicyUse::RoleBoundary(role.id)), add);
+            insert_or_remove(
+                &mut self.policy_uses,
+                (policy, PolicyUse::RoleBoundary(role.id)),
+                add,
+            );
         }
     }
 
     pub(crate) fn index_group(&mut self, group: &Group, add: bool) {
         for policy in &group.permissions.attached {
-            insert_or_remove(&mut self.uses, (*policy, PolicyUse::Group(group.id)), add);
+            insert_or_remove(&mut self.policy_uses, (*policy, PolicyUse::Group(group.id)), add);
         }
     }
 }
@@ -105,7 +113,7 @@ pub(crate) trait Entity {
     fn folded_name(&self) -> Arc<str>;
 }
 
-macro_rules! entity {
+macro_rules! impl_entity {
     ($name:ident, $id:ident) => {
         impl Entity for $name {
             type Id = $id;
@@ -125,13 +133,13 @@ macro_rules! entity {
     };
 }
 
-entity!(User, UserId);
+impl_entity!(User, UserId);
 
-entity!(Group, GroupId);
+impl_entity!(Group, GroupId);
 
-entity!(Role, RoleId);
+impl_entity!(Role, RoleId);
 
-entity!(ManagedPolicy, PolicyId);
+impl_entity!(ManagedPolicy, PolicyId);
 
 /// A provider's name is its issuer, which is case-sensitive: tokens must match it exactly.
 impl Entity for OidcProvider {
@@ -173,7 +181,7 @@ impl<E: Entity> Table<E> {
         self.by_id.get(&id)
     }
 
-    pub(crate) fn named(&self, account: AccountId, folded: Arc<str>) -> Option<&Arc<E>> {
+    pub(crate) fn get_by_name(&self, account: AccountId, folded: Arc<str>) -> Option<&Arc<E>> {
         self.by_name.get(&(account, folded))
     }
 

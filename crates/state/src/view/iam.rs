@@ -26,12 +26,12 @@ pub struct NamedPolicy {
 impl View {
     /// Returns the user with this unique id.
     pub fn user(&self, id: &UserId) -> Option<&Arc<User>> {
-        self.directory.users.get(*id)
+        self.iam.users.get(*id)
     }
 
     /// Returns the account's user with this name, ignoring case.
     pub fn user_named(&self, account: AccountId, name: &UserName) -> Option<&Arc<User>> {
-        self.directory.users.named(account, name.case_folded())
+        self.iam.users.get_by_name(account, name.case_folded())
     }
 
     /// Returns an account's users whose names come after `after`, ordered by name, ignoring case.
@@ -40,17 +40,17 @@ impl View {
         account: AccountId,
         after: Option<&UserName>,
     ) -> impl Iterator<Item = &Arc<User>> {
-        self.directory.users.in_account(account, after.map(UserName::case_folded))
+        self.iam.users.in_account(account, after.map(UserName::case_folded))
     }
 
     /// Returns the role with this unique id.
     pub fn role(&self, id: &RoleId) -> Option<&Arc<Role>> {
-        self.directory.roles.get(*id)
+        self.iam.roles.get(*id)
     }
 
     /// Returns the account's role with this name, ignoring case.
     pub fn role_named(&self, account: AccountId, name: &RoleName) -> Option<&Arc<Role>> {
-        self.directory.roles.named(account, name.case_folded())
+        self.iam.roles.get_by_name(account, name.case_folded())
     }
 
     /// Returns an account's roles, ordered and paged like [`View::users_of`].
@@ -59,17 +59,17 @@ impl View {
         account: AccountId,
         after: Option<&RoleName>,
     ) -> impl Iterator<Item = &Arc<Role>> {
-        self.directory.roles.in_account(account, after.map(RoleName::case_folded))
+        self.iam.roles.in_account(account, after.map(RoleName::case_folded))
     }
 
     /// Returns the group with this unique id.
     pub fn group(&self, id: &GroupId) -> Option<&Arc<Group>> {
-        self.directory.groups.get(*id)
+        self.iam.groups.get(*id)
     }
 
     /// Returns the account's group with this name, ignoring case.
     pub fn group_named(&self, account: AccountId, name: &GroupName) -> Option<&Arc<Group>> {
-        self.directory.groups.named(account, name.case_folded())
+        self.iam.groups.get_by_name(account, name.case_folded())
     }
 
     /// Returns an account's groups, ordered and paged like [`View::users_of`].
@@ -78,12 +78,12 @@ impl View {
         account: AccountId,
         after: Option<&GroupName>,
     ) -> impl Iterator<Item = &Arc<Group>> {
-        self.directory.groups.in_account(account, after.map(GroupName::case_folded))
+        self.iam.groups.in_account(account, after.map(GroupName::case_folded))
     }
 
     /// Returns the managed policy with this unique id.
     pub fn managed_policy(&self, id: &PolicyId) -> Option<&Arc<ManagedPolicy>> {
-        self.directory.policies.get(*id).or_else(|| aws_policies::by_id(id))
+        self.iam.policies.get(*id).or_else(|| aws_policies::by_id(id))
     }
 
     /// Returns the account's managed policy with this name, ignoring case.
@@ -93,9 +93,9 @@ impl View {
         name: &PolicyName,
     ) -> Option<&Arc<ManagedPolicy>> {
         if account == AccountId::AWS {
-            return aws_policies::named(name);
+            return aws_policies::by_name(name);
         }
-        self.directory.policies.named(account, name.case_folded())
+        self.iam.policies.get_by_name(account, name.case_folded())
     }
 
     /// Returns the managed policy with this ARN. The path must match too.
@@ -110,7 +110,7 @@ impl View {
         account: AccountId,
         after: Option<&PolicyName>,
     ) -> impl Iterator<Item = &Arc<ManagedPolicy>> {
-        self.directory.policies.in_account(account, after.map(PolicyName::case_folded))
+        self.iam.policies.in_account(account, after.map(PolicyName::case_folded))
     }
 
     /// Returns the AWS managed policies, which every account can use, ordered by name.
@@ -120,21 +120,21 @@ impl View {
 
     /// Returns the OIDC provider with this unique id.
     pub fn oidc_provider(&self, id: &OidcProviderId) -> Option<&Arc<OidcProvider>> {
-        self.directory.oidc_providers.get(*id)
+        self.iam.oidc_providers.get(*id)
     }
 
     /// Returns the account's OIDC provider for an issuer.
-    pub fn oidc_provider_of(
+    pub fn oidc_provider_by_issuer(
         &self,
         account: AccountId,
         issuer: &Issuer,
     ) -> Option<&Arc<OidcProvider>> {
-        self.directory.oidc_providers.named(account, issuer.to_arc())
+        self.iam.oidc_providers.get_by_name(account, issuer.to_arc())
     }
 
     /// Returns the OIDC provider with this ARN.
     pub fn oidc_provider_by_arn(&self, arn: &OidcProviderArn) -> Option<&Arc<OidcProvider>> {
-        self.oidc_provider_of(arn.account, &arn.issuer)
+        self.oidc_provider_by_issuer(arn.account, &arn.issuer)
     }
 
     /// Returns an account's OIDC providers, ordered by issuer.
@@ -142,22 +142,22 @@ impl View {
         &self,
         account: AccountId,
     ) -> impl Iterator<Item = &Arc<OidcProvider>> {
-        self.directory.oidc_providers.in_account(account, None)
+        self.iam.oidc_providers.in_account(account, None)
     }
 
     /// Returns the OIDC providers of all accounts, in any order.
     pub fn oidc_providers(&self) -> impl Iterator<Item = &Arc<OidcProvider>> {
-        self.directory.oidc_providers.all()
+        self.iam.oidc_providers.all()
     }
 
     /// Returns the members of a group, ordered by unique id.
-    pub fn members_of(&self, group: &GroupId) -> impl Iterator<Item = &Arc<User>> {
+    pub fn group_members(&self, group: &GroupId) -> impl Iterator<Item = &Arc<User>> {
         let group = *group;
-        self.directory
-            .members
+        self.iam
+            .group_members
             .range((Bound::Included((group, UserId::MIN)), Bound::Unbounded))
             .take_while(move |(of, _)| *of == group)
-            .filter_map(|(_, user)| self.directory.users.get(*user))
+            .filter_map(|(_, user)| self.iam.users.get(*user))
     }
 
     /// Returns the uses of a managed policy in one account: users, groups, user boundaries, roles
@@ -172,7 +172,7 @@ impl View {
 
     fn account_of(&self, entity: PolicyUse) -> Option<AccountId> {
         match entity {
-            PolicyUse::User(id) | PolicyUse::Boundary(id) => Some(self.user(&id)?.account),
+            PolicyUse::User(id) | PolicyUse::UserBoundary(id) => Some(self.user(&id)?.account),
             PolicyUse::Group(id) => Some(self.group(&id)?.account),
             PolicyUse::Role(id) | PolicyUse::RoleBoundary(id) => Some(self.role(&id)?.account),
         }
@@ -181,8 +181,8 @@ impl View {
     /// Returns the uses of a managed policy in all accounts, ordered like [`View::policy_uses_in_account`].
     pub fn policy_uses(&self, policy: &PolicyId) -> impl Iterator<Item = PolicyUse> {
         let policy = *policy;
-        self.directory
-            .uses
+        self.iam
+            .policy_uses
             .range((Bound::Included((policy, PolicyUse::User(UserId::MIN))), Bound::Unbounded))
             .take_while(move |(of, _)| *of == policy)
             .map(|(_, entity)| *entity)
@@ -196,7 +196,7 @@ impl View {
     ) -> impl Iterator<Item = &Arc<Credential>> {
         let owner = (account, user.copied());
         let start = (owner.0, owner.1, keystead_types::AccessKeyId::min_value());
-        self.directory
+        self.iam
             .access_keys
             .range((Bound::Included(start), Bound::Unbounded))
             .take_while(move |(account, user, _)| (*account, *user) == owner)
@@ -229,13 +229,13 @@ impl View {
     }
 
     /// Looks up a permissions boundary by the id in a user's or role's `boundary` field.
-    pub fn boundary(&self, id: Option<PolicyId>) -> Option<NamedPolicy> {
-        id.and_then(|id| self.managed_policy(&id)).map(|policy| default_document(policy))
+    pub fn boundary_by_id(&self, id: Option<PolicyId>) -> Option<NamedPolicy> {
+        id.and_then(|id| self.managed_policy(&id)).map(|policy| default_version_policy(policy))
     }
 
     /// Returns the permissions boundary of a user.
     pub fn boundary_of(&self, user: &User) -> Option<NamedPolicy> {
-        self.boundary(user.boundary)
+        self.boundary_by_id(user.boundary)
     }
 
     fn append_policies(&self, of: &str, from: &Permissions, into: &mut Vec<NamedPolicy>) {
@@ -244,12 +244,12 @@ impl View {
             policy: policy.clone(),
         }));
         let attached = from.attached.iter().filter_map(|id| self.managed_policy(id));
-        into.extend(attached.map(|policy| default_document(policy)));
+        into.extend(attached.map(|policy| default_version_policy(policy)));
     }
 }
 
 /// Returns the default version of a managed policy, named by the policy's ARN.
-pub(crate) fn default_document(policy: &ManagedPolicy) -> NamedPolicy {
+pub(crate) fn default_version_policy(policy: &ManagedPolicy) -> NamedPolicy {
     let name = policy.arn().to_string();
     NamedPolicy { name, policy: policy.default_version().policy.clone() }
 }

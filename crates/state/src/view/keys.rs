@@ -128,7 +128,7 @@ impl View {
     }
 
     /// Returns the names of a key's aliases, sorted.
-    pub fn aliases_to(&self, key: KeyId) -> impl Iterator<Item = &AliasName> {
+    pub fn aliases_of_key(&self, key: KeyId) -> impl Iterator<Item = &AliasName> {
         self.aliases_by_key
             .range((Bound::Included((key, AliasName::min_value())), Bound::Unbounded))
             .take_while(move |(target, _)| *target == key)
@@ -158,7 +158,11 @@ impl View {
 
     /// Returns a grantee's grants on a key. `grantee` is the unique id of a user or role, otherwise
     /// an ARN or service name.
-    pub fn grants_to(&self, key: KeyId, grantee: &str) -> impl Iterator<Item = &Arc<Grant>> {
+    pub fn grants_for_grantee(
+        &self,
+        key: KeyId,
+        grantee: &str,
+    ) -> impl Iterator<Item = &Arc<Grant>> {
         let grantee: Arc<str> = grantee.into();
         let start = Bound::Included((key, grantee.clone(), GrantId::new([0; 32])));
         self.grants_by_grantee
@@ -179,7 +183,7 @@ impl View {
             Some(id) => Bound::Excluded((retiring.clone(), id)),
             None => Bound::Included((retiring.clone(), GrantId::new([0; 32]))),
         };
-        self.grants_by_retiring
+        self.grants_by_retiring_principal
             .range((start, Bound::Unbounded))
             .take_while(move |(by, _)| *by == retiring)
             .filter_map(|(_, id)| self.grants.get(id))
@@ -187,12 +191,15 @@ impl View {
 
     /// Returns the keys whose deletion window has ended by `clock`, earliest first.
     pub fn deletions_due(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
-        self.deletions.iter().take_while(move |(due, _)| *due <= clock).map(|(_, id)| *id)
+        self.keys_by_deletion_time
+            .iter()
+            .take_while(move |(due, _)| *due <= clock)
+            .map(|(_, id)| *id)
     }
 
     /// Returns the enabled keys whose automatic rotation is due by `clock`, earliest first.
     pub fn rotations_due(&self, clock: UnixMillis) -> impl Iterator<Item = &Arc<Key>> {
-        self.rotations
+        self.keys_by_rotation_time
             .iter()
             .take_while(move |(due, _)| *due <= clock)
             .filter_map(|(_, id)| self.keys.get(id))
@@ -200,12 +207,15 @@ impl View {
 
     /// Returns the keys with key material that has expired by `clock`, earliest first.
     pub fn keys_with_expired_material(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
-        self.expiries.iter().take_while(move |(due, _)| *due <= clock).map(|(_, id)| *id)
+        self.keys_by_material_expiry
+            .iter()
+            .take_while(move |(due, _)| *due <= clock)
+            .map(|(_, id)| *id)
     }
 
     /// Returns when the next deletion window ends.
-    pub fn next_deletion(&self) -> Option<UnixMillis> {
-        self.deletions.first().map(|(due, _)| *due)
+    pub fn next_deletion_time(&self) -> Option<UnixMillis> {
+        self.keys_by_deletion_time.first().map(|(due, _)| *due)
     }
 }
 

@@ -10,7 +10,7 @@ mod requests;
 
 use std::sync::Arc;
 
-use directory::Directory;
+use directory::IamDirectory;
 use keystead_types::{
     AccessKeyId, AccountId, AliasName, ClusterId, GrantId, Incarnation, KeyId, NodeId, Region,
     ServiceName, UnixMillis,
@@ -23,26 +23,26 @@ use crate::erasures::Erasures;
 use crate::forwarded::ForwardedCalls;
 use crate::key_stores::KeyStores;
 use crate::model::{
-    Account, Alias, Authority, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse,
-    Policy, SealedRoot,
+    Account, Alias, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
+    StoredCa, WrappedRootKey,
 };
 use crate::requests::RequestChunk;
 
 pub(crate) use cursors::Cursors;
 pub use directory::PolicyUse;
 pub use iam::NamedPolicy;
-pub(crate) use iam::default_document;
+pub(crate) use iam::default_version_policy;
 pub use principals::PrincipalPolicies;
 
 /// A version of the state. Cloning is cheap; a clone never changes.
 #[derive(Debug, Clone)]
 pub struct View {
-    pub(crate) applied: u64,
+    pub(crate) applied_index: u64,
     pub(crate) digest: StateDigest,
     pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) clock: UnixMillis,
     pub(crate) domain_keys: RedBlackTreeMapSync<u32, Arc<DomainKey>>,
-    pub(crate) authority: Option<Arc<Authority>>,
+    pub(crate) ca: Option<Arc<StoredCa>>,
     pub(crate) accounts: RedBlackTreeMapSync<AccountId, Account>,
     pub(crate) credentials: HashTrieMapSync<AccessKeyId, Arc<Credential>>,
     pub(crate) policies: HashTrieMapSync<[u8; 32], InternedPolicy>,
@@ -54,22 +54,22 @@ pub struct View {
     pub(crate) key_counts: HashTrieMapSync<AccountId, usize>,
     pub(crate) aliases: RedBlackTreeMapSync<(AccountId, AliasName), Arc<Alias>>,
     pub(crate) aliases_by_key: RedBlackTreeSetSync<(KeyId, AliasName)>,
-    pub(crate) deletions: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
-    pub(crate) rotations: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
+    pub(crate) keys_by_deletion_time: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
+    pub(crate) keys_by_rotation_time: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     /// Keys ordered by the earliest expiry of their key material.
-    pub(crate) expiries: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
+    pub(crate) keys_by_material_expiry: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
-    pub(crate) forwarded: ForwardedCalls,
-    pub(crate) directory: Directory,
+    pub(crate) forwarded_calls: ForwardedCalls,
+    pub(crate) iam: IamDirectory,
     pub(crate) regions: Regions,
     pub(crate) grants: HashTrieMapSync<GrantId, Arc<Grant>>,
     pub(crate) grants_by_key: RedBlackTreeSetSync<(KeyId, GrantId)>,
     pub(crate) grant_counts: HashTrieMapSync<KeyId, usize>,
     pub(crate) grants_by_grantee: RedBlackTreeSetSync<(KeyId, Arc<str>, GrantId)>,
-    pub(crate) grants_by_retiring: RedBlackTreeSetSync<(Arc<str>, GrantId)>,
+    pub(crate) grants_by_retiring_principal: RedBlackTreeSetSync<(Arc<str>, GrantId)>,
     /// The log index of each stored request result, by request id.
-    pub(crate) requests: HashTrieMapSync<[u8; 32], u64>,
+    pub(crate) request_log_indexes: HashTrieMapSync<[u8; 32], u64>,
     /// The stored request results by chunk number, and therefore oldest first.
     pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<RequestChunk>>,
 }
@@ -88,12 +88,12 @@ const REQUEST_TRIE_DEGREE: u8 = 8;
 impl Default for View {
     fn default() -> Self {
         Self {
-            applied: 0,
+            applied_index: 0,
             digest: StateDigest::default(),
             cluster: None,
             clock: UnixMillis::default(),
             domain_keys: RedBlackTreeMapSync::default(),
-            authority: None,
+            ca: None,
             accounts: RedBlackTreeMapSync::default(),
             credentials: HashTrieMapSync::default(),
             policies: HashTrieMapSync::default(),
@@ -104,20 +104,20 @@ impl Default for View {
             key_counts: HashTrieMapSync::default(),
             aliases: RedBlackTreeMapSync::default(),
             aliases_by_key: RedBlackTreeSetSync::default(),
-            deletions: RedBlackTreeSetSync::default(),
-            rotations: RedBlackTreeSetSync::default(),
-            expiries: RedBlackTreeSetSync::default(),
+            keys_by_deletion_time: RedBlackTreeSetSync::default(),
+            keys_by_rotation_time: RedBlackTreeSetSync::default(),
+            keys_by_material_expiry: RedBlackTreeSetSync::default(),
             key_stores: KeyStores::default(),
             erasures: Erasures::default(),
-            forwarded: ForwardedCalls::default(),
-            directory: Directory::default(),
+            forwarded_calls: ForwardedCalls::default(),
+            iam: IamDirectory::default(),
             regions: Regions::default(),
             grants: HashTrieMapSync::default(),
             grants_by_key: RedBlackTreeSetSync::default(),
             grant_counts: HashTrieMapSync::default(),
             grants_by_grantee: RedBlackTreeSetSync::default(),
-            grants_by_retiring: RedBlackTreeSetSync::default(),
-            requests: HashTrieMapSync::new_sync_with_degree(REQUEST_TRIE_DEGREE),
+            grants_by_retiring_principal: RedBlackTreeSetSync::default(),
+            request_log_indexes: HashTrieMapSync::new_sync_with_degree(REQUEST_TRIE_DEGREE),
             request_chunks: RedBlackTreeMapSync::default(),
         }
     }
@@ -130,8 +130,8 @@ impl View {
     }
 
     /// Returns the index of the last log entry that this View includes.
-    pub fn applied(&self) -> u64 {
-        self.applied
+    pub fn applied_index(&self) -> u64 {
+        self.applied_index
     }
 
     /// Returns the digest of the state. Members that applied the same entries have equal digests.
@@ -142,7 +142,7 @@ impl View {
     /// Returns this state after a log entry that changes nothing (a blank or membership entry).
     #[must_use]
     pub fn at_index(&self, applied: u64) -> Self {
-        Self { applied, ..self.clone() }
+        Self { applied_index: applied, ..self.clone() }
     }
 
     /// Returns whether the Region has been initialised.
@@ -171,8 +171,8 @@ impl View {
     }
 
     /// Returns the root key as wrapped by each seal.
-    pub fn sealed_roots(&self) -> &[SealedRoot] {
-        self.cluster.as_ref().map_or(&[], |cluster| &cluster.sealed_roots)
+    pub fn wrapped_root_keys(&self) -> &[WrappedRootKey] {
+        self.cluster.as_ref().map_or(&[], |cluster| &cluster.wrapped_root_keys)
     }
 
     /// Returns the replicated clock.
@@ -197,8 +197,8 @@ impl View {
     }
 
     /// Returns the CA that signs the certificates of members, if there is one.
-    pub fn authority(&self) -> Option<&Authority> {
-        self.authority.as_deref()
+    pub fn ca(&self) -> Option<&StoredCa> {
+        self.ca.as_deref()
     }
 
     /// Returns the account with this id.
@@ -207,7 +207,7 @@ impl View {
     }
 
     /// Returns the account of a service.
-    pub fn service(&self, name: &ServiceName) -> Option<&Account> {
+    pub fn service_account(&self, name: &ServiceName) -> Option<&Account> {
         self.accounts().find(|account| account.service.as_ref() == Some(name))
     }
 
@@ -225,12 +225,12 @@ impl View {
     pub fn row_count(&self) -> usize {
         let small = self.domain_keys.size() + self.accounts.size() + self.credentials.size();
         let others = self.policies.size() + self.aliases.size() + self.request_chunks.size();
-        let directory = &self.directory;
+        let directory = &self.iam;
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();
         let iam = iam + directory.oidc_providers.size() + self.identity_uses.size();
         let keys = self.keys.size() + self.key_uses.size() + self.grants.size();
         let keys = keys + self.key_stores.by_id.size();
-        let reported = self.erasures.row_count() + self.forwarded.count();
+        let reported = self.erasures.row_count() + self.forwarded_calls.count();
         let regions = 2 * self.regions.peers.size() + self.regions.outbox.size();
         small + others + iam + directory.policies.size() + keys + reported + regions
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_policy::Attached;
+use keystead_policy::NamedDocument;
 use keystead_types::{AccessKeyId, IamArn, IamResource, Principal, PrincipalArn, UserId};
 
 use crate::model::{IdentityUse, Role, User};
@@ -10,8 +10,8 @@ use crate::view::{NamedPolicy, View};
 
 impl NamedPolicy {
     /// Returns the policy in the form that the evaluator takes.
-    pub fn attached(&self) -> Attached<'_> {
-        Attached { name: &self.name, document: &self.policy.document }
+    pub fn as_attached(&self) -> NamedDocument<'_> {
+        NamedDocument { name: &self.name, document: &self.policy.document }
     }
 }
 
@@ -32,7 +32,8 @@ impl View {
             return Some(PrincipalPolicies::default());
         }
         if let Some(role) = self.role_by_id(id) {
-            let (identity, boundary) = (self.role_policies(role), self.boundary(role.boundary));
+            let (identity, boundary) =
+                (self.role_policies(role), self.boundary_by_id(role.boundary));
             return Some(PrincipalPolicies { identity, boundary });
         }
         let user = self.user_by_id(id)?;
@@ -72,7 +73,7 @@ impl View {
     }
 
     /// Returns the unique id of a user; `None` if no user has this ARN.
-    pub fn principal_id(&self, arn: &PrincipalArn) -> Option<UserId> {
+    pub fn user_id_by_arn(&self, arn: &PrincipalArn) -> Option<UserId> {
         let PrincipalArn::User(arn) = arn else { return None };
         let user = self.user_named(arn.account, arn.user_name()?)?;
         (user.arn() == *arn).then_some(user.id)
@@ -84,7 +85,7 @@ impl View {
     }
 
     /// Returns whether an access key or role with this id exists.
-    pub fn has_identity(&self, id: &str) -> bool {
+    pub fn has_access_key_or_role(&self, id: &str) -> bool {
         let is_key = |id: AccessKeyId| self.credential(&id).is_some();
         self.role_by_id(id).is_some() || id.parse().is_ok_and(is_key)
     }

@@ -8,7 +8,7 @@ use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use crate::model::{Key, RegionIdentity, RegionPeer, RegionStream};
 use crate::proto::region_message::Kind;
 use crate::proto::{RegionMessage, SharedKeyRecord};
-use crate::records::revision;
+use crate::records::revision_record;
 use crate::view::View;
 
 /// The multi-Region part of a View.
@@ -53,7 +53,7 @@ impl View {
     /// Returns the number of messages that a peer has not confirmed.
     pub fn outbox_len(&self, region: &Region) -> u64 {
         let bounds = self.outbox(region).next().zip(self.region_stream(region));
-        bounds.map_or(0, |((first, _), stream)| stream.sent + 1 - first)
+        bounds.map_or(0, |((first, _), stream)| stream.sent_sequence + 1 - first)
     }
 
     /// Fills an outbox message with the key's current shared properties, wrapped as in this Region.
@@ -71,7 +71,8 @@ impl View {
             Some(Kind::Change(change)) => {
                 // The key may have changed between primary and replica since the message was
                 // queued.
-                change.since = key.and_then(|key| key.as_replica()?.offer_revision).map(revision);
+                change.since =
+                    key.and_then(|key| key.as_replica()?.offer_revision).map(revision_record);
                 change.shared = shared;
                 let imported = key.and_then(|key| key.pending_import_id());
                 change.imported = imported.map(|id| id.bytes().to_vec()).unwrap_or_default();
@@ -84,28 +85,28 @@ impl View {
 
     /// Returns whether a peer has ever sent or confirmed a message.
     pub fn has_exchanged_messages(&self, region: &Region) -> bool {
-        let spoke = self.region_stream(region).is_some_and(|stream| stream.incoming.is_some());
-        spoke || self.last_confirmed(region) > 0
+        let spoke = self.region_stream(region).is_some_and(|stream| stream.incoming_name.is_some());
+        spoke || self.last_confirmed_sequence(region) > 0
     }
 
     /// Returns the sequence number of the last message that a peer has confirmed.
-    pub fn last_confirmed(&self, region: &Region) -> u64 {
+    pub fn last_confirmed_sequence(&self, region: &Region) -> u64 {
         let first = self.outbox(region).next().map(|(sequence, _)| sequence - 1);
-        first.or(self.region_stream(region).map(|stream| stream.sent)).unwrap_or_default()
+        first.or(self.region_stream(region).map(|stream| stream.sent_sequence)).unwrap_or_default()
     }
 
     /// Returns whether this Region was rolled back and awaits a full sync from a peer that has a
     /// key related to `key`.
-    pub fn is_behind(&self, key: &Key) -> bool {
+    pub fn key_awaits_full_sync(&self, key: &Key) -> bool {
         let Some(related) = key.multi_region.as_deref() else { return false };
-        let mut waits = self.regions.streams.iter().filter(|(_, stream)| stream.is_behind());
-        waits.any(|(region, _)| related.is_related(region))
+        let mut waits = self.regions.streams.iter().filter(|(_, stream)| stream.awaits_resync());
+        waits.any(|(region, _)| related.has_related_key_in(region))
     }
 
     /// Returns whether this Region was rolled back and awaits a full sync from any peer. Until
     /// then, its keys may have related keys that it does not know.
     pub fn awaits_full_sync(&self) -> bool {
-        self.regions.streams.values().any(RegionStream::is_behind)
+        self.regions.streams.values().any(RegionStream::awaits_resync)
     }
 
     /// Returns the ids of all multi-Region keys.

@@ -11,7 +11,7 @@ use crate::requests::{RequestResult, chunk_number};
 
 impl View {
     /// Returns whether a request was executed within the retention time and its result was `Done`.
-    pub fn is_done(&self, request: &[u8; 32]) -> bool {
+    pub fn is_request_done(&self, request: &[u8; 32]) -> bool {
         matches!(self.first_result(request), Some(OutcomeResult::Done(_)))
     }
 
@@ -21,9 +21,9 @@ impl View {
     }
 
     pub(crate) fn first_outcome(&self, request: &[u8; 32]) -> Option<Outcome> {
-        let remembered = self.request(request)?;
+        let remembered = self.stored_result(request)?;
         // An expired result stays stored until its whole chunk is removed.
-        if self.is_result_expired(remembered.at) {
+        if self.is_result_expired(remembered.executed_at) {
             return None;
         }
         // Decoding should not fail; treat a result that does not decode as expired.
@@ -31,8 +31,8 @@ impl View {
     }
 
     /// Returns the stored result of a request, even if it has expired.
-    fn request(&self, id: &[u8; 32]) -> Option<RequestResult> {
-        let index = *self.requests.get(id)?;
+    fn stored_result(&self, id: &[u8; 32]) -> Option<RequestResult> {
+        let index = *self.request_log_indexes.get(id)?;
         let chunk = self.request_chunks.get(&chunk_number(index))?;
         chunk.requests().find(|request| request.index == index)
     }

@@ -14,16 +14,16 @@ fn erasure_report(node: NodeId, through: u64) -> Operation {
 }
 
 /// Schedules a key's deletion, waits for the window and deletes the key. Returns the log index.
-fn delete(replica: &mut TestNode, key: u8) -> u64 {
+fn delete_key(replica: &mut TestNode, key: u8) -> u64 {
     replica.run(schedule_deletion(key, 7));
     replica.advance_clock(7 * DAY);
-    replica.run(delete_due(&[key]));
+    replica.run(delete_due_keys(&[key]));
     assert!(replica.view.key(&key_id(key)).is_none());
-    replica.view.applied()
+    replica.view.applied_index()
 }
 
-fn lost_at_index(replica: &TestNode, key: u8) -> Option<u64> {
-    replica.view.erasures().last_loss(&key_id(key)).map(|lost| lost.index)
+fn material_deletion_index(replica: &TestNode, key: u8) -> Option<u64> {
+    replica.view.erasures().last_deletion(&key_id(key)).map(|lost| lost.index)
 }
 
 fn import(number: u8, intent: ImportIntent) -> Operation {
@@ -37,7 +37,7 @@ fn import(number: u8, intent: ImportIntent) -> Operation {
     })
 }
 
-fn imported_key() -> TestNode {
+fn node_with_imported_key() -> TestNode {
     let mut replica = TestNode::initialised();
     let origin = Origin::External.code().into();
     let key = proto::CreateKey { origin, material: None, ..symmetric_key(1) };
@@ -52,7 +52,7 @@ fn delete_material() -> Operation {
 }
 
 #[test]
-fn lost_material_is_recorded_only_when_the_key_is_deleted() {
+fn material_deletion_is_recorded_only_when_the_key_is_deleted() {
     let mut replica = TestNode::initialised();
     for key in [1, 3] {
         replica.run(create_key(key));
@@ -60,25 +60,28 @@ fn lost_material_is_recorded_only_when_the_key_is_deleted() {
         replica.run(set_description(key, "still there"));
         replica.run(disable(key));
     }
-    assert_eq!((lost_at_index(&replica, 1), replica.view.erasures().last_loss_index()), (None, 0));
-    let index = delete(&mut replica, 1);
-    let told = *replica.view.erasures().last_loss(&key_id(1)).unwrap();
+    assert_eq!(
+        (material_deletion_index(&replica, 1), replica.view.erasures().last_deletion_index()),
+        (None, 0)
+    );
+    let index = delete_key(&mut replica, 1);
+    let told = *replica.view.erasures().last_deletion(&key_id(1)).unwrap();
     assert_eq!((told.index, told.at), (index, replica.view.clock()));
     assert_eq!(told.account, account(ACCOUNTS[0]));
-    assert_eq!(lost_at_index(&replica, 3), None);
-    assert_eq!(replica.view.erasures().last_loss_index(), index);
+    assert_eq!(material_deletion_index(&replica, 3), None);
+    assert_eq!(replica.view.erasures().last_deletion_index(), index);
 }
 
 #[test]
-fn imported_material_is_lost_on_deletion_or_expiry_but_not_on_reimport() {
-    let mut replica = imported_key();
+fn imported_material_needs_erasure_after_deletion_or_expiry_but_not_reimport() {
+    let mut replica = node_with_imported_key();
     replica.run(import(1, ImportIntent::Existing));
-    assert_eq!(lost_at_index(&replica, 1), None, "the same material, in another wrap");
+    assert_eq!(material_deletion_index(&replica, 1), None, "the same material, in another wrap");
     replica.run(delete_material());
-    let first = replica.view.applied();
-    assert_eq!(lost_at_index(&replica, 1), Some(first));
+    let first = replica.view.applied_index();
+    assert_eq!(material_deletion_index(&replica, 1), Some(first));
     replica.run(delete_material());
-    assert_eq!(lost_at_index(&replica, 1), Some(first), "there was nothing to lose");
+    assert_eq!(material_deletion_index(&replica, 1), Some(first), "there was nothing to lose");
 
     let mut again = import(1, ImportIntent::Existing);
     if let Operation::ImportMaterial(import) = &mut again {
@@ -86,13 +89,13 @@ fn imported_material_is_lost_on_deletion_or_expiry_but_not_on_reimport() {
     }
     let imported = replica.run(again);
     assert!(matches!(imported, proto::outcome::Result::MaterialImported(_)), "{imported:?}");
-    assert_eq!(lost_at_index(&replica, 1), Some(first));
+    assert_eq!(material_deletion_index(&replica, 1), Some(first));
     replica.advance_clock(DAY);
     let keys = key_ref(1).into_iter().collect();
     replica.run(Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
-    assert_eq!(lost_at_index(&replica, 1), Some(replica.view.applied()));
-    let all: Vec<_> = replica.view.erasures().lost_after(0).map(|lost| lost.index).collect();
-    assert_eq!(all, [replica.view.applied()], "the last time is the one that counts");
+    assert_eq!(material_deletion_index(&replica, 1), Some(replica.view.applied_index()));
+    let all: Vec<_> = replica.view.erasures().deletions_after(0).map(|lost| lost.index).collect();
+    assert_eq!(all, [replica.view.applied_index()], "the last time is the one that counts");
 }
 
 #[test]
@@ -101,7 +104,7 @@ fn erasure_reports_record_log_index_and_time_per_node() {
     for key in [1, 2, 3] {
         replica.run(create_key(key));
     }
-    let (first, second) = (delete(&mut replica, 1), delete(&mut replica, 2));
+    let (first, second) = (delete_key(&mut replica, 1), delete_key(&mut replica, 2));
     let at = |replica: &TestNode, node, index| {
         replica.view.erasures().erased_at(node, index).map(|at| at.0)
     };
@@ -121,7 +124,7 @@ fn erasure_reports_record_log_index_and_time_per_node() {
     assert_eq!(replica.run(erasure_report(NODE_B, second)), done());
 
     let (rows, indexes) = (replica.rows(), |replica: &TestNode| -> Vec<u64> {
-        replica.view.erasures().lost_after(first).map(|lost| lost.index).collect()
+        replica.view.erasures().deletions_after(first).map(|lost| lost.index).collect()
     });
     assert_eq!(indexes(&replica), [second]);
     replica.reload();
@@ -132,7 +135,7 @@ fn erasure_reports_record_log_index_and_time_per_node() {
 #[test]
 fn erasure_report_for_a_future_log_index_is_rejected() {
     let mut replica = TestNode::initialised();
-    let beyond = replica.view.applied() + 2;
+    let beyond = replica.view.applied_index() + 2;
     let before = replica.rows();
     assert_eq!(replica.run(erasure_report(NODE_A, beyond)), rejected(Reason::Malformed));
     assert_eq!(replica.rows(), before);
@@ -140,21 +143,24 @@ fn erasure_report_for_a_future_log_index_is_rejected() {
 }
 
 #[test]
-fn lost_material_records_and_reports_are_pruned_after_a_year() {
+fn deletion_records_and_erasure_reports_are_pruned_after_a_year() {
     let mut replica = TestNode::initialised();
     for key in [1, 2, 3] {
         replica.run(create_key(key));
     }
-    let first = delete(&mut replica, 1);
+    let first = delete_key(&mut replica, 1);
     replica.run(erasure_report(NODE_A, first));
     replica.run(erasure_report(NODE_B, first));
-    let second = delete(&mut replica, 2);
+    let second = delete_key(&mut replica, 2);
     replica.advance_clock(YEAR - 7 * DAY);
-    let third = delete(&mut replica, 3);
-    assert_eq!(lost_at_index(&replica, 1), Some(first), "until a node tells something");
+    let third = delete_key(&mut replica, 3);
+    assert_eq!(material_deletion_index(&replica, 1), Some(first), "until a node tells something");
     replica.run(erasure_report(NODE_A, third));
-    assert_eq!((lost_at_index(&replica, 1), lost_at_index(&replica, 2)), (None, None));
-    assert_eq!(lost_at_index(&replica, 3), Some(third));
+    assert_eq!(
+        (material_deletion_index(&replica, 1), material_deletion_index(&replica, 2)),
+        (None, None)
+    );
+    assert_eq!(material_deletion_index(&replica, 3), Some(third));
     assert_eq!(replica.view.erasures().erased_through(NODE_B), 0, "of no use any more");
     assert_eq!(replica.view.erasures().erased_through(NODE_A), third);
     assert!(second < third);

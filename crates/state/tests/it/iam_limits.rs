@@ -84,14 +84,14 @@ fn a_user_is_in_ten_groups_at_most() {
         replica.run(create_group(number, &format!("g{number}")));
     }
     for number in 0..10 {
-        assert_eq!(replica.run(join("alice", &format!("g{number}"))), done());
+        assert_eq!(replica.run(join_group("alice", &format!("g{number}"))), done());
     }
     let rows = replica.rows();
-    assert_eq!(replica.run(join("alice", "g10")), rejected(Reason::GroupsPerUserLimit));
+    assert_eq!(replica.run(join_group("alice", "g10")), rejected(Reason::GroupsPerUserLimit));
     assert_eq!(replica.rows(), rows);
-    assert_eq!(replica.run(join("alice", "g3")), done(), "it is there already");
+    assert_eq!(replica.run(join_group("alice", "g3")), done(), "it is there already");
     assert_eq!(replica.run(leave_group("alice", "g3")), done());
-    assert_eq!(replica.run(join("alice", "g10")), done());
+    assert_eq!(replica.run(join_group("alice", "g10")), done());
     assert_eq!(limits::GROUPS_PER_USER, 10);
 }
 
@@ -126,7 +126,8 @@ fn inline_policies_share_a_size_limit_that_ignores_whitespace() {
     replica.run(create_user(0, "alice"));
     replica.run(create_group(0, "devs"));
     for (entity, room) in cases {
-        let put = |name: &str, size: usize| put_inline(entity.clone(), name, &document(size));
+        let put =
+            |name: &str, size: usize| put_inline(entity.clone(), name, &document_of_size(size));
         let too_long = rejected(Reason::InlinePoliciesTooLong);
         assert_eq!(replica.run(put("a", room + 1)), too_long);
         assert_eq!(replica.run(put("a", room)), done());
@@ -153,7 +154,7 @@ fn policy_versions_are_limited_to_five_and_numbers_are_not_reused() {
     replica.reload();
     assert_eq!(replica.run(create_version("p", "[6]", true)), version_created(6));
     assert_eq!(replica.run(delete_version("p", 1)), done());
-    assert_eq!(replica.run(set_default("p", 1)), rejected(Reason::PolicyVersionNotFound));
+    assert_eq!(replica.run(set_default_version("p", 1)), rejected(Reason::PolicyVersionNotFound));
     assert_eq!(replica.run(create_version("p", "[7]", false)), version_created(7));
     let policy = replica.view.managed_policy_named(account(OWNER), &"P".parse().unwrap()).unwrap();
     let numbers: Vec<_> = policy.versions.iter().map(|version| version.number).collect();
@@ -193,12 +194,12 @@ fn a_user_or_account_root_has_at_most_two_access_keys() {
         // The account root starts with one access key.
         for number in first..2 {
             let id = format!("{prefix}{number}");
-            assert_eq!(replica.run(create_access_key(owner, &id)), key_created(&id));
+            assert_eq!(replica.run(create_access_key(owner, &id)), access_key_created(&id));
         }
         let third = format!("{prefix}2");
         assert_eq!(replica.run(create_access_key(owner, &third)), limit);
         assert_eq!(replica.run(delete_access_key(owner, &format!("{prefix}1"))), done());
-        assert_eq!(replica.run(create_access_key(owner, &third)), key_created(&third));
+        assert_eq!(replica.run(create_access_key(owner, &third)), access_key_created(&third));
     }
     // Ids are unique in the Region, and a command only finds the access keys of the named owner.
     assert_eq!(
@@ -242,7 +243,7 @@ fn equal_policies_are_stored_once_and_deleted_when_unreferenced() {
     replica.run(delete_inline(group("devs"), "a"));
     replica.run(delete_inline(group("devs"), "b"));
     replica.run(schedule_deletion(1, 0));
-    replica.run(delete_due(&[1]));
+    replica.run(delete_due_keys(&[1]));
     replica.run(delete_version("p", 1));
     assert_eq!(stored(&replica), 1);
     assert_eq!(replica.run(delete_entity(managed_policy("p"))), done());

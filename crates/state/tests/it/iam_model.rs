@@ -52,8 +52,8 @@ fn model_role(role: &Role) -> ModelRole {
         path: role.path.to_string(),
         name: role.name.to_string(),
         description: role.description.to_string(),
-        seconds: role.max_session_seconds,
-        trust: (
+        max_session_seconds: role.max_session_seconds,
+        trust_policy: (
             role.trust_policy.text.clone(),
             role.trust_policy.principals.values().next().cloned(),
         ),
@@ -76,22 +76,22 @@ fn model_policy(policy: &ManagedPolicy) -> ModelPolicy {
         created: policy.created.0,
         updated: policy.updated.0,
         versions: policy.versions.iter().map(version).collect(),
-        default: policy.default_version,
-        latest: policy.latest_version,
+        default_version: policy.default_version,
+        latest_version: policy.latest_version,
         tags: policy.tags.clone(),
     }
 }
 
 /// Checks every lookup and listing against the model.
-fn check(view: &View, model: &Model) {
+fn check_against_model(view: &View, model: &Model) {
     check_entities(view, model);
     for account_number in ACCOUNTS {
         check_lists(view, model, account_number);
         check_access_keys(view, model, account_number, None);
         let there = view.account(account(account_number)).unwrap();
-        assert_eq!(there.suspended, model.suspended.contains(&account_number));
+        assert_eq!(there.suspended, model.suspended_accounts.contains(&account_number));
         assert_eq!(there.rights_removed_at, model.rights_removed_at(&account_number.to_string()));
-        let valid_after = model.valid_after.get(&account_number.to_string()).copied();
+        let valid_after = model.sessions_valid_after.get(&account_number.to_string()).copied();
         assert_eq!(there.sessions_valid_after.0, valid_after.unwrap_or_default());
     }
     for user in model.users.values() {
@@ -107,7 +107,7 @@ fn check_entities(view: &View, model: &Model) {
         assert_eq!(user.map(|user| model_user(user)).as_ref(), known);
         if let Some(user) = user {
             assert_eq!(user.rights_removed_at, model.rights_removed_at(&user.id.to_string()));
-            let valid_after = model.valid_after.get(&user.id.to_string()).copied();
+            let valid_after = model.sessions_valid_after.get(&user.id.to_string()).copied();
             assert_eq!(user.sessions_valid_after.0, valid_after.unwrap_or_default());
         }
         let group = view.group(&iam::group_id(number).parse().unwrap());
@@ -115,7 +115,7 @@ fn check_entities(view: &View, model: &Model) {
         assert_eq!(group.map(|group| model_group(group)).as_ref(), known);
         if let Some(group) = group {
             assert_eq!(group.rights_removed_at, model.rights_removed_at(&group.id.to_string()));
-            let members = view.members_of(&group.id).map(|user| user.id.to_string());
+            let members = view.group_members(&group.id).map(|user| user.id.to_string());
             let expected =
                 model.users.values().filter(|u| u.groups.contains(&group.id.to_string()));
             assert!(members.eq(expected.map(|user| user.id.clone())));
@@ -131,7 +131,7 @@ fn check_role(view: &View, model: &Model, number: u8) {
     assert_eq!(role.map(|role| model_role(role)).as_ref(), known);
     let (Some(role), Some(known)) = (role, known) else { return };
     assert_eq!(role.rights_removed_at, model.rights_removed_at(&known.id));
-    let valid_after = model.valid_after.get(&known.id).copied().unwrap_or_default();
+    let valid_after = model.sessions_valid_after.get(&known.id).copied().unwrap_or_default();
     assert_eq!(role.sessions_valid_after.0, valid_after);
     let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
     let own = view.principal_policies(&known.id).unwrap();
@@ -161,11 +161,11 @@ fn check_policy(view: &View, model: &Model, number: u8) {
     let uses = view.policy_uses(&policy.id).map(|entity| match entity {
         PolicyUse::User(id) => format!("1 {id}"),
         PolicyUse::Group(id) => format!("2 {id}"),
-        PolicyUse::Boundary(id) => format!("3 {id}"),
+        PolicyUse::UserBoundary(id) => format!("3 {id}"),
         PolicyUse::Role(id) => format!("4 {id}"),
         PolicyUse::RoleBoundary(id) => format!("5 {id}"),
     });
-    assert_eq!(uses.collect::<Vec<_>>(), model.uses(&policy.id.to_string()));
+    assert_eq!(uses.collect::<Vec<_>>(), model.policy_uses(&policy.id.to_string()));
 }
 
 fn check_lists(view: &View, model: &Model, owner: u64) {
@@ -228,10 +228,12 @@ fn check_access_keys(view: &View, model: &Model, owner: u64, user: Option<&str>)
         .access_keys_of(account(owner), id.as_ref())
         .map(|key| (key.id.to_string(), key.active, key.rights_removed_at))
         .collect();
-    let expected =
-        model.keys.iter().filter(|(_, key)| key.account == owner && key.user.as_deref() == user);
+    let expected = model
+        .access_keys
+        .iter()
+        .filter(|(_, key)| key.account == owner && key.user.as_deref() == user);
     let expected: Vec<_> =
-        expected.map(|(id, key)| (id.clone(), key.active, key.deactivated_at)).collect();
+        expected.map(|(id, key)| (id.clone(), key.active, key.deactivated_at_index)).collect();
     assert_eq!(listed, expected);
     for (id, active, _) in listed {
         assert_eq!(view.credential(&id.parse().unwrap()).unwrap().active, active);
@@ -243,11 +245,13 @@ type Step = (Operation, Author, u64);
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let lag = prop_oneof![8 => Just(0_u64), 1 => 1..6_u64];
-    proptest::collection::vec((iam::operation(), iam::author(), lag), 0..100).prop_map(|steps| {
-        let beginning =
-            iam::initial_operations().into_iter().map(|first| (first, Author::System, 0));
-        beginning.chain(steps).collect()
-    })
+    proptest::collection::vec((iam::any_operation(), iam::any_author(), lag), 0..100).prop_map(
+        |steps| {
+            let beginning =
+                iam::initial_operations().into_iter().map(|first| (first, Author::System, 0));
+            beginning.chain(steps).collect()
+        },
+    )
 }
 
 proptest! {
@@ -258,18 +262,18 @@ proptest! {
     fn iam_state_matches_the_reference_model(steps in steps()) {
         let mut replica = TestNode::initialised();
         let mut model = Model::initialised();
-        check(&replica.view, &model);
+        check_against_model(&replica.view, &model);
         for (operation, author, lag) in steps {
-            let authorised_at = replica.view.applied().saturating_sub(lag);
-            let command = author.sends(authorised_at, operation.clone());
-            let time_ms = time_at(replica.view.applied() + 1);
-            let outcome = replica.send(&Command { time_ms, ..command });
-            let expected = model.step(authorised_at, &author, &operation);
+            let authorised_at = replica.view.applied_index().saturating_sub(lag);
+            let command = author.command(authorised_at, operation.clone());
+            let time_ms = time_at(replica.view.applied_index() + 1);
+            let outcome = replica.apply_command(&Command { time_ms, ..command });
+            let expected = model.apply(authorised_at, &author, &operation);
             assert_eq!(outcome, expected, "{author:?} {operation:?}");
-            check(&replica.view, &model);
+            check_against_model(&replica.view, &model);
         }
         replica.reload();
-        check(&replica.view, &model);
+        check_against_model(&replica.view, &model);
     }
 }
 
@@ -299,8 +303,8 @@ fn random_commands_reach_every_outcome() {
     for round in 0..400 {
         let mut replica = TestNode::initialised();
         for (operation, author, lag) in steps().new_tree(&mut runner).unwrap().current() {
-            let authorised_at = replica.view.applied().saturating_sub(lag);
-            let outcome = replica.send(&author.sends(authorised_at, operation));
+            let authorised_at = replica.view.applied_index().saturating_sub(lag);
+            let outcome = replica.apply_command(&author.command(authorised_at, operation));
             missing.remove(&format!("{outcome:?}"));
         }
         if missing.is_empty() {

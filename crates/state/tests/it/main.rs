@@ -1,8 +1,8 @@
 //! Tests of the state through its public API. They share one binary, which is linked only once.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
-mod authority;
 mod aws_policies;
+mod ca_rotation;
 mod common;
 mod erasures;
 mod iam_limits;
@@ -10,6 +10,7 @@ mod iam_model;
 mod iam_rights;
 mod imports;
 mod key_stores;
+mod key_usage;
 mod malformed;
 mod managed_keys;
 mod model;
@@ -20,10 +21,9 @@ mod region_versions;
 mod regions;
 mod regions_random;
 mod replicas;
-mod requests;
+mod retries;
 mod rights;
 mod roles;
 mod rotation;
 mod services;
-mod uses;
 mod versions;

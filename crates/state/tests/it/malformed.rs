@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::actions::{Step, mixed_step, mixed_steps, step};
+use crate::common::actions::{Step, kms_and_iam_steps, kms_or_iam_step, step};
 use crate::common::*;
 use keystead_state::proto;
 use keystead_state::proto::command::Operation;
@@ -17,7 +17,7 @@ const CLUSTER_ROW_TAG: u8 = 0x10;
 fn state_after(steps: &[Step]) -> TestNode {
     let mut replica = TestNode::initialised();
     for step in steps {
-        replica.send(&step.command_for(&replica.view));
+        replica.apply_command(&step.command_for(&replica.view));
     }
     replica
 }
@@ -25,7 +25,7 @@ fn state_after(steps: &[Step]) -> TestNode {
 /// Applies a command to a copy of `view`, and checks that a rejection changes nothing.
 fn check_apply(view: &View, command: &Command) {
     let mut next = view.clone();
-    let Ok(applied) = apply(&mut next, view.applied() + 1, command) else { return };
+    let Ok(applied) = apply(&mut next, view.applied_index() + 1, command) else { return };
     let content = |view: &View| -> BTreeMap<_, _> {
         view.rows()
             .filter(|(key, _)| ![CLUSTER_ROW_TAG, REQUEST_CHUNK_TAG].contains(&key[0]))
@@ -37,7 +37,7 @@ fn check_apply(view: &View, command: &Command) {
     }
 }
 
-fn bytes() -> impl Strategy<Value = Vec<u8>> {
+fn any_bytes() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         Just(vec![]),
         proptest::collection::vec(any::<u8>(), 0..40),
@@ -45,13 +45,13 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-fn key() -> impl Strategy<Value = Option<proto::KeyRef>> {
-    let reference =
-        (bytes(), any::<bool>()).prop_map(|(id, multi_region)| proto::KeyRef { id, multi_region });
+fn any_key_ref() -> impl Strategy<Value = Option<proto::KeyRef>> {
+    let reference = (any_bytes(), any::<bool>())
+        .prop_map(|(id, multi_region)| proto::KeyRef { id, multi_region });
     proptest::option::weighted(0.9, reference)
 }
 
-fn number() -> impl Strategy<Value = u64> {
+fn any_account_number() -> impl Strategy<Value = u64> {
     prop_oneof![
         any::<u64>(),
         proptest::sample::select(&ACCOUNTS[..]),
@@ -59,16 +59,16 @@ fn number() -> impl Strategy<Value = u64> {
     ]
 }
 
-fn code() -> impl Strategy<Value = u32> {
+fn any_enum_code() -> impl Strategy<Value = u32> {
     prop_oneof![any::<u32>(), 0..22_u32, Just(65_537)]
 }
 
-fn text() -> impl Strategy<Value = String> {
+fn any_text() -> impl Strategy<Value = String> {
     prop_oneof![any::<String>(), "alias/[-a/]{0,3}", Just("alias/".repeat(60))]
 }
 
-fn material() -> impl Strategy<Value = proto::MaterialRecord> {
-    (bytes(), code(), -1..5_i32, any::<u64>(), any::<Option<u64>>()).prop_map(
+fn any_material() -> impl Strategy<Value = proto::MaterialRecord> {
+    (any_bytes(), any_enum_code(), -1..5_i32, any::<u64>(), any::<Option<u64>>()).prop_map(
         |(id, origin, state, created_ms, expires_ms)| proto::MaterialRecord {
             wrapped: id.clone(),
             id,
@@ -82,12 +82,20 @@ fn material() -> impl Strategy<Value = proto::MaterialRecord> {
     )
 }
 
-fn create_key() -> impl Strategy<Value = Operation> {
-    let tags = proptest::collection::btree_map(text(), text(), 0..3);
-    let material = proptest::option::of(material());
+fn any_create_key() -> impl Strategy<Value = Operation> {
+    let tags = proptest::collection::btree_map(any_text(), any_text(), 0..3);
+    let material = proptest::option::of(any_material());
     let family = prop_oneof![Just(Vec::new()), Just(vec![1; 16]), Just(vec![1; 3])];
-    (key(), number(), (code(), code(), code()), material, text(), tags, family).prop_map(
-        |(key, account, (spec, usage, origin), material, text, tags, family)| {
+    (
+        any_key_ref(),
+        any_account_number(),
+        (any_enum_code(), any_enum_code(), any_enum_code()),
+        material,
+        any_text(),
+        tags,
+        family,
+    )
+        .prop_map(|(key, account, (spec, usage, origin), material, text, tags, family)| {
             Operation::CreateKey(proto::CreateKey {
                 key,
                 account,
@@ -103,14 +111,13 @@ fn create_key() -> impl Strategy<Value = Operation> {
                 family,
                 stored: None,
             })
-        },
-    )
+        })
 }
 
-fn create_managed_key() -> impl Strategy<Value = Operation> {
-    let service = prop_oneof![text(), "[a-z0-9-]{1,3}"];
-    (key(), number(), service, text(), proptest::option::of(material())).prop_map(
-        |(key, account, service, text, material)| {
+fn any_create_managed_key() -> impl Strategy<Value = Operation> {
+    let service = prop_oneof![any_text(), "[a-z0-9-]{1,3}"];
+    (any_key_ref(), any_account_number(), service, any_text(), proptest::option::of(any_material()))
+        .prop_map(|(key, account, service, text, material)| {
             Operation::CreateManagedKey(proto::CreateManagedKey {
                 key,
                 account,
@@ -119,14 +126,13 @@ fn create_managed_key() -> impl Strategy<Value = Operation> {
                 policy: text,
                 material,
             })
-        },
-    )
+        })
 }
 
-fn key_operation() -> impl Strategy<Value = Operation> {
-    let tags = proptest::collection::btree_map(text(), text(), 0..3);
-    (key(), text(), any::<u32>(), tags, proptest::option::of(material()), 0..11_u8).prop_map(
-        |(key, text, window_days, tags, material, which)| match which {
+fn any_key_operation() -> impl Strategy<Value = Operation> {
+    let tags = proptest::collection::btree_map(any_text(), any_text(), 0..3);
+    (any_key_ref(), any_text(), any::<u32>(), tags, proptest::option::of(any_material()), 0..11_u8)
+        .prop_map(|(key, text, window_days, tags, material, which)| match which {
             0 => Operation::EnableKey(proto::EnableKey { key }),
             1 => Operation::DisableKey(proto::DisableKey { key }),
             2 => {
@@ -147,13 +153,12 @@ fn key_operation() -> impl Strategy<Value = Operation> {
                 Operation::RotateDueKeys(proto::RotateDueKeys { rotations })
             }
             _ => Operation::UntagKey(proto::UntagKey { key, tag_keys: vec![text] }),
-        },
-    )
+        })
 }
 
-fn uses() -> impl Strategy<Value = Operation> {
-    let id = || prop_oneof![1 => bytes(), 2 => Just(vec![7; 16])];
-    let one = (bytes(), any::<bool>(), any::<u64>(), code(), id(), id()).prop_map(
+fn any_record_key_uses() -> impl Strategy<Value = Operation> {
+    let id = || prop_oneof![1 => any_bytes(), 2 => Just(vec![7; 16])];
+    let one = (any_bytes(), any::<bool>(), any::<u64>(), any_enum_code(), id(), id()).prop_map(
         |(key_id, key_multi_region, at_ms, operation, request_id, event_id)| proto::KeyUseRecord {
             key_id,
             key_multi_region,
@@ -168,9 +173,9 @@ fn uses() -> impl Strategy<Value = Operation> {
     })
 }
 
-fn material_operation() -> impl Strategy<Value = Operation> {
-    let import = (key(), proptest::option::of(material()), any::<i32>(), any::<u64>());
-    (import, bytes(), 0..3_u8).prop_map(|(import, material_id, which)| {
+fn any_material_operation() -> impl Strategy<Value = Operation> {
+    let import = (any_key_ref(), proptest::option::of(any_material()), any::<i32>(), any::<u64>());
+    (import, any_bytes(), 0..3_u8).prop_map(|(import, material_id, which)| {
         let (key, material, intent, token_expires_ms) = import;
         match which {
             0 => Operation::ImportMaterial(proto::ImportMaterial {
@@ -189,18 +194,20 @@ fn material_operation() -> impl Strategy<Value = Operation> {
     })
 }
 
-fn alias_operation() -> impl Strategy<Value = Operation> {
-    (number(), text(), key(), 0..3_u8).prop_map(|(account, name, target, which)| match which {
-        0 => Operation::CreateAlias(proto::CreateAlias { account, name, target }),
-        1 => Operation::UpdateAlias(proto::UpdateAlias { account, name, target }),
-        _ => Operation::DeleteAlias(proto::DeleteAlias { account, name }),
-    })
+fn any_alias_operation() -> impl Strategy<Value = Operation> {
+    (any_account_number(), any_text(), any_key_ref(), 0..3_u8).prop_map(
+        |(account, name, target, which)| match which {
+            0 => Operation::CreateAlias(proto::CreateAlias { account, name, target }),
+            1 => Operation::UpdateAlias(proto::UpdateAlias { account, name, target }),
+            _ => Operation::DeleteAlias(proto::DeleteAlias { account, name }),
+        },
+    )
 }
 
-fn cluster_operation() -> impl Strategy<Value = Operation> {
-    let region = prop_oneof![text(), Just("eu-central-1".to_owned())];
+fn any_cluster_operation() -> impl Strategy<Value = Operation> {
+    let region = prop_oneof![any_text(), Just("eu-central-1".to_owned())];
     let domain_key = proptest::option::of((any::<u32>(), any::<u64>()));
-    (bytes(), region, domain_key, number(), any::<bool>()).prop_map(
+    (any_bytes(), region, domain_key, any_account_number(), any::<bool>()).prop_map(
         |(cluster_id, region, domain_key, account, initialise)| {
             if !initialise {
                 return create_account(account, &region);
@@ -222,20 +229,20 @@ fn cluster_operation() -> impl Strategy<Value = Operation> {
     )
 }
 
-fn operation() -> impl Strategy<Value = Operation> {
-    let due = proptest::collection::vec(key(), 0..4).prop_map(|keys| {
+fn any_operation() -> impl Strategy<Value = Operation> {
+    let due = proptest::collection::vec(any_key_ref(), 0..4).prop_map(|keys| {
         let keys = keys.into_iter().flatten().collect();
         Operation::DeleteDueKeys(proto::DeleteDueKeys { keys })
     });
     prop_oneof![
-        2 => create_key(),
-        1 => create_managed_key(),
-        3 => key_operation(),
-        2 => material_operation(),
-        3 => alias_operation(),
-        1 => cluster_operation(),
+        2 => any_create_key(),
+        1 => any_create_managed_key(),
+        3 => any_key_operation(),
+        2 => any_material_operation(),
+        3 => any_alias_operation(),
+        1 => any_cluster_operation(),
         1 => due,
-        1 => uses(),
+        1 => any_record_key_uses(),
         1 => (any::<u64>(), any::<u64>()).prop_map(|(node_id, through)| {
             Operation::RecordErased(proto::RecordErased { node_id, through })
         }),
@@ -244,8 +251,8 @@ fn operation() -> impl Strategy<Value = Operation> {
                 Operation::RecordForwarded(proto::RecordForwarded { digest, signed_ms })
             }
         ),
-        4 => iam::operation(),
-        4 => iam::invalid::operation(),
+        4 => iam::any_operation(),
+        4 => iam::invalid::arbitrary_operation(),
     ]
 }
 
@@ -253,7 +260,7 @@ fn any_command() -> impl Strategy<Value = Command> {
     let time = prop_oneof![any::<u64>(), START_MS..START_MS + 60 * DAY];
     let odd = || prop_oneof![8 => Just(String::new()), 1 => any::<String>()];
     let author = (odd(), prop_oneof![4 => odd(), 1 => (0..4_u8).prop_map(iam::user_id)]);
-    (bytes(), time, author, any::<u64>(), 0..3_u32, operation()).prop_map(
+    (any_bytes(), time, author, any::<u64>(), 0..3_u32, any_operation()).prop_map(
         |(request_id, time_ms, author, authorised_at, version, operation)| Command {
             request_id,
             access_key_id: author.0,
@@ -268,7 +275,7 @@ fn any_command() -> impl Strategy<Value = Command> {
 proptest! {
     #[test]
     fn malformed_commands_never_panic_and_rejections_change_nothing(
-        steps in mixed_steps(20),
+        steps in kms_and_iam_steps(20),
         commands in proptest::collection::vec(any_command(), 1..6),
     ) {
         let mut replica = state_after(&steps);
@@ -276,7 +283,7 @@ proptest! {
             check_apply(&View::empty(), command);
             check_apply(&replica.view, command);
             // A malformed command that is accepted must leave a state that can be reloaded.
-            let index = replica.view.applied() + 1;
+            let index = replica.view.applied_index() + 1;
             if apply(&mut replica.view, index, command).is_ok() {
                 replica.reload();
             }
@@ -285,8 +292,8 @@ proptest! {
 
     #[test]
     fn corrupted_commands_never_panic_or_apply_partially(
-        steps in mixed_steps(20),
-        step in prop_oneof![step(), mixed_step()],
+        steps in kms_and_iam_steps(20),
+        step in prop_oneof![step(), kms_or_iam_step()],
         mutations in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..5),
     ) {
         let replica = state_after(&steps);
@@ -302,10 +309,10 @@ proptest! {
 
     #[test]
     fn loading_corrupted_rows_never_panics(
-        steps in mixed_steps(30),
+        steps in kms_and_iam_steps(30),
         row in any::<usize>(),
         mutations in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..4),
-        step in prop_oneof![step(), mixed_step()],
+        step in prop_oneof![step(), kms_or_iam_step()],
     ) {
         let replica = state_after(&steps);
         let mut rows: Vec<_> = replica.view.rows().collect();
@@ -318,19 +325,19 @@ proptest! {
                 at => value[at - 1] = byte,
             }
         }
-        if let Ok(mut view) = View::from_rows(rows, replica.view.applied()) {
+        if let Ok(mut view) = View::from_rows(rows, replica.view.applied_index()) {
             let _ = view.rows().count();
             let command = step.command_for(&view);
-            let index = view.applied() + 1;
+            let index = view.applied_index() + 1;
             let _ = apply(&mut view, index, &command);
         }
     }
 
     #[test]
     fn random_rows_never_panic(
-        rows in proptest::collection::vec((bytes(), bytes()), 0..5),
+        rows in proptest::collection::vec((any_bytes(), any_bytes()), 0..5),
         tag in 0x10..0x26_u8,
-        value in bytes(),
+        value in any_bytes(),
     ) {
         let rows = rows.into_iter().chain([(vec![tag], value)]);
         let _ = View::from_rows(rows, 1);
@@ -366,7 +373,7 @@ fn request_results_in_the_wrong_chunk_fail_to_load() {
 #[test]
 fn a_key_whose_policy_row_is_missing_fails_to_load() {
     let mut replica = TestNode::initialised();
-    replica.run(crate::common::create_key(1));
+    replica.run(create_key(1));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x14);
-    assert!(View::from_rows(rows, replica.view.applied()).is_err());
+    assert!(View::from_rows(rows, replica.view.applied_index()).is_err());
 }

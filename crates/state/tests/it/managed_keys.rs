@@ -7,13 +7,13 @@ use keystead_state::{Command, Key, Quotas};
 use keystead_types::{KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 
 const OWNER: u64 = ACCOUNTS[0];
-const OTHER: u64 = ACCOUNTS[1];
+const OTHER_ACCOUNT: u64 = ACCOUNTS[1];
 
 /// Returns a state with the AWS managed key 1, and the customer key 3 with "alias/a".
-fn with_keys() -> TestNode {
+fn node_with_keys() -> TestNode {
     let mut replica = TestNode::initialised();
-    assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));
-    assert_eq!(replica.run(create_key(3)), created(3));
+    assert_eq!(replica.run(create_managed_key(1, "s3")), key_created(1));
+    assert_eq!(replica.run(create_key(3)), key_created(3));
     assert_eq!(replica.run(create_alias(OWNER, "alias/a", 3)), done());
     replica
 }
@@ -23,26 +23,26 @@ fn key(replica: &TestNode, number: u8) -> Key {
 }
 
 /// Returns the target key of an alias.
-fn target(replica: &TestNode, owner: u64, name: &str) -> Option<keystead_types::KeyId> {
+fn alias_target(replica: &TestNode, owner: u64, name: &str) -> Option<keystead_types::KeyId> {
     replica.view.alias(account(owner), &alias_name(name)).map(|alias| alias.target)
 }
 
 #[test]
 fn an_account_has_one_managed_key_per_service() {
     let mut replica = TestNode::initialised();
-    assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));
+    assert_eq!(replica.run(create_managed_key(1, "s3")), key_created(1));
     let before = replica.rows();
-    assert_eq!(replica.run(create_managed_key(3, "s3")), created(1), "the first one stays");
+    assert_eq!(replica.run(create_managed_key(3, "s3")), key_created(1), "the first one stays");
     assert!(replica.rows() == before);
 
-    assert_eq!(replica.run(create_managed_key(3, "ebs")), created(3));
-    let others = proto::CreateManagedKey { account: OTHER, ..managed_key(4, "s3") };
-    assert_eq!(replica.run(Operation::CreateManagedKey(others)), created(4));
+    assert_eq!(replica.run(create_managed_key(3, "ebs")), key_created(3));
+    let others = proto::CreateManagedKey { account: OTHER_ACCOUNT, ..managed_key(4, "s3") };
+    assert_eq!(replica.run(Operation::CreateManagedKey(others)), key_created(4));
     for _ in 0..2 {
-        assert_eq!(target(&replica, OWNER, "alias/aws/s3"), Some(key_id(1)));
-        assert_eq!(target(&replica, OWNER, "alias/aws/ebs"), Some(key_id(3)));
-        assert_eq!(target(&replica, OTHER, "alias/aws/s3"), Some(key_id(4)));
-        assert_eq!(target(&replica, OTHER, "alias/aws/ebs"), None);
+        assert_eq!(alias_target(&replica, OWNER, "alias/aws/s3"), Some(key_id(1)));
+        assert_eq!(alias_target(&replica, OWNER, "alias/aws/ebs"), Some(key_id(3)));
+        assert_eq!(alias_target(&replica, OTHER_ACCOUNT, "alias/aws/s3"), Some(key_id(4)));
+        assert_eq!(alias_target(&replica, OTHER_ACCOUNT, "alias/aws/ebs"), None);
         replica.reload();
     }
 }
@@ -99,7 +99,7 @@ fn mutating_operations() -> Vec<Operation> {
 
 #[test]
 fn managed_keys_cannot_be_modified() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     for operation in mutating_operations() {
         let before = replica.rows();
         let outcome = replica.run(operation.clone());
@@ -108,16 +108,16 @@ fn managed_keys_cannot_be_modified() {
     }
     // Scheduled deletion, expiry and rotation also skip the key, even if a command names it.
     let before = replica.rows();
-    replica.run(delete_due(&[1]));
+    replica.run(delete_due_keys(&[1]));
     let keys = key_ref(1).into_iter().collect();
     replica.run(Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
-    assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10)])), keys_rotated(&[]));
     assert!(replica.rows() == before);
 }
 
 #[test]
 fn aliases_with_the_aws_prefix_are_reserved() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     let before = replica.rows();
     for name in ["alias/aws/s3", "alias/aws/sqs", "alias/aws/of/mine"] {
         for operation in [
@@ -141,13 +141,13 @@ fn managed_keys_do_not_count_towards_the_key_quota() {
     let mut send = |operation| {
         let mut command = Command { authorised_at: u64::MAX, ..command(START_MS, operation) };
         quotas.add_to_command(&mut command);
-        replica.send(&command)
+        replica.apply_command(&command)
     };
-    assert_eq!(send(create_key(0)), created(0));
-    assert_eq!(send(create_managed_key(1, "s3")), created(1));
-    assert_eq!(send(create_key(2)), created(2));
+    assert_eq!(send(create_key(0)), key_created(0));
+    assert_eq!(send(create_managed_key(1, "s3")), key_created(1));
+    assert_eq!(send(create_key(2)), key_created(2));
     assert_eq!(send(create_key(3)), rejected(Reason::KeyLimit));
-    assert_eq!(send(create_managed_key(4, "ebs")), created(4), "nor does one stand in its way");
+    assert_eq!(send(create_managed_key(4, "ebs")), key_created(4), "nor does one stand in its way");
     for _ in 0..2 {
         assert_eq!(replica.view.key_count_of(account(OWNER)), 2);
         assert_eq!(replica.view.keys_of(account(OWNER), None).count(), 4);
@@ -157,25 +157,28 @@ fn managed_keys_do_not_count_towards_the_key_quota() {
 
 #[test]
 fn managed_keys_rotate_every_year() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     let due = |replica: &TestNode| replica.view.rotations_due(replica.view.clock()).count();
     for year in 1..=3 {
         replica.advance_clock(365 * DAY - 1);
-        assert_eq!((due(&replica), replica.run(rotate_due(&[(1, 99)]))), (0, rotated(&[])));
+        assert_eq!(
+            (due(&replica), replica.run(rotate_due_keys(&[(1, 99)]))),
+            (0, keys_rotated(&[]))
+        );
         replica.advance_clock(1);
         assert_eq!(due(&replica), 1);
-        assert_eq!(replica.run(rotate_due(&[(1, 10 + year)])), rotated(&[1]));
+        assert_eq!(replica.run(rotate_due_keys(&[(1, 10 + year)])), keys_rotated(&[1]));
         let key = key(&replica, 1);
         assert_eq!(key.materials.len(), 1 + usize::from(year));
         assert_eq!(key.current_material().unwrap().id.bytes()[0], 10 + year);
         assert_eq!(key.rotation.unwrap().next, replica.view.clock().plus(365 * DAY));
     }
-    assert_eq!(replica.run(create_managed_key(4, "s3")), created(1));
+    assert_eq!(replica.run(create_managed_key(4, "s3")), key_created(1));
 }
 
 #[test]
 fn grants_on_managed_keys_can_be_created_and_removed() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     let principal = |name: String| proto::GrantPrincipalRecord { name, unique_id: String::new() };
     let grant = proto::GrantRecord {
         id: vec![9; 32],
@@ -211,7 +214,7 @@ fn invalid_create_managed_key_commands_are_rejected() {
         proto::CreateManagedKey { material: None, ..good() },
         proto::CreateManagedKey { material: Some(empty), ..good() },
     ];
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     let before = replica.rows();
     for key in malformed {
         let outcome = replica.run(Operation::CreateManagedKey(key.clone()));

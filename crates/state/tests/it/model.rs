@@ -48,14 +48,14 @@ struct Model {
     index: u64,
     clock: u64,
     /// The filler byte of the CA certificate, and the CA's creation time.
-    authority: Option<(u8, u64)>,
+    ca: Option<(u8, u64)>,
     accounts: BTreeMap<u64, u64>,
     /// The log index at which each access key's secret was set.
     access_keys: BTreeMap<&'static str, u64>,
     keys: BTreeMap<KeyId, ModelKey>,
     aliases: BTreeMap<(u64, &'static str), ModelAlias>,
     /// When each key was last used, and by which operation.
-    uses: BTreeMap<KeyId, (u64, u32)>,
+    last_uses: BTreeMap<KeyId, (u64, u32)>,
     usage_tracked_since: Option<u64>,
     requests: BTreeMap<u32, (u64, OutcomeResult)>,
 }
@@ -68,24 +68,26 @@ impl Model {
         Self {
             index: 3,
             clock: START_MS,
-            authority: None,
+            ca: None,
             accounts: ACCOUNTS.into_iter().map(|account| (account, START_MS)).collect(),
             access_keys: ACCESS_KEYS.into_iter().zip(2..).collect(),
             keys: BTreeMap::new(),
             aliases: BTreeMap::new(),
-            uses: BTreeMap::new(),
+            last_uses: BTreeMap::new(),
             usage_tracked_since: None,
             requests: BTreeMap::new(),
         }
     }
 
-    fn step(&mut self, step: &Step) -> OutcomeResult {
-        let authorised_at = self.index.saturating_sub(step.lag);
+    fn apply_step(&mut self, step: &Step) -> OutcomeResult {
+        let authorised_at = self.index.saturating_sub(step.authorisation_lag);
         self.index += 1;
-        self.clock = self.clock.max(self.clock.saturating_add_signed(step.time));
+        self.clock = self.clock.max(self.clock.saturating_add_signed(step.clock_offset_ms));
         let clock = self.clock;
         self.requests.retain(|_, (at, _)| *at + 10 * MINUTE >= clock);
-        if let Some((_, first)) = step.request.and_then(|request| self.requests.get(&request)) {
+        if let Some((_, first)) =
+            step.request_number.and_then(|request| self.requests.get(&request))
+        {
             return first.clone();
         }
         let known = step.access_key.is_none_or(|key| {
@@ -93,7 +95,7 @@ impl Model {
         });
         let answer = if known { self.execute(authorised_at, &step.action) } else { Err(stale()) };
         let outcome = answer.unwrap_or_else(|refusal| refusal);
-        if let Some(request) = step.request.filter(|_| outcome != stale()) {
+        if let Some(request) = step.request_number.filter(|_| outcome != stale()) {
             self.requests.insert(request, (clock, outcome.clone()));
         }
         outcome
@@ -107,9 +109,9 @@ impl Model {
                 self.accounts.insert(*account, self.clock);
                 self.access_keys.insert(access_key, self.index);
             }
-            Action::CreateAuthority(number) => {
-                ensure(self.authority.is_none(), Reason::AuthorityExists)?;
-                self.authority = Some((*number, self.clock));
+            Action::CreateCa(number) => {
+                ensure(self.ca.is_none(), Reason::AuthorityExists)?;
+                self.ca = Some((*number, self.clock));
             }
             Action::CreateKey(new) => return self.create_key(new),
             Action::CreateManagedKey(account, name, number) => {
@@ -118,12 +120,12 @@ impl Model {
             Action::Enable(key) => self.set_enabled(at, *key, true)?,
             Action::Disable(key) => self.set_enabled(at, *key, false)?,
             Action::SetDescription(key, text) => {
-                self.live_key(at, *key)?.description.clone_from(text)
+                self.key_unless_pending_deletion(at, *key)?.description.clone_from(text)
             }
             Action::ScheduleDeletion(key, days) => {
                 let deletion_at = self.clock + u64::from(*days) * DAY;
                 let index = self.index;
-                let key = self.live_key(at, *key)?;
+                let key = self.key_unless_pending_deletion(at, *key)?;
                 key.state = KeyState::PendingDeletion;
                 key.deletion_at = Some(deletion_at);
                 key.rights_removed_at = index;
@@ -138,13 +140,15 @@ impl Model {
                 key.state = KeyState::Disabled;
                 key.deletion_at = None;
             }
-            Action::DeleteDue(keys) => keys.iter().for_each(|&key| self.delete_due(key_id(key))),
+            Action::DeleteDueKeys(keys) => {
+                keys.iter().for_each(|&key| self.delete_due(key_id(key)))
+            }
             Action::CreateAlias(account, name, key) => {
                 ensure(!MANAGED_ALIASES.contains(name), Reason::AliasReserved)?;
                 self.alias_target(at, *account, key_id(*key))?;
                 ensure(!self.aliases.contains_key(&(*account, *name)), Reason::AliasExists)?;
                 let (target, created) = (key_id(*key), self.clock);
-                self.remove_rights(target);
+                self.mark_rights_removed(target);
                 let alias = ModelAlias { target, created, updated: created };
                 self.aliases.insert((*account, name), alias);
             }
@@ -156,19 +160,21 @@ impl Model {
                 ensure(!MANAGED_ALIASES.contains(name), Reason::AliasReserved)?;
                 let target = self.alias(&(*account, *name))?.target;
                 self.customer_key_unless_stale(at, target)?;
-                self.remove_rights(target);
+                self.mark_rights_removed(target);
                 self.aliases.remove(&(*account, *name));
             }
             Action::Tag(key, tags) => {
-                let mut all = self.live_key(at, *key)?.tags.clone();
+                let mut all = self.key_unless_pending_deletion(at, *key)?.tags.clone();
                 all.extend(tags.clone());
                 ensure(all.len() <= 50, Reason::TagLimit)?;
-                self.live_key(at, *key)?.tags = all;
-                self.remove_rights(key_id(*key));
+                self.key_unless_pending_deletion(at, *key)?.tags = all;
+                self.mark_rights_removed(key_id(*key));
             }
             Action::Untag(key, names) => {
-                self.live_key(at, *key)?.tags.retain(|name, _| !names.contains(name));
-                self.remove_rights(key_id(*key));
+                self.key_unless_pending_deletion(at, *key)?
+                    .tags
+                    .retain(|name, _| !names.contains(name));
+                self.mark_rights_removed(key_id(*key));
             }
             Action::EnableRotation(key, days) => {
                 let clock = self.clock;
@@ -188,14 +194,14 @@ impl Model {
                 ensure(!known, Reason::Malformed)?;
                 key.materials.push((*number, clock, Some(true)));
             }
-            Action::RotateDue(keys) => return self.rotate_due(keys),
-            Action::RecordUses(uses) => {
+            Action::RotateDueKeys(keys) => return self.rotate_due(keys),
+            Action::RecordKeyUses(uses) => {
                 self.usage_tracked_since.get_or_insert(self.clock);
                 for &(key, at, operation) in uses {
                     let (id, at) = (key_id(key), at.min(self.clock));
-                    let known = self.uses.get(&id).is_some_and(|(last, _)| *last >= at);
+                    let known = self.last_uses.get(&id).is_some_and(|(last, _)| *last >= at);
                     if !known && self.keys.contains_key(&id) {
-                        self.uses.insert(id, (at, operation));
+                        self.last_uses.insert(id, (at, operation));
                     }
                 }
             }
@@ -227,7 +233,7 @@ impl Model {
             rights_removed_at: 0,
         };
         self.keys.insert(id, key);
-        Ok(created(new.number))
+        Ok(key_created(new.number))
     }
 
     fn create_managed_key(&mut self, account: u64, name: &'static str, number: u8) -> ModelResult {
@@ -235,7 +241,7 @@ impl Model {
         ensure(!id.multi_region(), Reason::Malformed)?;
         ensure(self.accounts.contains_key(&account), Reason::AccountNotFound)?;
         if let Some(alias) = self.aliases.get(&(account, name)) {
-            return Ok(created((0..KEY_COUNT).find(|n| key_id(*n) == alias.target).unwrap()));
+            return Ok(key_created((0..KEY_COUNT).find(|n| key_id(*n) == alias.target).unwrap()));
         }
         ensure(!self.keys.contains_key(&id), Reason::KeyExists)?;
         let key = ModelKey {
@@ -256,12 +262,12 @@ impl Model {
         };
         self.keys.insert(id, key);
         self.aliases.insert((account, name), ModelAlias { target: id, created: now, updated: now });
-        Ok(created(number))
+        Ok(key_created(number))
     }
 
     fn set_enabled(&mut self, at: u64, key: u8, on: bool) -> Result<(), OutcomeResult> {
         let index = self.index;
-        let key = self.live_key(at, key)?;
+        let key = self.key_unless_pending_deletion(at, key)?;
         ensure(key.state != KeyState::PendingImport, Reason::KeyPendingImport)?;
         if !on && key.state != KeyState::Disabled {
             key.rights_removed_at = index;
@@ -288,8 +294,8 @@ impl Model {
             let new = self.alias_target(at, name.0, target)?;
             let same = key_type(&old) == key_type(&new) && old.usage == new.usage;
             ensure(same, Reason::AliasTargetMismatch)?;
-            self.remove_rights(old_target);
-            self.remove_rights(target);
+            self.mark_rights_removed(old_target);
+            self.mark_rights_removed(target);
         }
         let updated = self.clock;
         let alias = self.aliases.get_mut(&name).unwrap();
@@ -326,14 +332,18 @@ impl Model {
         Ok(key)
     }
 
-    fn live_key(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
+    fn key_unless_pending_deletion(
+        &mut self,
+        at: u64,
+        key: u8,
+    ) -> Result<&mut ModelKey, OutcomeResult> {
         let key = self.customer_key_unless_stale(at, key_id(key))?;
         ensure(key.deletion_at.is_none(), Reason::KeyPendingDeletion)?;
         Ok(key)
     }
 
     fn rotatable_key(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
-        let key = self.live_key(at, key)?;
+        let key = self.key_unless_pending_deletion(at, key)?;
         ensure(key.state != KeyState::Disabled, Reason::KeyDisabled)?;
         ensure(key.state != KeyState::PendingImport, Reason::KeyPendingImport)?;
         ensure(key.spec == KeySpec::SymmetricDefault, Reason::Malformed)?;
@@ -353,10 +363,10 @@ impl Model {
             rotated.push(*number);
         }
         self.keys = next;
-        Ok(crate::common::rotated(&rotated))
+        Ok(keys_rotated(&rotated))
     }
 
-    fn remove_rights(&mut self, id: KeyId) {
+    fn mark_rights_removed(&mut self, id: KeyId) {
         self.keys.get_mut(&id).unwrap().rights_removed_at = self.index;
     }
 
@@ -365,7 +375,7 @@ impl Model {
             |key: &ModelKey| key.deletion_at.is_some_and(|deletion_at| deletion_at <= self.clock);
         if self.keys.get(&id).is_some_and(due) {
             self.keys.remove(&id);
-            self.uses.remove(&id);
+            self.last_uses.remove(&id);
             self.aliases.retain(|_, alias| alias.target != id);
         }
     }
@@ -414,13 +424,13 @@ fn model_material(material: &Material) -> ModelMaterial {
 }
 
 /// Checks every lookup and listing against the model.
-fn check(view: &View, model: &Model) {
-    assert_eq!((view.applied(), view.clock().0), (model.index, model.clock));
-    let authority = view.authority().map(|made| {
-        assert_eq!(made.certificate, made.sealed_key);
+fn check_view(view: &View, model: &Model) {
+    assert_eq!((view.applied_index(), view.clock().0), (model.index, model.clock));
+    let authority = view.ca().map(|made| {
+        assert_eq!(made.certificate, made.encrypted_key);
         (made.certificate[0], made.created.0)
     });
-    assert_eq!(authority, model.authority);
+    assert_eq!(authority, model.ca);
     let accounts: BTreeMap<_, _> = view.accounts().map(|a| (a.id.number(), a.created.0)).collect();
     assert_eq!(accounts, model.accounts);
     for name in actions::ALL_ACCESS_KEYS {
@@ -442,7 +452,7 @@ fn check_keys(view: &View, model: &Model) {
         let id = key_id(number);
         assert_eq!(view.key(&id).map(|key| model_key(key)).as_ref(), model.keys.get(&id));
         let last = view.last_use(&id).map(|last| (last.at.0, last.operation.code().into()));
-        assert_eq!(last.as_ref(), model.uses.get(&id));
+        assert_eq!(last.as_ref(), model.last_uses.get(&id));
     }
     for owner in ALL_ACCOUNTS {
         let of_owner = model.keys.iter().filter(|(_, key)| key.account == owner);
@@ -486,7 +496,7 @@ fn check_aliases(view: &View, model: &Model) {
     for id in (0..KEY_COUNT).map(key_id) {
         let to_key = model.aliases.iter().filter(|(_, alias)| alias.target == id);
         let expected: BTreeSet<_> = to_key.map(|((_, name), _)| *name).collect();
-        let listed: Vec<_> = view.aliases_to(id).map(|name| name.as_str()).collect();
+        let listed: Vec<_> = view.aliases_of_key(id).map(|name| name.as_str()).collect();
         assert_eq!(listed, expected.into_iter().collect::<Vec<_>>());
     }
 }
@@ -511,7 +521,7 @@ fn check_rotations(view: &View, model: &Model) {
 fn check_deletions(view: &View, model: &Model) {
     let deletions: BTreeSet<_> =
         model.keys.iter().filter_map(|(id, key)| Some((key.deletion_at?, *id))).collect();
-    assert_eq!(view.next_deletion().map(|due| due.0), deletions.first().map(|(due, _)| *due));
+    assert_eq!(view.next_deletion_time().map(|due| due.0), deletions.first().map(|(due, _)| *due));
     let edges = deletions.iter().flat_map(|(due, _)| [due.saturating_sub(1), *due]);
     for clock in edges.chain([0, model.clock, u64::MAX]) {
         let due: Vec<_> = view.deletions_due(UnixMillis(clock)).collect();
@@ -525,14 +535,14 @@ proptest! {
     fn state_matches_the_reference_model(steps in steps(60)) {
         let mut replica = TestNode::initialised();
         let mut model = Model::initialised();
-        check(&replica.view, &model);
+        check_view(&replica.view, &model);
         for step in &steps {
-            let outcome = replica.send(&step.command(model.clock, model.index));
-            assert_eq!(outcome, model.step(step), "{step:?}");
-            check(&replica.view, &model);
+            let outcome = replica.apply_command(&step.command(model.clock, model.index));
+            assert_eq!(outcome, model.apply_step(step), "{step:?}");
+            check_view(&replica.view, &model);
         }
         replica.reload();
-        check(&replica.view, &model);
+        check_view(&replica.view, &model);
     }
 }
 
@@ -553,7 +563,7 @@ fn a_key_has_fifty_aliases_at_most() {
     assert_eq!(replica.run(update_alias(ACCOUNTS[0], "alias/0", 0)), done());
     assert_eq!(replica.run(delete_alias(ACCOUNTS[0], "alias/0")), done());
     assert_eq!(replica.run(update_alias(ACCOUNTS[0], "alias/more", 0)), done());
-    assert_eq!(replica.view.aliases_to(key_id(0)).count(), ALIASES_PER_KEY);
+    assert_eq!(replica.view.aliases_of_key(key_id(0)).count(), ALIASES_PER_KEY);
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn issuer(text: &str) -> Issuer {
 }
 
 /// Returns a state with a provider, a role for its sessions, and key 1.
-fn with_provider() -> TestNode {
+fn node_with_provider() -> TestNode {
     let mut replica = TestNode::initialised();
     for operation in [create_provider(0, IDP), create_role(0, "app"), create_key(1)] {
         replica.run(operation);
@@ -23,13 +23,13 @@ fn with_provider() -> TestNode {
 }
 
 fn client_ids(replica: &TestNode) -> Vec<String> {
-    let provider = replica.view.oidc_provider_of(account(OWNER), &issuer(IDP));
+    let provider = replica.view.oidc_provider_by_issuer(account(OWNER), &issuer(IDP));
     provider.unwrap().client_ids.clone()
 }
 
 #[test]
 fn provider_settings_are_stored_and_survive_a_reload() {
-    let mut replica = with_provider();
+    let mut replica = node_with_provider();
     let tags = [("Team".to_owned(), "a".to_owned())].into();
     let more = proto::CreateOidcProvider {
         client_ids: vec!["a".into(), "b".into(), "a".into()],
@@ -51,7 +51,7 @@ fn provider_settings_are_stored_and_survive_a_reload() {
         assert_eq!(second.client_ids, ["a", "b"]);
         assert_eq!((second.thumbprints.as_slice(), second.tags.len()), (&["00".to_owned()][..], 1));
         assert_eq!(view.oidc_provider_by_arn(&first.arn()), Some(first));
-        assert!(view.oidc_provider_of(account(ACCOUNTS[1]), &first.issuer).is_none());
+        assert!(view.oidc_provider_by_issuer(account(ACCOUNTS[1]), &first.issuer).is_none());
         let rows = replica.rows();
         replica.reload();
         assert_eq!(replica.rows(), rows);
@@ -60,7 +60,7 @@ fn provider_settings_are_stored_and_survive_a_reload() {
 
 #[test]
 fn an_issuer_has_one_provider_per_account() {
-    let mut replica = with_provider();
+    let mut replica = node_with_provider();
     assert_eq!(replica.run(create_provider(1, IDP)), rejected(Reason::OidcProviderExists));
     assert_eq!(replica.run(create_provider(0, "b")), rejected(Reason::UniqueIdExists));
     // Issuers that differ in case or in a trailing slash are distinct.
@@ -79,7 +79,7 @@ fn an_issuer_has_one_provider_per_account() {
 
 #[test]
 fn client_ids_can_be_added_and_removed_up_to_the_limit() {
-    let mut replica = with_provider();
+    let mut replica = node_with_provider();
     assert_eq!(replica.run(add_client_id(IDP, "two")), done());
     assert_eq!(replica.run(add_client_id(IDP, "two")), done());
     assert_eq!(client_ids(&replica), ["one", "two"]);
@@ -126,8 +126,8 @@ fn commands_on_a_provider_are_stale_after_it_changes() {
         put_thumbprints(IDP, &["00"]),
         tag_entity(provider(IDP), &[("a", "b")]),
     ] {
-        let mut replica = with_provider();
-        let before = replica.view.applied();
+        let mut replica = node_with_provider();
+        let before = replica.view.applied_index();
         assert_eq!(replica.run(change.clone()), done());
         for later in [change, delete_entity(provider(IDP))] {
             assert_eq!(replica.run_authorised_at(before, later), stale());
@@ -137,11 +137,11 @@ fn commands_on_a_provider_are_stale_after_it_changes() {
 
 #[test]
 fn session_commands_are_stale_after_the_provider_is_deleted() {
-    let mut replica = with_provider();
+    let mut replica = node_with_provider();
     let author = Author::Session(OWNER, 0, START_MS - 1);
     let in_session = |replica: &mut TestNode| {
-        let command = author.sends(u64::MAX, set_description(1, "x"));
-        replica.send(&Command { provider_id: provider_id(0), ..command })
+        let command = author.command(u64::MAX, set_description(1, "x"));
+        replica.apply_command(&Command { provider_id: provider_id(0), ..command })
     };
     assert_eq!(in_session(&mut replica), done());
     // Client ids only affect new sessions.
@@ -151,7 +151,7 @@ fn session_commands_are_stale_after_the_provider_is_deleted() {
     assert_eq!(in_session(&mut replica), stale());
     assert_eq!(replica.run(create_provider(1, IDP)), done());
     assert_eq!(in_session(&mut replica), stale());
-    let odd = author.sends(u64::MAX, set_description(1, "x"));
-    let odd = replica.send(&Command { provider_id: "AOIP".into(), ..odd });
+    let odd = author.command(u64::MAX, set_description(1, "x"));
+    let odd = replica.apply_command(&Command { provider_id: "AOIP".into(), ..odd });
     assert_eq!(odd, rejected(Reason::Malformed));
 }

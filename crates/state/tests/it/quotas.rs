@@ -19,7 +19,7 @@ fn command_with_quotas(quotas: Quotas, operation: Operation) -> Command {
 /// Applies a command and returns its outcome. Checks that a rejection changes nothing.
 fn send(replica: &mut TestNode, command: &Command) -> OutcomeResult {
     let before = replica.rows();
-    let outcome = replica.send(command);
+    let outcome = replica.apply_command(command);
     if matches!(outcome, OutcomeResult::Rejected(_)) {
         assert!(replica.rows() == before, "a refusal changes nothing");
     }
@@ -45,7 +45,7 @@ fn key_quota_counts_an_accounts_keys_in_any_state() {
     replica.reload();
     assert_rejected(&mut replica, create_key(3), Reason::KeyLimit);
     replica.advance_clock(8 * DAY);
-    assert_accepted(&mut replica, delete_due(&[2]));
+    assert_accepted(&mut replica, delete_due_keys(&[2]));
     assert_accepted(&mut replica, create_key(3));
     assert_rejected(&mut replica, create_key(4), Reason::KeyLimit);
     assert_eq!(replica.view.key_count_of(account(OWNER)), 2);
@@ -80,7 +80,7 @@ fn existing_tags_can_be_updated_after_the_quota_is_lowered() {
 fn a_command_without_quotas_has_no_key_limit() {
     let mut replica = TestNode::initialised();
     for number in 1..5 {
-        let outcome = replica.send(&command(START_MS, create_key(number)));
+        let outcome = replica.apply_command(&command(START_MS, create_key(number)));
         assert!(matches!(outcome, OutcomeResult::KeyCreated(_)), "{outcome:?}");
     }
     assert!(command_with_quotas(SMALL_QUOTAS, create_key(9)).quotas.is_some());

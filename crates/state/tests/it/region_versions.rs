@@ -2,30 +2,30 @@
 //! messages exactly as the first release does.
 
 use crate::common::*;
-use crate::regions::{KEY, REGION_A, REGION_B, Regions, replicate};
+use crate::regions::{KEY, REGION_A, REGION_B, TwoRegions, replicate};
 use keystead_state::Command;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{FailOver, RaiseVersion, ReplicateKey};
 
 fn raise_version(replica: &mut TestNode, version: u32) {
     let operation = Operation::RaiseVersion(RaiseVersion { version });
-    assert_eq!(replica.send(&Command { version, ..command(START_MS, operation) }), done());
+    assert_eq!(replica.apply_command(&Command { version, ..command(START_MS, operation) }), done());
 }
 
 #[test]
 fn changes_discarded_by_failover_are_recorded_from_version_9() {
     for (version, is_recorded) in [(8, false), (9, true)] {
-        let mut regions = Regions::replicated();
-        raise_version(&mut regions.here, version);
-        raise_version(&mut regions.there, 9);
-        regions.here.run(enable_rotation(KEY, 100));
+        let mut regions = TwoRegions::replicated();
+        raise_version(&mut regions.region_a, version);
+        raise_version(&mut regions.region_b, 9);
+        regions.region_a.run(enable_rotation(KEY, 100));
         regions
-            .there
+            .region_b
             .run(Operation::FailOver(FailOver { region: REGION_A.into(), keys: Vec::new() }));
         regions.deliver_all();
-        let related = regions.primary().multi_region.as_deref().unwrap();
+        let related = regions.key_in_a().multi_region.as_deref().unwrap();
         assert_eq!(related.primary.as_str(), REGION_B);
-        assert_eq!(related.discarded.is_some(), is_recorded, "version {version}");
+        assert_eq!(related.discarded_changes.is_some(), is_recorded, "version {version}");
     }
 }
 
@@ -34,15 +34,15 @@ fn a_replica_with_newer_policy_syntax_is_accepted_from_version_9() {
     let guest = r#""Principal":{"AWS":"arn:aws:sts::111122223333:federated-user/guest"}"#;
     let month = r#""Principal":"*","Condition":{"DateLessThan":{"aws:CurrentTime":"2999-01"}}"#;
     for (part, version) in [(guest, 8), (guest, 9), (month, 8), (month, 9)] {
-        let mut regions = Regions::connected();
-        raise_version(&mut regions.here, 9);
-        raise_version(&mut regions.there, version);
+        let mut regions = TwoRegions::connected();
+        raise_version(&mut regions.region_a, 9);
+        raise_version(&mut regions.region_b, version);
         let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
         let rest = r#""Effect":"Allow","Action":"kms:*","Resource":"*""#;
         let policy = format!(r#"{{"Statement":{{{rest},{part}}}}}"#);
         let offer = Operation::ReplicateKey(ReplicateKey { policy, ..offer });
-        assert_eq!(regions.here.run(offer), done());
+        assert_eq!(regions.region_a.run(offer), done());
         regions.deliver_all();
-        assert_eq!(regions.there.view.key(&key_id(KEY)).is_some(), version == 9, "{part}");
+        assert_eq!(regions.region_b.view.key(&key_id(KEY)).is_some(), version == 9, "{part}");
     }
 }

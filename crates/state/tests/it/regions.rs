@@ -17,9 +17,9 @@ pub(crate) const REGION_B: &str = "eu-west-1";
 pub(crate) const KEY: u8 = 2;
 
 /// Two connected Regions. The first one has key [`KEY`].
-pub(crate) struct Regions {
-    pub(crate) here: TestNode,
-    pub(crate) there: TestNode,
+pub(crate) struct TwoRegions {
+    pub(crate) region_a: TestNode,
+    pub(crate) region_b: TestNode,
 }
 
 fn region(name: &str) -> Region {
@@ -61,7 +61,7 @@ pub(crate) fn replicate(name: &str) -> Operation {
 }
 
 /// Returns the first sequence number and the messages for a Region, as they would be sent.
-fn messages(from: &View, to: &str) -> (u64, Vec<RegionMessage>) {
+fn outbox_messages(from: &View, to: &str) -> (u64, Vec<RegionMessage>) {
     let first = from.outbox(&region(to)).next().map_or(0, |(sequence, _)| sequence);
     (first, from.outbox(&region(to)).map(|(_, message)| from.message_to_send(message)).collect())
 }
@@ -69,11 +69,11 @@ fn messages(from: &View, to: &str) -> (u64, Vec<RegionMessage>) {
 /// Delivers and confirms the outbox from one Region to another. Returns `None` if it is empty.
 fn deliver(from: &mut TestNode, to: &mut TestNode) -> Option<proto::MessagesReceived> {
     let names = [from.view.region().unwrap().to_string(), to.view.region().unwrap().to_string()];
-    let (first, messages) = messages(&from.view, &names[1]);
+    let (first, messages) = outbox_messages(&from.view, &names[1]);
     if messages.is_empty() {
         return None;
     }
-    let stream = from.view.region_stream(&region(&names[1])).unwrap().outgoing.to_vec();
+    let stream = from.view.region_stream(&region(&names[1])).unwrap().outgoing_name.to_vec();
     let receive = proto::ReceiveMessages {
         region: names[0].clone(),
         stream: stream.clone(),
@@ -91,30 +91,30 @@ fn deliver(from: &mut TestNode, to: &mut TestNode) -> Option<proto::MessagesRece
 }
 
 /// Returns 16 bytes that differ on each call.
-fn random() -> Vec<u8> {
+fn unique_bytes() -> Vec<u8> {
     static NEXT: AtomicU8 = AtomicU8::new(20);
     vec![NEXT.fetch_add(1, Ordering::Relaxed); 16]
 }
 
 /// Compares the peer's stream positions with the Region's own, and resynchronises if needed.
 fn resync_if_needed(region: &mut TestNode, peer: &TestNode) {
-    let cursors = peer.view.stream_cursors(&name(region)).unwrap();
-    if region.view.needs_resync(&name(peer), &cursors) {
+    let cursors = peer.view.stream_cursors(&region_of(region)).unwrap();
+    if region.view.needs_resync(&region_of(peer), &cursors) {
         let operation = proto::Resynchronise {
-            region: name(peer).to_string(),
-            stream: random(),
+            region: region_of(peer).to_string(),
+            stream: unique_bytes(),
             peer: Some(cursors),
-            wanted: random(),
+            wanted: unique_bytes(),
         };
         assert_eq!(region.run(Operation::Resynchronise(operation)), done());
     }
 }
 
-fn name(of: &TestNode) -> Region {
+fn region_of(of: &TestNode) -> Region {
     of.view.region().unwrap().clone()
 }
 
-fn rolled_back(to: &View) -> TestNode {
+fn node_rolled_back_to(to: &View) -> TestNode {
     TestNode { view: to.clone(), changes: Vec::new() }
 }
 
@@ -123,26 +123,26 @@ fn move_primary(to: &str) -> Operation {
     Operation::UpdatePrimaryRegion(proto::UpdatePrimaryRegion { key, region })
 }
 
-impl Regions {
+impl TwoRegions {
     pub(crate) fn connected() -> Self {
         let mut here = TestNode::initialised();
         let mut there = TestNode::default();
         let Operation::Initialise(initialise) = initialise() else { unreachable!() };
         let initialise =
             proto::Initialise { cluster_id: vec![8; 16], region: REGION_B.into(), ..initialise };
-        there.send(&command(START_MS, Operation::Initialise(initialise)));
+        there.apply_command(&command(START_MS, Operation::Initialise(initialise)));
         there.run(create_account(ACCOUNTS[0], ACCESS_KEYS[0]));
         assert_eq!(here.run(connect(REGION_B, 8, 1)), done());
         assert_eq!(there.run(connect(REGION_A, 7, 2)), done());
         let key = proto::CreateKey { family: vec![9; 16], ..symmetric_key(KEY) };
-        assert_eq!(here.run(Operation::CreateKey(key)), created(KEY));
-        Self { here, there }
+        assert_eq!(here.run(Operation::CreateKey(key)), key_created(KEY));
+        Self { region_a: here, region_b: there }
     }
 
     /// Like `connected`, with a replica of the key in the second Region.
     pub(crate) fn replicated() -> Self {
         let mut regions = Self::connected();
-        assert_eq!(regions.here.run(replicate(REGION_B)), done());
+        assert_eq!(regions.region_a.run(replicate(REGION_B)), done());
         regions.deliver_all();
         regions
     }
@@ -150,8 +150,8 @@ impl Regions {
     /// Delivers messages in both directions until both outboxes are empty.
     pub(crate) fn deliver_all(&mut self) {
         for _ in 0..20 {
-            let to = deliver(&mut self.here, &mut self.there);
-            let fro = deliver(&mut self.there, &mut self.here);
+            let to = deliver(&mut self.region_a, &mut self.region_b);
+            let fro = deliver(&mut self.region_b, &mut self.region_a);
             if to.is_none() && fro.is_none() {
                 return;
             }
@@ -162,22 +162,22 @@ impl Regions {
     /// Lets a rolled-back Region request a full sync, then delivers all messages.
     fn full_sync(&mut self) {
         for _ in 0..2 {
-            resync_if_needed(&mut self.here, &self.there);
-            resync_if_needed(&mut self.there, &self.here);
+            resync_if_needed(&mut self.region_a, &self.region_b);
+            resync_if_needed(&mut self.region_b, &self.region_a);
         }
         self.deliver_all();
-        for replica in [&self.here, &self.there] {
+        for replica in [&self.region_a, &self.region_b] {
             let peer = replica.view.region_peers().next().unwrap().region.clone();
             assert_eq!(replica.view.region_stream(&peer).unwrap().sync_request, None);
         }
     }
 
-    fn replica(&self) -> &Key {
-        self.there.view.key(&key_id(KEY)).unwrap()
+    fn key_in_b(&self) -> &Key {
+        self.region_b.view.key(&key_id(KEY)).unwrap()
     }
 
-    pub(crate) fn primary(&self) -> &Key {
-        self.here.view.key(&key_id(KEY)).unwrap()
+    pub(crate) fn key_in_a(&self) -> &Key {
+        self.region_a.view.key(&key_id(KEY)).unwrap()
     }
 }
 
@@ -187,16 +187,16 @@ fn material_states(key: &Key) -> Vec<(u8, MaterialState)> {
 
 #[test]
 fn a_replica_is_creating_until_the_shared_properties_arrive() {
-    let mut regions = Regions::connected();
-    assert_eq!(regions.here.run(replicate(REGION_B)), done());
-    assert_eq!(regions.here.run(replicate(REGION_B)), rejected(Reason::ReplicaExists));
-    let received = deliver(&mut regions.here, &mut regions.there).unwrap();
+    let mut regions = TwoRegions::connected();
+    assert_eq!(regions.region_a.run(replicate(REGION_B)), done());
+    assert_eq!(regions.region_a.run(replicate(REGION_B)), rejected(Reason::ReplicaExists));
+    let received = deliver(&mut regions.region_a, &mut regions.region_b).unwrap();
     assert_eq!(received.created, [key_ref(KEY).unwrap()]);
-    assert_eq!(regions.replica().state, KeyState::Creating);
-    assert!(regions.replica().materials.is_empty(), "no material before the replica is taken");
+    assert_eq!(regions.key_in_b().state, KeyState::Creating);
+    assert!(regions.key_in_b().materials.is_empty(), "no material before the replica is taken");
 
     regions.deliver_all();
-    let (replica, primary) = (regions.replica(), regions.primary());
+    let (replica, primary) = (regions.key_in_b(), regions.key_in_a());
     assert_eq!(replica.state, KeyState::Enabled);
     assert_eq!(replica.materials, primary.materials);
     assert_eq!(replica.as_replica().unwrap().primary, region(REGION_A));
@@ -207,92 +207,93 @@ fn a_replica_is_creating_until_the_shared_properties_arrive() {
 
 #[test]
 fn a_refused_replica_is_removed_from_the_primarys_list() {
-    let mut regions = Regions::connected();
+    let mut regions = TwoRegions::connected();
     let foreign = proto::CreateKey { account: ACCOUNTS[1], ..symmetric_key(8) };
-    regions.here.run(Operation::CreateKey(foreign));
+    regions.region_a.run(Operation::CreateKey(foreign));
     let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
     let offer = proto::ReplicateKey { key: key_ref(8), ..offer };
-    assert_eq!(regions.here.run(Operation::ReplicateKey(offer)), done());
-    assert_eq!(deliver(&mut regions.here, &mut regions.there).unwrap().created, []);
-    let refused = deliver(&mut regions.there, &mut regions.here).unwrap().refused;
+    assert_eq!(regions.region_a.run(Operation::ReplicateKey(offer)), done());
+    assert_eq!(deliver(&mut regions.region_a, &mut regions.region_b).unwrap().created, []);
+    let refused = deliver(&mut regions.region_b, &mut regions.region_a).unwrap().refused;
     assert_eq!(refused[0].reason(), Reason::AccountNotFound);
-    let key = regions.here.view.key(&key_id(8)).unwrap();
+    let key = regions.region_a.view.key(&key_id(8)).unwrap();
     assert!(key.as_primary().unwrap().replicas.is_empty());
-    assert!(regions.there.view.key(&key_id(8)).is_none());
+    assert!(regions.region_b.view.key(&key_id(8)).is_none());
 }
 
 #[test]
 fn new_material_becomes_current_once_every_replica_has_it() {
-    let mut regions = Regions::replicated();
-    assert_eq!(regions.there.run(rotate(KEY, 20)), rejected(Reason::KeyNotPrimary));
-    assert_eq!(regions.here.run(rotate(KEY, 10)).clone(), done());
+    let mut regions = TwoRegions::replicated();
+    assert_eq!(regions.region_b.run(rotate(KEY, 20)), rejected(Reason::KeyNotPrimary));
+    assert_eq!(regions.region_a.run(rotate(KEY, 10)).clone(), done());
     use MaterialState::{Current, NonCurrent, Propagating};
-    assert_eq!(material_states(regions.primary()), [(KEY, Current), (10, Propagating)]);
-    assert_eq!(regions.here.run(rotate(KEY, 11)), rejected(Reason::MaterialSpreading));
-    deliver(&mut regions.here, &mut regions.there);
-    assert_eq!(material_states(regions.replica()), [(KEY, Current), (10, Propagating)]);
-    assert_eq!(material_states(regions.primary()), [(KEY, NonCurrent), (10, Current)]);
+    assert_eq!(material_states(regions.key_in_a()), [(KEY, Current), (10, Propagating)]);
+    assert_eq!(regions.region_a.run(rotate(KEY, 11)), rejected(Reason::MaterialSpreading));
+    deliver(&mut regions.region_a, &mut regions.region_b);
+    assert_eq!(material_states(regions.key_in_b()), [(KEY, Current), (10, Propagating)]);
+    assert_eq!(material_states(regions.key_in_a()), [(KEY, NonCurrent), (10, Current)]);
     regions.deliver_all();
-    assert_eq!(material_states(regions.replica()), [(KEY, NonCurrent), (10, Current)]);
-    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 10);
+    assert_eq!(material_states(regions.key_in_b()), [(KEY, NonCurrent), (10, Current)]);
+    assert_eq!(regions.key_in_b().current_material().unwrap().id.bytes()[0], 10);
 }
 
 #[test]
 fn only_the_primary_rotates_automatically() {
-    let mut regions = Regions::replicated();
-    assert_eq!(regions.here.run(enable_rotation(KEY, 90)), done());
+    let mut regions = TwoRegions::replicated();
+    assert_eq!(regions.region_a.run(enable_rotation(KEY, 90)), done());
     regions.deliver_all();
-    assert_eq!(regions.replica().rotation, regions.primary().rotation);
-    regions.there.advance_clock(100 * DAY);
-    regions.here.advance_clock(100 * DAY);
-    assert_eq!(regions.there.view.rotations_due(regions.there.view.clock()).count(), 0);
-    assert_eq!(regions.there.run(rotate_due(&[(KEY, 30)])), rotated(&[]));
-    assert_eq!(regions.there.run(disable_rotation(KEY)), rejected(Reason::KeyNotPrimary));
-    assert_eq!(regions.here.run(rotate_due(&[(KEY, 30)])), rotated(&[KEY]));
+    assert_eq!(regions.key_in_b().rotation, regions.key_in_a().rotation);
+    regions.region_b.advance_clock(100 * DAY);
+    regions.region_a.advance_clock(100 * DAY);
+    assert_eq!(regions.region_b.view.rotations_due(regions.region_b.view.clock()).count(), 0);
+    assert_eq!(regions.region_b.run(rotate_due_keys(&[(KEY, 30)])), keys_rotated(&[]));
+    assert_eq!(regions.region_b.run(disable_rotation(KEY)), rejected(Reason::KeyNotPrimary));
+    assert_eq!(regions.region_a.run(rotate_due_keys(&[(KEY, 30)])), keys_rotated(&[KEY]));
     regions.deliver_all();
-    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 30);
+    assert_eq!(regions.key_in_b().current_material().unwrap().id.bytes()[0], 30);
 }
 
 #[test]
 fn description_tags_and_key_state_are_not_replicated() {
-    let mut regions = Regions::replicated();
+    let mut regions = TwoRegions::replicated();
     for operation in [set_description(KEY, "here"), tag(KEY, &[("a", "b")]), disable(KEY)] {
-        assert_eq!(regions.here.run(operation), done());
+        assert_eq!(regions.region_a.run(operation), done());
     }
-    assert_eq!(regions.here.view.outbox(&region(REGION_B)).count(), 0);
+    assert_eq!(regions.region_a.view.outbox(&region(REGION_B)).count(), 0);
     regions.deliver_all();
-    assert_eq!(regions.replica().state, KeyState::Enabled);
-    assert_eq!(&*regions.replica().description, "over there");
+    assert_eq!(regions.key_in_b().state, KeyState::Enabled);
+    assert_eq!(&*regions.key_in_b().description, "over there");
 }
 
 #[test]
 fn primarys_deletion_window_starts_when_its_last_replica_is_deleted() {
-    let mut regions = Regions::replicated();
-    assert_eq!(regions.here.run(schedule_deletion(KEY, 8)), done());
-    assert_eq!(regions.primary().state, KeyState::PendingReplicaDeletion);
-    assert_eq!(regions.primary().deletion_at, None);
-    assert_eq!(regions.here.run(cancel_deletion(KEY)), done());
-    assert_eq!(regions.primary().state, KeyState::Disabled);
-    regions.here.run(schedule_deletion(KEY, 8));
+    let mut regions = TwoRegions::replicated();
+    assert_eq!(regions.region_a.run(schedule_deletion(KEY, 8)), done());
+    assert_eq!(regions.key_in_a().state, KeyState::PendingReplicaDeletion);
+    assert_eq!(regions.key_in_a().deletion_at, None);
+    assert_eq!(regions.region_a.run(cancel_deletion(KEY)), done());
+    assert_eq!(regions.key_in_a().state, KeyState::Disabled);
+    regions.region_a.run(schedule_deletion(KEY, 8));
 
-    regions.there.run(schedule_deletion(KEY, 7));
-    regions.there.advance_clock(7 * DAY);
-    regions.here.advance_clock(7 * DAY);
-    regions.there.run(delete_due(&[KEY]));
-    assert!(regions.there.view.key(&key_id(KEY)).is_none());
+    regions.region_b.run(schedule_deletion(KEY, 7));
+    regions.region_b.advance_clock(7 * DAY);
+    regions.region_a.advance_clock(7 * DAY);
+    regions.region_b.run(delete_due_keys(&[KEY]));
+    assert!(regions.region_b.view.key(&key_id(KEY)).is_none());
     regions.deliver_all();
-    assert_eq!(regions.primary().state, KeyState::PendingDeletion);
-    let window = regions.here.view.clock().plus(8 * DAY);
-    assert_eq!(regions.primary().deletion_at, Some(window));
-    assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
+    assert_eq!(regions.key_in_a().state, KeyState::PendingDeletion);
+    let window = regions.region_a.view.clock().plus(8 * DAY);
+    assert_eq!(regions.key_in_a().deletion_at, Some(window));
+    assert!(regions.key_in_a().as_primary().unwrap().replicas.is_empty());
 }
 
 #[test]
 fn duplicate_and_out_of_order_messages_change_nothing() {
-    let mut regions = Regions::replicated();
-    regions.here.run(rotate(KEY, 10));
-    let stream = regions.here.view.region_stream(&region(REGION_B)).unwrap().outgoing.to_vec();
-    let (first, sent) = messages(&regions.here.view, REGION_B);
+    let mut regions = TwoRegions::replicated();
+    regions.region_a.run(rotate(KEY, 10));
+    let stream =
+        regions.region_a.view.region_stream(&region(REGION_B)).unwrap().outgoing_name.to_vec();
+    let (first, sent) = outbox_messages(&regions.region_a.view, REGION_B);
     let receive = |first, stream: &[u8]| {
         Operation::ReceiveMessages(proto::ReceiveMessages {
             region: REGION_A.into(),
@@ -302,24 +303,28 @@ fn duplicate_and_out_of_order_messages_change_nothing() {
         })
     };
     let missing = rejected(Reason::MessagesMissing);
-    assert_eq!(regions.there.run(receive(first + 1, &stream)), missing);
-    assert_eq!(regions.there.run(receive(0, &stream)), missing);
-    assert_eq!(regions.there.run(receive(first, &stream_name(2, 9))), missing, "of a newer stream");
-    assert_eq!(regions.there.run(receive(1, &stream_name(1, 9))), missing, "of an older stream");
+    assert_eq!(regions.region_b.run(receive(first + 1, &stream)), missing);
+    assert_eq!(regions.region_b.run(receive(0, &stream)), missing);
+    assert_eq!(
+        regions.region_b.run(receive(first, &stream_name(2, 9))),
+        missing,
+        "of a newer stream"
+    );
+    assert_eq!(regions.region_b.run(receive(1, &stream_name(1, 9))), missing, "of an older stream");
     let through = |outcome| match outcome {
         OutcomeResult::MessagesReceived(received) => received.through,
         other => panic!("{other:?}"),
     };
-    assert_eq!(through(regions.there.run(receive(first, &stream))), first);
-    let before = regions.there.rows();
-    assert_eq!(through(regions.there.run(receive(first, &stream))), first);
-    assert_eq!(regions.there.rows(), before);
+    assert_eq!(through(regions.region_b.run(receive(first, &stream))), first);
+    let before = regions.region_b.rows();
+    assert_eq!(through(regions.region_b.run(receive(first, &stream))), first);
+    assert_eq!(regions.region_b.rows(), before);
 }
 
 #[test]
-fn changes_with_the_wrong_family_secret_are_ignored() {
-    let mut regions = Regions::replicated();
-    let mut shared = regions.primary().shared_properties().unwrap();
+fn changes_with_the_wrong_related_keys_secret_are_ignored() {
+    let mut regions = TwoRegions::replicated();
+    let mut shared = regions.key_in_a().shared_properties().unwrap();
     shared.revision = Some(proto::RevisionRecord { epoch: 9, number: 9, tag: 9 });
     shared.current_material = None;
     let forged = |from: &str, shared: &proto::SharedKeyRecord| RegionMessage {
@@ -337,9 +342,9 @@ fn changes_with_the_wrong_family_secret_are_ignored() {
         tag: 0,
     };
     let third = "us-east-1";
-    regions.there.run(connect(third, 9, 3));
-    regions.here.run(connect(third, 9, 4));
-    for replica in [&mut regions.there, &mut regions.here] {
+    regions.region_b.run(connect(third, 9, 3));
+    regions.region_a.run(connect(third, 9, 4));
+    for replica in [&mut regions.region_b, &mut regions.region_a] {
         let before = replica.view.key(&key_id(KEY)).unwrap().clone();
         let messages = vec![forged(third, &shared), forged(REGION_A, &shared)];
         replica.run(Operation::ReceiveMessages(proto::ReceiveMessages {
@@ -354,8 +359,8 @@ fn changes_with_the_wrong_family_secret_are_ignored() {
 
 #[test]
 fn a_peer_cannot_claim_a_replica_with_only_the_key_id() {
-    let mut regions = Regions::connected();
-    let known = regions.primary().shared_properties().unwrap();
+    let mut regions = TwoRegions::connected();
+    let known = regions.key_in_a().shared_properties().unwrap();
     for family in [Vec::new(), vec![0; 16]] {
         let (materials, current_material) = (Vec::new(), None);
         let claim = proto::SharedKeyRecord { materials, current_material, family, ..known.clone() };
@@ -367,47 +372,47 @@ fn a_peer_cannot_claim_a_replica_with_only_the_key_id() {
             kind: Some(Kind::Change(change)),
             ..RegionMessage::default()
         };
-        let stream = regions.here.view.region_stream(&region(REGION_B)).unwrap();
-        regions.here.run(Operation::ReceiveMessages(proto::ReceiveMessages {
+        let stream = regions.region_a.view.region_stream(&region(REGION_B)).unwrap();
+        regions.region_a.run(Operation::ReceiveMessages(proto::ReceiveMessages {
             region: REGION_B.into(),
             stream: stream_name(1, 5),
-            first: stream.received + 1,
+            first: stream.received_sequence + 1,
             messages: vec![claim],
         }));
-        assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
-        assert_eq!(regions.here.view.outbox(&region(REGION_B)).count(), 0);
+        assert!(regions.key_in_a().as_primary().unwrap().replicas.is_empty());
+        assert_eq!(regions.region_a.view.outbox(&region(REGION_B)).count(), 0);
     }
 }
 
 #[test]
 fn a_disconnected_region_gets_no_messages_and_blocks_no_rotation() {
-    let mut regions = Regions::replicated();
-    regions.here.run(rotate(KEY, 10));
-    assert_eq!(regions.here.run(disconnect(REGION_B)), done());
-    assert_eq!(regions.here.run(disconnect(REGION_B)), rejected(Reason::RegionPeerNotFound));
-    assert_eq!(regions.here.view.outbox(&region(REGION_B)).count(), 0);
-    assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 10);
-    assert_eq!(regions.here.run(replicate("us-east-1")), rejected(Reason::RegionPeerNotFound));
+    let mut regions = TwoRegions::replicated();
+    regions.region_a.run(rotate(KEY, 10));
+    assert_eq!(regions.region_a.run(disconnect(REGION_B)), done());
+    assert_eq!(regions.region_a.run(disconnect(REGION_B)), rejected(Reason::RegionPeerNotFound));
+    assert_eq!(regions.region_a.view.outbox(&region(REGION_B)).count(), 0);
+    assert_eq!(regions.key_in_a().current_material().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.region_a.run(replicate("us-east-1")), rejected(Reason::RegionPeerNotFound));
 
-    assert_eq!(regions.here.run(rotate(KEY, 11)).clone(), done());
-    assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 11);
+    assert_eq!(regions.region_a.run(rotate(KEY, 11)).clone(), done());
+    assert_eq!(regions.key_in_a().current_material().unwrap().id.bytes()[0], 11);
 
     // After reconnecting, the replica receives the changes that it missed.
-    assert_eq!(regions.here.run(connect(REGION_B, 8, 6)), done());
+    assert_eq!(regions.region_a.run(connect(REGION_B, 8, 6)), done());
     regions.full_sync();
-    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 11);
+    assert_eq!(regions.key_in_b().current_material().unwrap().id.bytes()[0], 11);
 }
 
 #[test]
 fn multi_region_state_survives_a_reload() {
-    let mut regions = Regions::replicated();
-    regions.here.run(Operation::CreateRegionIdentity(proto::CreateRegionIdentity {
+    let mut regions = TwoRegions::replicated();
+    regions.region_a.run(Operation::CreateRegionIdentity(proto::CreateRegionIdentity {
         public: vec![1; 9],
         sealed_private: vec![2; 9],
     }));
-    regions.here.run(rotate(KEY, 10));
-    for replica in [&regions.here, &regions.there] {
-        let loaded = View::from_rows(replica.rows(), replica.view.applied()).unwrap();
+    regions.region_a.run(rotate(KEY, 10));
+    for replica in [&regions.region_a, &regions.region_b] {
+        let loaded = View::from_rows(replica.rows(), replica.view.applied_index()).unwrap();
         assert_eq!(loaded.rows().collect::<Vec<_>>(), replica.view.rows().collect::<Vec<_>>());
         assert_eq!(loaded.multi_region_keys().count(), 1);
     }
@@ -415,182 +420,186 @@ fn multi_region_state_survives_a_reload() {
 
 #[test]
 fn the_primary_can_move_to_another_region_and_back() {
-    let mut regions = Regions::replicated();
-    assert_eq!(regions.there.run(move_primary(REGION_A)), rejected(Reason::KeyNotPrimary));
-    assert_eq!(regions.here.run(move_primary("us-east-1")), rejected(Reason::ReplicaNotFound));
-    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
-    assert_eq!(regions.primary().state, KeyState::Updating);
-    assert_eq!(regions.here.run(rotate(KEY, 10)), rejected(Reason::KeyUpdating));
-    assert_eq!(regions.here.run(disconnect(REGION_B)), rejected(Reason::PrimaryMoving));
+    let mut regions = TwoRegions::replicated();
+    assert_eq!(regions.region_b.run(move_primary(REGION_A)), rejected(Reason::KeyNotPrimary));
+    assert_eq!(regions.region_a.run(move_primary("us-east-1")), rejected(Reason::ReplicaNotFound));
+    assert_eq!(regions.region_a.run(move_primary(REGION_B)), done());
+    assert_eq!(regions.key_in_a().state, KeyState::Updating);
+    assert_eq!(regions.region_a.run(rotate(KEY, 10)), rejected(Reason::KeyUpdating));
+    assert_eq!(regions.region_a.run(disconnect(REGION_B)), rejected(Reason::PrimaryMoving));
 
-    deliver(&mut regions.here, &mut regions.there);
-    assert_eq!(regions.replica().state, KeyState::Updating);
-    assert!(regions.replica().as_primary().is_some());
+    deliver(&mut regions.region_a, &mut regions.region_b);
+    assert_eq!(regions.key_in_b().state, KeyState::Updating);
+    assert!(regions.key_in_b().as_primary().is_some());
     regions.deliver_all();
-    for (key, primary) in [(regions.replica(), true), (regions.primary(), false)] {
+    for (key, primary) in [(regions.key_in_b(), true), (regions.key_in_a(), false)] {
         assert_eq!(key.state, KeyState::Enabled);
         assert_eq!(key.as_primary().is_some(), primary);
         let related = key.multi_region.as_deref().unwrap();
         assert_eq!(related.primary, region(REGION_B));
         assert_eq!(related.replicas[0].region, region(REGION_A));
     }
-    assert_eq!(regions.there.run(rotate(KEY, 10)), done());
+    assert_eq!(regions.region_b.run(rotate(KEY, 10)), done());
     regions.deliver_all();
-    assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.key_in_a().current_material().unwrap().id.bytes()[0], 10);
 
-    assert_eq!(regions.there.run(move_primary(REGION_A)), done());
+    assert_eq!(regions.region_b.run(move_primary(REGION_A)), done());
     regions.deliver_all();
-    assert_eq!(regions.primary().as_primary().unwrap().revision.epoch, 3);
-    assert_eq!(regions.replica().as_replica().unwrap().primary, region(REGION_A));
+    assert_eq!(regions.key_in_a().as_primary().unwrap().revision.epoch, 3);
+    assert_eq!(regions.key_in_b().as_replica().unwrap().primary, region(REGION_A));
 }
 
 #[test]
 fn a_primary_cannot_be_deleted_or_disabled_during_a_takeover() {
-    let mut regions = Regions::replicated();
-    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
-    assert_eq!(regions.here.run(schedule_deletion(KEY, 7)), rejected(Reason::KeyUpdating));
-    assert_eq!(regions.here.run(disable(KEY)), rejected(Reason::KeyUpdating));
+    let mut regions = TwoRegions::replicated();
+    assert_eq!(regions.region_a.run(move_primary(REGION_B)), done());
+    assert_eq!(regions.region_a.run(schedule_deletion(KEY, 7)), rejected(Reason::KeyUpdating));
+    assert_eq!(regions.region_a.run(disable(KEY)), rejected(Reason::KeyUpdating));
     regions.deliver_all();
-    assert!(regions.replica().as_primary().is_some());
+    assert!(regions.key_in_b().as_primary().is_some());
 }
 
 #[test]
 fn a_disabled_replica_refuses_the_takeover() {
-    let mut regions = Regions::replicated();
-    regions.there.run(disable(KEY));
-    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
+    let mut regions = TwoRegions::replicated();
+    regions.region_b.run(disable(KEY));
+    assert_eq!(regions.region_a.run(move_primary(REGION_B)), done());
     regions.deliver_all();
-    assert_eq!(regions.primary().state, KeyState::Enabled);
-    assert_eq!(regions.primary().as_primary().unwrap().revision.epoch, 3);
-    assert_eq!(regions.replica().as_replica().unwrap().revision.epoch, 3);
+    assert_eq!(regions.key_in_a().state, KeyState::Enabled);
+    assert_eq!(regions.key_in_a().as_primary().unwrap().revision.epoch, 3);
+    assert_eq!(regions.key_in_b().as_replica().unwrap().revision.epoch, 3);
 }
 
 #[test]
 fn a_rolled_back_primary_recovers_shared_properties_from_its_replica() {
-    let mut regions = Regions::replicated();
-    let earlier = regions.here.view.clone();
-    regions.here.run(rotate(KEY, 10));
-    regions.here.run(enable_rotation(KEY, 100));
+    let mut regions = TwoRegions::replicated();
+    let earlier = regions.region_a.view.clone();
+    regions.region_a.run(rotate(KEY, 10));
+    regions.region_a.run(enable_rotation(KEY, 100));
     regions.deliver_all();
-    regions.here = rolled_back(&earlier);
+    regions.region_a = node_rolled_back_to(&earlier);
     // The rolled-back primary rotates before it hears from its peer.
-    assert_eq!(regions.here.run(rotate(KEY, 11)), done());
+    assert_eq!(regions.region_a.run(rotate(KEY, 11)), done());
     regions.full_sync();
-    for key in [regions.primary(), regions.replica()] {
+    for key in [regions.key_in_a(), regions.key_in_b()] {
         assert_eq!(key.current_material().unwrap().id.bytes()[0], 10);
         let mut ids: Vec<_> = material_states(key).into_iter().map(|(id, _)| id).collect();
         ids.sort_unstable();
         assert_eq!(ids, [KEY, 10, 11], "what may have been used stays");
         assert_eq!(key.rotation.as_ref().unwrap().period_days, 100);
     }
-    assert_eq!(regions.primary().materials, regions.replica().materials);
+    assert_eq!(regions.key_in_a().materials, regions.key_in_b().materials);
 }
 
 #[test]
 fn a_primary_rolled_back_to_before_replication_rediscovers_its_replica() {
-    let mut regions = Regions::connected();
-    let earlier = regions.here.view.clone();
-    regions.here.run(replicate(REGION_B));
+    let mut regions = TwoRegions::connected();
+    let earlier = regions.region_a.view.clone();
+    regions.region_a.run(replicate(REGION_B));
     regions.deliver_all();
-    regions.here = rolled_back(&earlier);
+    regions.region_a = node_rolled_back_to(&earlier);
     regions.full_sync();
-    assert_eq!(regions.primary().as_primary().unwrap().replicas[0].region, region(REGION_B));
-    regions.here.run(rotate(KEY, 10));
+    assert_eq!(regions.key_in_a().as_primary().unwrap().replicas[0].region, region(REGION_B));
+    regions.region_a.run(rotate(KEY, 10));
     regions.deliver_all();
-    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.key_in_b().current_material().unwrap().id.bytes()[0], 10);
 }
 
 #[test]
 fn a_rolled_back_replica_catches_up_or_is_dropped_if_missing() {
-    let mut regions = Regions::connected();
-    let before_it = regions.there.view.clone();
-    regions.here.run(replicate(REGION_B));
+    let mut regions = TwoRegions::connected();
+    let before_it = regions.region_b.view.clone();
+    regions.region_a.run(replicate(REGION_B));
     regions.deliver_all();
-    let with_it = regions.there.view.clone();
-    regions.here.run(rotate(KEY, 10));
+    let with_it = regions.region_b.view.clone();
+    regions.region_a.run(rotate(KEY, 10));
     regions.deliver_all();
-    regions.there = rolled_back(&with_it);
+    regions.region_b = node_rolled_back_to(&with_it);
     regions.full_sync();
-    assert_eq!(regions.replica().current_material().unwrap().id.bytes()[0], 10);
+    assert_eq!(regions.key_in_b().current_material().unwrap().id.bytes()[0], 10);
 
-    regions.there = rolled_back(&before_it);
+    regions.region_b = node_rolled_back_to(&before_it);
     regions.full_sync();
-    assert!(regions.there.view.key(&key_id(KEY)).is_none());
-    assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
+    assert!(regions.region_b.view.key(&key_id(KEY)).is_none());
+    assert!(regions.key_in_a().as_primary().unwrap().replicas.is_empty());
 }
 
 #[test]
 fn a_former_primary_becomes_a_replica_again_after_a_rollback() {
-    let mut regions = Regions::replicated();
-    let earlier = regions.here.view.clone();
-    regions.here.run(move_primary(REGION_B));
-    let asked = regions.here.view.clone();
+    let mut regions = TwoRegions::replicated();
+    let earlier = regions.region_a.view.clone();
+    regions.region_a.run(move_primary(REGION_B));
+    let asked = regions.region_a.view.clone();
     regions.deliver_all();
-    regions.there.run(rotate(KEY, 10));
+    regions.region_b.run(rotate(KEY, 10));
     regions.deliver_all();
     for moment in [earlier, asked] {
-        regions.here = rolled_back(&moment);
-        assert!(regions.primary().as_primary().is_some());
+        regions.region_a = node_rolled_back_to(&moment);
+        assert!(regions.key_in_a().as_primary().is_some());
         regions.full_sync();
-        assert!(regions.primary().as_primary().is_none());
-        assert!(regions.replica().as_primary().is_some());
-        assert_eq!(regions.primary().state, KeyState::Enabled);
-        assert_eq!(regions.primary().current_material().unwrap().id.bytes()[0], 10);
+        assert!(regions.key_in_a().as_primary().is_none());
+        assert!(regions.key_in_b().as_primary().is_some());
+        assert_eq!(regions.key_in_a().state, KeyState::Enabled);
+        assert_eq!(regions.key_in_a().current_material().unwrap().id.bytes()[0], 10);
     }
 }
 
 #[test]
 fn a_rolled_back_primary_discovers_unknown_related_keys() {
-    let mut regions = Regions::connected();
-    let alone = regions.here.view.clone();
-    regions.here.run(replicate(REGION_B));
+    let mut regions = TwoRegions::connected();
+    let alone = regions.region_a.view.clone();
+    regions.region_a.run(replicate(REGION_B));
     regions.deliver_all();
-    regions.here.run(move_primary(REGION_B));
+    regions.region_a.run(move_primary(REGION_B));
     regions.deliver_all();
-    regions.here.run(schedule_deletion(KEY, 7));
-    regions.here.advance_clock(7 * DAY);
-    regions.here.run(delete_due(&[KEY]));
+    regions.region_a.run(schedule_deletion(KEY, 7));
+    regions.region_a.advance_clock(7 * DAY);
+    regions.region_a.run(delete_due_keys(&[KEY]));
     regions.deliver_all();
-    assert!(regions.replica().as_primary().unwrap().replicas.is_empty());
+    assert!(regions.key_in_b().as_primary().unwrap().replicas.is_empty());
 
-    regions.here = rolled_back(&alone);
-    assert!(regions.primary().as_primary().is_some());
+    regions.region_a = node_rolled_back_to(&alone);
+    assert!(regions.key_in_a().as_primary().is_some());
     regions.full_sync();
-    assert_eq!(regions.primary().as_replica().unwrap().primary, region(REGION_B));
-    assert_eq!(regions.replica().as_primary().unwrap().replicas[0].region, region(REGION_A));
+    assert_eq!(regions.key_in_a().as_replica().unwrap().primary, region(REGION_B));
+    assert_eq!(regions.key_in_b().as_primary().unwrap().replicas[0].region, region(REGION_A));
 }
 
 #[test]
 fn updating_a_peers_endpoints_keeps_its_stream_positions() {
-    let mut regions = Regions::replicated();
-    let before = *regions.here.view.region_stream(&region(REGION_B)).unwrap();
+    let mut regions = TwoRegions::replicated();
+    let before = *regions.region_a.view.region_stream(&region(REGION_B)).unwrap();
     let Operation::AddRegionPeer(again) = connect(REGION_B, 8, 9) else { unreachable!() };
     let endpoints = vec!["elsewhere.example.com:9474".to_owned()];
     let peer = again.peer.map(|peer| proto::RegionPeerRecord { endpoints, ..peer });
     let again = proto::AddRegionPeer { peer, ..again };
-    assert_eq!(regions.here.run(Operation::AddRegionPeer(again)), done());
-    let peer = regions.here.view.region_peer(&region(REGION_B)).unwrap();
+    assert_eq!(regions.region_a.run(Operation::AddRegionPeer(again)), done());
+    let peer = regions.region_a.view.region_peer(&region(REGION_B)).unwrap();
     assert_eq!(peer.endpoints, ["elsewhere.example.com:9474"]);
-    assert_eq!(*regions.here.view.region_stream(&region(REGION_B)).unwrap(), before);
-    assert_eq!(regions.here.run(connect(REGION_B, 9, 9)), rejected(Reason::RegionPeerExists));
+    assert_eq!(*regions.region_a.view.region_stream(&region(REGION_B)).unwrap(), before);
+    assert_eq!(regions.region_a.run(connect(REGION_B, 9, 9)), rejected(Reason::RegionPeerExists));
 }
 
 #[test]
 fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
-    let mut regions = Regions::replicated();
-    regions.here.run(connect("us-east-1", 9, 3));
-    assert_eq!(regions.here.run(replicate("us-east-1")), done());
+    let mut regions = TwoRegions::replicated();
+    regions.region_a.run(connect("us-east-1", 9, 3));
+    assert_eq!(regions.region_a.run(replicate("us-east-1")), done());
     let claim = proto::SharedChange {
         revision: Some(proto::RevisionRecord::default()),
         shared: Some(proto::SharedKeyRecord {
             revision: Some(proto::RevisionRecord::default()),
             materials: Vec::new(),
             current_material: None,
-            ..regions.primary().shared_properties().unwrap()
+            ..regions.key_in_a().shared_properties().unwrap()
         }),
-        since: regions.primary().as_primary().unwrap().replicas.last().map(|replica| {
+        since: regions.key_in_a().as_primary().unwrap().replicas.last().map(|replica| {
             let since = replica.offer_revision;
-            proto::RevisionRecord { epoch: since.epoch, number: since.number, tag: since.tag }
+            proto::RevisionRecord {
+                epoch: since.epoch,
+                number: since.number,
+                tag: since.command_tag,
+            }
         }),
         imported: Vec::new(),
     };
@@ -602,56 +611,59 @@ fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
         first: 1,
         messages: vec![RegionMessage { key_id: id, kind, ..RegionMessage::default() }],
     };
-    regions.here.run(Operation::ReceiveMessages(receive));
-    let stream = regions.here.view.region_stream(&region("us-east-1")).unwrap();
-    let (stream, through) = (stream.outgoing.to_vec(), stream.sent);
+    regions.region_a.run(Operation::ReceiveMessages(receive));
+    let stream = regions.region_a.view.region_stream(&region("us-east-1")).unwrap();
+    let (stream, through) = (stream.outgoing_name.to_vec(), stream.sent_sequence);
     let confirm = proto::ConfirmMessages { region: "us-east-1".into(), stream, through };
-    assert_eq!(regions.here.run(Operation::ConfirmMessages(confirm)), done());
+    assert_eq!(regions.region_a.run(Operation::ConfirmMessages(confirm)), done());
     regions.deliver_all();
-    assert_eq!(regions.here.run(move_primary(REGION_B)), done());
-    assert_eq!(regions.here.run(disconnect("us-east-1")), done());
-    assert_eq!(regions.primary().state, KeyState::Updating);
-    assert_eq!(regions.here.run(rotate(KEY, 10)), rejected(Reason::KeyUpdating));
+    assert_eq!(regions.region_a.run(move_primary(REGION_B)), done());
+    assert_eq!(regions.region_a.run(disconnect("us-east-1")), done());
+    assert_eq!(regions.key_in_a().state, KeyState::Updating);
+    assert_eq!(regions.region_a.run(rotate(KEY, 10)), rejected(Reason::KeyUpdating));
 }
 
 #[test]
 fn an_inquiry_replayed_by_another_region_is_not_answered() {
-    let mut regions = Regions::connected();
+    let mut regions = TwoRegions::connected();
     let other = proto::CreateKey { family: vec![7; 16], ..symmetric_key(8) };
-    regions.here.run(Operation::CreateKey(other));
-    let earlier = regions.here.view.clone();
+    regions.region_a.run(Operation::CreateKey(other));
+    let earlier = regions.region_a.view.clone();
     let Operation::ReplicateKey(offer) = replicate(REGION_B) else { unreachable!() };
-    regions.here.run(Operation::ReplicateKey(proto::ReplicateKey { key: key_ref(8), ..offer }));
+    regions.region_a.run(Operation::ReplicateKey(proto::ReplicateKey { key: key_ref(8), ..offer }));
     regions.deliver_all();
-    regions.here = rolled_back(&earlier);
-    resync_if_needed(&mut regions.here, &regions.there);
+    regions.region_a = node_rolled_back_to(&earlier);
+    resync_if_needed(&mut regions.region_a, &regions.region_b);
     let own = key_id(KEY);
     let is_own = |message: &RegionMessage| message.key_id == own.bytes();
-    let (_, asked) = messages(&regions.here.view, REGION_B);
+    let (_, asked) = outbox_messages(&regions.region_a.view, REGION_B);
     let inquiry = asked.into_iter().find(is_own).unwrap();
     assert!(matches!(inquiry.kind, Some(Kind::Inquiry(_))));
 
-    let before = messages(&regions.here.view, REGION_B).1.len();
+    let before = outbox_messages(&regions.region_a.view, REGION_B).1.len();
     let receive = proto::ReceiveMessages {
         region: REGION_B.into(),
         stream: stream_name(9, 5),
         first: 1,
         messages: vec![inquiry],
     };
-    regions.here.run(Operation::ReceiveMessages(receive));
-    assert_eq!(messages(&regions.here.view, REGION_B).1.len(), before);
+    regions.region_a.run(Operation::ReceiveMessages(receive));
+    assert_eq!(outbox_messages(&regions.region_a.view, REGION_B).1.len(), before);
 }
 
 #[test]
 fn malformed_stream_positions_are_rejected() {
-    let mut regions = Regions::replicated();
-    let cursors = regions.there.view.stream_cursors(&region(REGION_A)).unwrap();
-    assert!(!regions.here.view.needs_resync(&region(REGION_B), &cursors));
+    let mut regions = TwoRegions::replicated();
+    let cursors = regions.region_b.view.stream_cursors(&region(REGION_A)).unwrap();
+    assert!(!regions.region_a.view.needs_resync(&region(REGION_B), &cursors));
     let senseless = proto::StreamCursors { confirmed: u64::MAX, ..cursors };
-    assert!(regions.here.view.needs_resync(&region(REGION_B), &senseless));
-    let (stream, wanted, peer) = (random(), random(), Some(senseless));
+    assert!(regions.region_a.view.needs_resync(&region(REGION_B), &senseless));
+    let (stream, wanted, peer) = (unique_bytes(), unique_bytes(), Some(senseless));
     let operation = proto::Resynchronise { region: REGION_B.into(), stream, peer, wanted };
-    let before = regions.here.rows();
-    assert_eq!(regions.here.run(Operation::Resynchronise(operation)), rejected(Reason::Malformed));
-    assert_eq!(regions.here.rows(), before);
+    let before = regions.region_a.rows();
+    assert_eq!(
+        regions.region_a.run(Operation::Resynchronise(operation)),
+        rejected(Reason::Malformed)
+    );
+    assert_eq!(regions.region_a.rows(), before);
 }

@@ -25,12 +25,12 @@ struct Simulation {
     regions: Vec<TestNode>,
     /// The earlier Views of each Region, to roll back to.
     snapshots: Vec<Vec<View>>,
-    /// The peers that each Region has contacted since its last rollback. See `may_change`.
+    /// The peers that each Region has contacted since its last rollback. See `may_change_shared_properties`.
     contacted_peers: Vec<BTreeSet<usize>>,
     history: Vec<String>,
 }
 
-fn name(region: usize) -> Region {
+fn region_name(region: usize) -> Region {
     REGIONS[region].parse().unwrap()
 }
 
@@ -63,7 +63,8 @@ impl Simulation {
             let Operation::Initialise(initialise) = initialise() else { unreachable!() };
             let cluster_id = vec![u8::try_from(region).unwrap() + 1; 16];
             let initialise = proto::Initialise { cluster_id, region: name.into(), ..initialise };
-            world.regions[region].send(&command(START_MS, Operation::Initialise(initialise)));
+            world.regions[region]
+                .apply_command(&command(START_MS, Operation::Initialise(initialise)));
             if !seed.is_multiple_of(4) {
                 // Every fourth seed stays at the cluster version of the first release.
                 world.run(region, Operation::RaiseVersion(proto::RaiseVersion { version: 9 }));
@@ -74,7 +75,7 @@ impl Simulation {
             }
         }
         for key in KEYS {
-            let key = proto::CreateKey { family: world.random(), ..symmetric_key(key) };
+            let key = proto::CreateKey { family: world.random_id(), ..symmetric_key(key) };
             world.run(0, Operation::CreateKey(key));
         }
         (0..REGIONS.len()).for_each(|region| world.take_snapshot(region));
@@ -88,19 +89,19 @@ impl Simulation {
                 cluster_id: vec![u8::try_from(peer).unwrap() + 1; 16],
                 ..proto::RegionPeerRecord::default()
             }),
-            stream: self.random(),
+            stream: self.random_id(),
         };
         assert_eq!(self.run(region, Operation::AddRegionPeer(add)), done());
     }
 
-    fn random(&mut self) -> Vec<u8> {
+    fn random_id(&mut self) -> Vec<u8> {
         (0..16).map(|_| self.rng.u8(..)).collect()
     }
 
     fn run(&mut self, region: usize, operation: Operation) -> OutcomeResult {
-        let request_id = [self.random(), self.random()].concat();
-        let authorised_at = self.regions[region].view.applied();
-        self.regions[region].send(&proto::Command {
+        let request_id = [self.random_id(), self.random_id()].concat();
+        let authorised_at = self.regions[region].view.applied_index();
+        self.regions[region].apply_command(&proto::Command {
             request_id,
             authorised_at,
             version: 9,
@@ -120,21 +121,21 @@ impl Simulation {
 
     /// Runs one exchange of a Region's leader with a peer. Returns whether it did anything.
     fn exchange(&mut self, from: usize, to: usize, whole: bool) -> bool {
-        let cursors = self.regions[to].view.stream_cursors(&name(from)).unwrap();
+        let cursors = self.regions[to].view.stream_cursors(&region_name(from)).unwrap();
         self.contacted_peers[from].insert(to);
-        if self.regions[from].view.needs_resync(&name(to), &cursors) {
+        if self.regions[from].view.needs_resync(&region_name(to), &cursors) {
             let operation = proto::Resynchronise {
                 region: REGIONS[to].into(),
-                stream: self.random(),
+                stream: self.random_id(),
                 peer: Some(cursors),
-                wanted: self.random(),
+                wanted: self.random_id(),
             };
             assert_eq!(self.run(from, Operation::Resynchronise(operation)), done());
             return true;
         }
         let view = &self.regions[from].view;
-        let stream = view.region_stream(&name(to)).unwrap().outgoing.to_vec();
-        let waiting: Vec<_> = view.outbox(&name(to)).collect();
+        let stream = view.region_stream(&region_name(to)).unwrap().outgoing_name.to_vec();
+        let waiting: Vec<_> = view.outbox(&region_name(to)).collect();
         let Some(&(first, _)) = waiting.first() else { return false };
         let count = if whole { waiting.len() } else { self.rng.usize(1..=waiting.len()) };
         let receiver = &self.regions[to].view;
@@ -163,7 +164,7 @@ impl Simulation {
 
     /// Returns whether a Region may change a key's shared properties: since its rollback, it must
     /// have heard from every Region with a related key.
-    fn may_change(&self, at: usize, key: u8) -> bool {
+    fn may_change_shared_properties(&self, at: usize, key: u8) -> bool {
         let view = &self.regions[at].view;
         let Some(key) = view.key(&key_id(key)) else { return false };
         let related = key.multi_region.as_deref().unwrap();
@@ -173,7 +174,7 @@ impl Simulation {
                 || replica.is_some_and(|replica| replica.known_revision.is_some())
         };
         (0..REGIONS.len())
-            .all(|peer| self.contacted_peers[at].contains(&peer) || !is_awaited(&name(peer)))
+            .all(|peer| self.contacted_peers[at].contains(&peer) || !is_awaited(&region_name(peer)))
     }
 
     fn step(&mut self) {
@@ -188,7 +189,7 @@ impl Simulation {
             at = primaries.next().unwrap_or(at);
             at = primaries.next().filter(|_| other == 0).unwrap_or(at);
         }
-        let may_change = self.may_change(at, key);
+        let may_change = self.may_change_shared_properties(at, key);
         let operation = match choice {
             0..50 => {
                 if at != other {
@@ -213,7 +214,7 @@ impl Simulation {
                 ..proto::ReplicateKey::default()
             }),
             62..72 if may_change => {
-                let id = [self.random(), self.random()].concat();
+                let id = [self.random_id(), self.random_id()].concat();
                 let material = Some(proto::MaterialRecord { id, ..material(key) });
                 Operation::RotateKey(proto::RotateKey { key: key_ref(key), material })
             }
@@ -243,7 +244,7 @@ impl Simulation {
             98..99 => schedule_deletion(key, 7),
             _ => {
                 self.regions[at].advance_clock(7 * DAY);
-                delete_due(&KEYS)
+                delete_due_keys(&KEYS)
             }
         };
         let summary = summary(&operation);
@@ -270,22 +271,22 @@ impl Simulation {
         self.fail("the regions never stop talking");
     }
 
-    fn keys(&self, key: u8) -> BTreeMap<Region, &Key> {
+    fn related_keys(&self, key: u8) -> BTreeMap<Region, &Key> {
         let view = |region: usize| &self.regions[region].view;
-        let all =
-            (0..REGIONS.len()).filter_map(|at| Some((name(at), &**view(at).key(&key_id(key))?)));
+        let all = (0..REGIONS.len())
+            .filter_map(|at| Some((region_name(at), &**view(at).key(&key_id(key))?)));
         all.collect()
     }
 
-    fn materials(&self, key: u8) -> BTreeSet<[u8; 32]> {
-        let keys = self.keys(key);
+    fn material_ids(&self, key: u8) -> BTreeSet<[u8; 32]> {
+        let keys = self.related_keys(key);
         let materials = keys.values().flat_map(|key| key.materials.iter());
         materials.map(|material| *material.id.bytes()).collect()
     }
 
     fn fail(&self, why: &str) -> ! {
         let history = self.history.join("\n  ");
-        let keys: Vec<_> = KEYS.iter().map(|key| self.keys(*key)).collect();
+        let keys: Vec<_> = KEYS.iter().map(|key| self.related_keys(*key)).collect();
         let related = keys
             .iter()
             .flatten()
@@ -293,8 +294,8 @@ impl Simulation {
         panic!("{why}\n  {history}\n{}", related.collect::<Vec<_>>().join("\n"));
     }
 
-    fn check(&self, key: u8, before: &BTreeSet<[u8; 32]>) {
-        let keys = self.keys(key);
+    fn check_converged(&self, key: u8, before: &BTreeSet<[u8; 32]>) {
+        let keys = self.related_keys(key);
         let Some((_, one)) = keys.first_key_value() else { return };
         let primaries: Vec<_> =
             keys.iter().filter(|(_, key)| key.as_primary().is_some()).map(|(at, _)| at).collect();
@@ -324,7 +325,7 @@ impl Simulation {
                 self.fail(&format!("a material of key {key} spreads for ever"));
             }
         }
-        if !before.is_subset(&self.materials(key)) {
+        if !before.is_subset(&self.material_ids(key)) {
             self.fail(&format!("a material of key {key} is lost"));
         }
     }
@@ -357,12 +358,12 @@ fn regions_converge_after_random_operations_and_faults() {
                 1;
         }
         world.history.push("all speak".into());
-        let before = KEYS.map(|key| world.materials(key));
+        let before = KEYS.map(|key| world.material_ids(key));
         world.deliver_all();
         for region in &world.regions {
             assert!(!region.view.awaits_full_sync());
         }
-        KEYS.iter().zip(&before).for_each(|(key, before)| world.check(*key, before));
+        KEYS.iter().zip(&before).for_each(|(key, before)| world.check_converged(*key, before));
     }
     println!("{counts:?}");
     println!("{worlds} worlds from seed {first} on; 0 disagree");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::actions::{Step, mixed_steps, steps};
+use crate::common::actions::{Step, kms_and_iam_steps, steps};
 use crate::common::*;
 use keystead_state::Command;
 use proptest::prelude::*;
@@ -11,11 +11,11 @@ type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Generates the steps before and after the Region is initialised.
 fn history() -> impl Strategy<Value = (Vec<Step>, Vec<Step>)> {
-    (steps(4), mixed_steps(60))
+    (steps(4), kms_and_iam_steps(60))
 }
 
 /// Runs a history and returns the rows after each command. Calls `between` before each command.
-fn run(
+fn run_history(
     (early, later): &(Vec<Step>, Vec<Step>),
     mut between: impl FnMut(usize, &mut TestNode),
 ) -> Vec<Rows> {
@@ -36,8 +36,8 @@ fn run(
             Input::Step(step) => step.command_for(&replica.view),
             Input::Command(command) => *command,
         };
-        replica.send(&command);
-        write(&mut rows, &replica.changes);
+        replica.apply_command(&command);
+        apply_row_changes(&mut rows, &replica.changes);
         let all: Vec<_> = replica.view.rows().collect();
         assert!(all.is_sorted_by(|(a, _), (b, _)| a < b), "rows in order, each once");
         assert_eq!(rows, replica.rows(), "the changes make the rows");
@@ -60,8 +60,8 @@ proptest! {
         history in history(),
         restarts in proptest::collection::btree_set(0..80_usize, 1..4),
     ) {
-        let steady = run(&history, |_, _| ());
-        let restarted = run(&history, |at, replica| {
+        let steady = run_history(&history, |_, _| ());
+        let restarted = run_history(&history, |at, replica| {
             if restarts.contains(&at) {
                 replica.reload();
             }
@@ -89,11 +89,11 @@ proptest! {
 fn a_command_before_initialisation_changes_nothing() {
     let mut replica = TestNode::default();
     let early = Command { request_id: request_id(1), ..command(START_MS + DAY, tick()) };
-    replica.send(&early);
+    replica.apply_command(&early);
     assert_eq!(replica.changes, []);
     assert_eq!(replica.view.clock().0, 0);
-    assert_eq!(replica.view.applied(), 1);
-    replica.send(&command(START_MS, initialise()));
+    assert_eq!(replica.view.applied_index(), 1);
+    replica.apply_command(&command(START_MS, initialise()));
     assert_eq!(replica.view.clock().0, START_MS);
-    assert_eq!(replica.send(&early), done());
+    assert_eq!(replica.apply_command(&early), done());
 }

@@ -12,7 +12,7 @@ use prost::Message;
 const OWNER: u64 = ACCOUNTS[0];
 
 /// Returns a state with keys 1 and 2, and "alias/a" pointing to key 1.
-fn with_keys() -> TestNode {
+fn node_with_keys() -> TestNode {
     let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     replica.run(create_key(2));
@@ -42,8 +42,8 @@ fn operations_on_key_1() -> Vec<Operation> {
 
 #[test]
 fn commands_on_a_key_are_stale_after_a_permission_is_removed() {
-    type Revocation = fn() -> Operation;
-    let losses: [(&str, Revocation); 7] = [
+    type PermissionRemoval = fn() -> Operation;
+    let losses: [(&str, PermissionRemoval); 7] = [
         ("disabled", || disable(1)),
         ("to be deleted", || schedule_deletion(1, 7)),
         ("tagged", || tag(1, &[("a", "c")])),
@@ -54,9 +54,9 @@ fn commands_on_a_key_are_stale_after_a_permission_is_removed() {
     ];
     for (what, loss) in losses {
         for operation in operations_on_key_1() {
-            let mut replica = with_keys();
+            let mut replica = node_with_keys();
             replica.run(create_alias(OWNER, "alias/z", 1));
-            let before = replica.view.applied();
+            let before = replica.view.applied_index();
             assert_ne!(replica.run(loss()), stale());
             let rows = replica.rows();
             let outcome = replica.run_authorised_at(before, operation.clone());
@@ -80,8 +80,8 @@ fn changes_that_remove_no_permission_make_no_command_stale() {
         tick,
     ];
     for change in harmless {
-        let mut replica = with_keys();
-        let before = replica.view.applied();
+        let mut replica = node_with_keys();
+        let before = replica.view.applied_index();
         assert_eq!(replica.run(change()), done());
         assert_eq!(
             replica.run_authorised_at(before, set_description(1, "late")),
@@ -94,9 +94,9 @@ fn changes_that_remove_no_permission_make_no_command_stale() {
 
 #[test]
 fn disabling_a_disabled_key_makes_no_command_stale() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     replica.run(disable(1));
-    let before = replica.view.applied();
+    let before = replica.view.applied_index();
     assert_eq!(replica.run(disable(1)), done());
     assert_eq!(replica.run_authorised_at(before, enable(1)), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
@@ -105,9 +105,9 @@ fn disabling_a_disabled_key_makes_no_command_stale() {
 #[test]
 fn alias_commands_authorised_on_the_old_target_are_stale() {
     for operation in [delete_alias(OWNER, "alias/a"), update_alias(OWNER, "alias/a", 1)] {
-        let mut replica = with_keys();
+        let mut replica = node_with_keys();
         // The command was authorised on key 1, the alias's target at that time.
-        let before = replica.view.applied();
+        let before = replica.view.applied_index();
         assert_eq!(replica.run(update_alias(OWNER, "alias/a", 2)), done());
         assert_eq!(replica.run_authorised_at(before, operation), stale());
         let alias = replica.view.alias(account(OWNER), &alias_name("alias/a")).unwrap();
@@ -116,39 +116,43 @@ fn alias_commands_authorised_on_the_old_target_are_stale() {
 }
 
 /// Returns a copy of the replica in which the first access key has these field values.
-fn with_credential(replica: &TestNode, active: bool, rights_removed_at: u64) -> TestNode {
+fn copy_with_access_key_state(
+    replica: &TestNode,
+    active: bool,
+    rights_removed_at: u64,
+) -> TestNode {
     let record = |value: &[u8]| {
         let old = proto::CredentialRecord::decode(value).unwrap();
         proto::CredentialRecord { active, rights_removed_at, ..old }.encode_to_vec()
     };
     // Find the access key's row key among the rows that creating an account writes.
     let mut fresh = TestNode::default();
-    fresh.send(&command(START_MS, initialise()));
+    fresh.apply_command(&command(START_MS, initialise()));
     fresh.run(create_account(OWNER, ACCESS_KEYS[0]));
     let row = fresh.changes.last().unwrap().key.clone();
     let rows = replica.view.rows().map(|(key, value)| {
         let value = if key == row { record(&value) } else { value };
         (key, value)
     });
-    let view = View::from_rows(rows, replica.view.applied()).unwrap();
+    let view = View::from_rows(rows, replica.view.applied_index()).unwrap();
     TestNode { view, changes: Vec::new() }
 }
 
 #[test]
 fn commands_of_a_changed_inactive_or_missing_access_key_are_stale() {
-    let replica = with_keys();
-    let now = replica.view.applied();
+    let replica = node_with_keys();
+    let now = replica.view.applied_index();
     let ask = |replica: &mut TestNode, access_key: &str, authorised_at: u64| {
         let access_key_id = access_key.into();
         let plain = command(0, set_description(2, "x"));
-        replica.send(&Command { access_key_id, authorised_at, ..plain })
+        replica.apply_command(&Command { access_key_id, authorised_at, ..plain })
     };
-    let mut changed = with_credential(&replica, true, now);
+    let mut changed = copy_with_access_key_state(&replica, true, now);
     assert_eq!(ask(&mut changed, ACCESS_KEYS[0], now - 1), stale());
     assert_eq!(ask(&mut changed, ACCESS_KEYS[0], now), done());
     assert_eq!(ask(&mut changed, ACCESS_KEYS[1], now - 1), done(), "another's is another's");
 
-    let mut inactive = with_credential(&replica, false, 0);
+    let mut inactive = copy_with_access_key_state(&replica, false, 0);
     assert_eq!(ask(&mut inactive, ACCESS_KEYS[0], now), stale());
     assert_eq!(ask(&mut inactive, "ABSENT", now), stale());
     assert_eq!(ask(&mut inactive, "not an id", now), rejected(Reason::Malformed));
@@ -171,16 +175,16 @@ fn deleting_a_due_key_also_removes_its_aliases_material_and_policy() {
 
     replica.advance_clock(7 * DAY - 1);
     let waiting = replica.rows();
-    assert_eq!(replica.run(delete_due(&[1])), done());
+    assert_eq!(replica.run(delete_due_keys(&[1])), done());
     assert_eq!(replica.rows(), waiting, "not due yet");
     replica.advance_clock(1);
     assert_eq!(replica.view.deletions_due(replica.view.clock()).collect::<Vec<_>>(), [key_id(1)]);
-    assert_eq!(replica.run(delete_due(&[3, 1, 1])), done());
+    assert_eq!(replica.run(delete_due_keys(&[3, 1, 1])), done());
 
     assert_eq!(replica.view.key(&key_id(1)), None);
     assert_eq!(replica.view.aliases_of(account(OWNER), None).count(), 0);
-    assert_eq!(replica.view.next_deletion(), None);
-    assert!(replica.view.erasures().last_loss(&key_id(1)).is_some());
+    assert_eq!(replica.view.next_deletion_time(), None);
+    assert!(replica.view.erasures().last_deletion(&key_id(1)).is_some());
     let left = replica.rows().into_keys().filter(|row| row[0] != LOST_MATERIAL_TAG);
     assert!(left.eq(rows.into_keys()), "no other row of the key is left");
     let wrapped = material(1).wrapped;
@@ -191,18 +195,18 @@ fn deleting_a_due_key_also_removes_its_aliases_material_and_policy() {
 
 #[test]
 fn a_key_that_is_not_due_is_never_deleted() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     replica.run(schedule_deletion(1, 7));
     replica.run(cancel_deletion(1));
     replica.advance_clock(30 * DAY);
-    assert_eq!(replica.run(delete_due(&[1, 2])), done());
+    assert_eq!(replica.run(delete_due_keys(&[1, 2])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
     assert_eq!(replica.key_state(2), Some(KeyState::Enabled));
 }
 
 #[test]
 fn a_refused_batch_of_deletions_deletes_nothing() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     replica.run(schedule_deletion(1, 0));
     let keys = vec![key_ref(1).unwrap(), proto::KeyRef { id: vec![1; 15], multi_region: false }];
     let operation = Operation::DeleteDueKeys(proto::DeleteDueKeys { keys });
@@ -212,7 +216,7 @@ fn a_refused_batch_of_deletions_deletes_nothing() {
 
 #[test]
 fn a_deletion_cannot_be_cancelled_after_its_window_ends() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     assert_eq!(replica.run(cancel_deletion(1)), rejected(Reason::KeyNotPendingDeletion));
     replica.run(schedule_deletion(1, 7));
     replica.run(schedule_deletion(2, 7));
@@ -221,9 +225,9 @@ fn a_deletion_cannot_be_cancelled_after_its_window_ends() {
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
     // The cancelling command's own time advances the clock to the end of the window.
     let time = replica.view.clock().plus(1).0;
-    let authorised_at = replica.view.applied();
+    let authorised_at = replica.view.applied_index();
     let late = Command { authorised_at, ..command(time, cancel_deletion(2)) };
-    assert_eq!(replica.send(&late), rejected(Reason::KeyNotFound));
+    assert_eq!(replica.apply_command(&late), rejected(Reason::KeyNotFound));
     assert_eq!(replica.key_state(2), Some(KeyState::PendingDeletion));
 }
 
@@ -244,17 +248,17 @@ fn a_key_without_material_is_never_enabled() {
 
 #[test]
 fn the_replicated_clock_never_goes_backwards() {
-    let mut replica = with_keys();
+    let mut replica = node_with_keys();
     replica.advance_clock(DAY);
     let clock = replica.view.clock();
     for time in [0, START_MS, clock.0 - 1] {
-        replica.send(&command(time, tick()));
+        replica.apply_command(&command(time, tick()));
         assert_eq!(replica.view.clock(), clock);
         assert_eq!(replica.changes, []);
     }
     replica.reload();
     assert_eq!(replica.view.clock(), clock);
-    replica.send(&command(START_MS, create_account(5, "ACCESS5")));
+    replica.apply_command(&command(START_MS, create_account(5, "ACCESS5")));
     assert_eq!(replica.view.account(account(5)).unwrap().created, clock);
 }
 

@@ -9,15 +9,15 @@ use keystead_state::proto::{self, Reason};
 use keystead_state::{Command, NamedPolicy, View};
 use keystead_types::RoleName;
 
-const ARN: &str = "arn:aws:iam::111122223333:role/app";
+const APP_ROLE_ARN: &str = "arn:aws:iam::111122223333:role/app";
 /// The issue time of the test sessions, which is before every revocation.
 const ISSUED_MS: u64 = START_MS - 1;
-const APP: Author = Author::Session(OWNER, 0, ISSUED_MS);
-const DEPLOY: Author = Author::Session(OWNER, 1, ISSUED_MS);
+const APP_SESSION: Author = Author::Session(OWNER, 0, ISSUED_MS);
+const DEPLOY_SESSION: Author = Author::Session(OWNER, 1, ISSUED_MS);
 
 /// Returns a state with the roles "app" (attached policy "read", inline policy "in", boundary
 /// "all") and "deploy" (attached policy "look").
-fn with_two_roles() -> TestNode {
+fn node_with_two_roles() -> TestNode {
     let mut replica = TestNode::initialised();
     let operations = [
         create_user(0, "alice"),
@@ -42,13 +42,13 @@ fn with_two_roles() -> TestNode {
     replica
 }
 
-fn outcome_for(replica: &TestNode, author: &Author, authorised_at: u64) -> OutcomeResult {
-    sends(&replica.view, &author.sends(authorised_at, set_description(1, "x")))
+fn dry_run_write_as(replica: &TestNode, author: &Author, authorised_at: u64) -> OutcomeResult {
+    dry_run(&replica.view, &author.command(authorised_at, set_description(1, "x")))
 }
 
 /// Returns the outcome of a command, without changing `view`.
-fn sends(view: &View, command: &Command) -> OutcomeResult {
-    TestNode { view: view.clone(), changes: Vec::new() }.send(command)
+fn dry_run(view: &View, command: &Command) -> OutcomeResult {
+    TestNode { view: view.clone(), changes: Vec::new() }.apply_command(command)
 }
 
 #[test]
@@ -58,35 +58,39 @@ fn session_commands_are_stale_after_the_role_changes() {
         delete_inline(role("app"), "in"),
         put_inline(role("app"), "in", "[]"),
         attach(role("app"), "look"),
-        set_default("read", 2),
+        set_default_version("read", 2),
         put_role_boundary("app", "look"),
         delete_role_boundary("app"),
         create_version("all", "[]", true),
         untag_entity(role("app"), &["team"]),
         update_role("app", Some("x"), None),
-        put_trust_policy("app", &trust("111122223333")),
+        put_trust_policy("app", &trust_policy_for("111122223333")),
     ] {
-        let mut replica = with_two_roles();
-        let before = replica.view.applied();
-        assert_eq!(outcome_for(&replica, &APP, before), done());
+        let mut replica = node_with_two_roles();
+        let before = replica.view.applied_index();
+        assert_eq!(dry_run_write_as(&replica, &APP_SESSION, before), done());
         let outcome = replica.run(change.clone());
         assert!(!matches!(outcome, OutcomeResult::Rejected(_)), "{outcome:?} to {change:?}");
-        assert_eq!(outcome_for(&replica, &APP, before), stale(), "{change:?}");
+        assert_eq!(dry_run_write_as(&replica, &APP_SESSION, before), stale(), "{change:?}");
         // The session works after a new authorisation, and other roles are never affected.
-        assert_eq!(outcome_for(&replica, &APP, replica.view.applied()), done(), "{change:?}");
-        assert_eq!(outcome_for(&replica, &DEPLOY, before), done(), "{change:?}");
+        assert_eq!(
+            dry_run_write_as(&replica, &APP_SESSION, replica.view.applied_index()),
+            done(),
+            "{change:?}"
+        );
+        assert_eq!(dry_run_write_as(&replica, &DEPLOY_SESSION, before), done(), "{change:?}");
     }
 }
 
 #[test]
 fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
-    let mut replica = with_two_roles();
-    let policy = KEY_POLICY_TEMPLATE.replace("WHO", ARN);
+    let mut replica = node_with_two_roles();
+    let policy = KEY_POLICY_TEMPLATE.replace("WHO", APP_ROLE_ARN);
     let put = proto::PutKeyPolicy { key: key_ref(1), policy, lockout_check: None };
     assert_eq!(replica.run(Operation::PutKeyPolicy(put)), done());
-    assert_eq!(replica.run(put_trust_policy("deploy", &trust(ARN))), done());
+    assert_eq!(replica.run(put_trust_policy("deploy", &trust_policy_for(APP_ROLE_ARN))), done());
     let before = replica.view.key(&key_id(1)).unwrap().policy.clone();
-    assert_eq!(before.principals[ARN], role_id(0));
+    assert_eq!(before.principals[APP_ROLE_ARN], role_id(0));
     for change in [
         detach(role("app"), "read"),
         delete_inline(role("app"), "in"),
@@ -96,20 +100,20 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
         assert_eq!(replica.run(change.clone()), done(), "{change:?}");
     }
     replica.reload();
-    assert_eq!(outcome_for(&replica, &APP, replica.view.applied()), stale());
+    assert_eq!(dry_run_write_as(&replica, &APP_SESSION, replica.view.applied_index()), stale());
     let third = Author::Session(OWNER, 3, ISSUED_MS);
-    assert_eq!(outcome_for(&replica, &third, replica.view.applied()), done());
+    assert_eq!(dry_run_write_as(&replica, &third, replica.view.applied_index()), done());
     let (old, new) = (session_caller(&role_id(0)), session_caller(&role_id(3)));
     assert!(can_assume_role(&replica.view, "deploy", &old), "by its unique id");
     assert!(!can_assume_role(&replica.view, "deploy", &new));
     let after = &replica.view.key(&key_id(1)).unwrap().policy;
-    assert_eq!((after.id, &after.principals[ARN]), (before.id, &role_id(0)));
+    assert_eq!((after.id, &after.principals[APP_ROLE_ARN]), (before.id, &role_id(0)));
     // The old role's id can no longer be used, and the name refers to the new role.
     assert_eq!(
-        replica.run(put_trust_policy("deploy", &trust(&role_id(0)))),
+        replica.run(put_trust_policy("deploy", &trust_policy_for(&role_id(0)))),
         rejected(Reason::PolicyPrincipal)
     );
-    assert_eq!(replica.run(put_trust_policy("deploy", &trust(ARN))), done());
+    assert_eq!(replica.run(put_trust_policy("deploy", &trust_policy_for(APP_ROLE_ARN))), done());
     assert!(can_assume_role(&replica.view, "deploy", &new));
     assert!(!can_assume_role(&replica.view, "deploy", &old));
 }
@@ -134,15 +138,15 @@ fn can_assume_role(view: &View, name: &str, caller: &Caller) -> bool {
         rules: Rules::Current,
     };
     let trust = Some(&role.trust_policy.document);
-    decide(&query, &Policies { key: trust, ..Policies::default() }).is_allow()
+    decide(&query, &Policies { resource: trust, ..Policies::default() }).is_allow()
 }
 
 #[test]
 fn malformed_trust_policies_and_unknown_principals_are_rejected() {
-    let mut replica = with_two_roles();
+    let mut replica = node_with_two_roles();
     for nobody in ["999999999999", "arn:aws:iam::111122223333:role/absent", "AROA00000000000000009"]
     {
-        let outcome = replica.run(put_trust_policy("app", &trust(nobody)));
+        let outcome = replica.run(put_trust_policy("app", &trust_policy_for(nobody)));
         assert_eq!(outcome, rejected(Reason::PolicyPrincipal), "{nobody}");
     }
     let identity = r#"{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Resource":"*"}}"#;
@@ -152,7 +156,7 @@ fn malformed_trust_policies_and_unknown_principals_are_rejected() {
         assert_eq!(outcome, rejected(Reason::PolicyMalformed), "{text}");
     }
     // The same text is stored as a separate policy when it is used as a key policy.
-    let text = trust("*");
+    let text = trust_policy_for("*");
     let put = proto::PutKeyPolicy { key: key_ref(1), policy: text.clone(), lockout_check: None };
     assert_eq!(replica.run(Operation::PutKeyPolicy(put)), done());
     replica.reload();
@@ -165,55 +169,57 @@ fn malformed_trust_policies_and_unknown_principals_are_rejected() {
 
 #[test]
 fn revocation_affects_only_sessions_issued_before_it() {
-    let mut replica = with_two_roles();
+    let mut replica = node_with_two_roles();
     replica.advance_clock(1000);
-    assert_eq!(replica.run(revoke("", "APP")), done());
-    let (now, clock) = (replica.view.applied(), replica.view.clock().0);
+    assert_eq!(replica.run(revoke_sessions("", "APP")), done());
+    let (now, clock) = (replica.view.applied_index(), replica.view.clock().0);
     for (issued, expected) in [(ISSUED_MS, stale()), (clock, stale()), (clock + 1, done())] {
         assert_eq!(
-            outcome_for(&replica, &Author::Session(OWNER, 0, issued), now),
+            dry_run_write_as(&replica, &Author::Session(OWNER, 0, issued), now),
             expected,
             "{issued}"
         );
     }
-    assert_eq!(outcome_for(&replica, &DEPLOY, now), done());
+    assert_eq!(dry_run_write_as(&replica, &DEPLOY_SESSION, now), done());
 
     let in_session = |author: Author, issued| {
-        let command = author.sends(now + 2, set_description(1, "x"));
+        let command = author.command(now + 2, set_description(1, "x"));
         Command { session_issued_ms: issued, ..command }
     };
     let alice = || Author::User(OWNER, 0, Some("AKIA0"));
-    let root = || Author::Key(OWNER, ACCESS_KEYS[0]);
-    assert_eq!(sends(&replica.view, &in_session(alice(), ISSUED_MS)), done());
-    assert_eq!(replica.run(revoke("alice", "")), done());
-    assert_eq!(sends(&replica.view, &in_session(alice(), ISSUED_MS)), stale());
-    assert_eq!(sends(&replica.view, &in_session(root(), ISSUED_MS)), done());
-    assert_eq!(replica.run(revoke("", "")), done());
+    let root = || Author::AccountRoot(OWNER, ACCESS_KEYS[0]);
+    assert_eq!(dry_run(&replica.view, &in_session(alice(), ISSUED_MS)), done());
+    assert_eq!(replica.run(revoke_sessions("alice", "")), done());
+    assert_eq!(dry_run(&replica.view, &in_session(alice(), ISSUED_MS)), stale());
+    assert_eq!(dry_run(&replica.view, &in_session(root(), ISSUED_MS)), done());
+    assert_eq!(replica.run(revoke_sessions("", "")), done());
     replica.reload();
-    assert_eq!(sends(&replica.view, &in_session(root(), ISSUED_MS)), stale());
+    assert_eq!(dry_run(&replica.view, &in_session(root(), ISSUED_MS)), stale());
     for author in [alice(), root()] {
         let later = in_session(author.clone(), clock + 1);
-        assert_eq!(sends(&replica.view, &later), done(), "{author:?}");
+        assert_eq!(dry_run(&replica.view, &later), done(), "{author:?}");
         // A request that is signed directly with the access key has no session to revoke.
-        assert_eq!(sends(&replica.view, &in_session(author.clone(), 0)), done(), "{author:?}");
+        assert_eq!(dry_run(&replica.view, &in_session(author.clone(), 0)), done(), "{author:?}");
     }
-    assert_eq!(replica.run(revoke("alice", "app")), rejected(Reason::Malformed));
-    assert_eq!(replica.run(revoke("", "absent")), rejected(Reason::RoleNotFound));
-    assert_eq!(replica.run(revoke("absent", "")), rejected(Reason::UserNotFound));
+    assert_eq!(replica.run(revoke_sessions("alice", "app")), rejected(Reason::Malformed));
+    assert_eq!(replica.run(revoke_sessions("", "absent")), rejected(Reason::RoleNotFound));
+    assert_eq!(replica.run(revoke_sessions("absent", "")), rejected(Reason::UserNotFound));
 }
 
 #[test]
 fn account_suspension_or_access_key_deactivation_ends_a_session() {
-    let mut replica = with_two_roles();
-    let now = replica.view.applied() + 2;
-    let with_key =
-        Command { access_key_id: "AKIA0".into(), ..APP.sends(now, set_description(1, "x")) };
-    assert_eq!(sends(&replica.view, &with_key), done());
+    let mut replica = node_with_two_roles();
+    let now = replica.view.applied_index() + 2;
+    let with_key = Command {
+        access_key_id: "AKIA0".into(),
+        ..APP_SESSION.command(now, set_description(1, "x"))
+    };
+    assert_eq!(dry_run(&replica.view, &with_key), done());
     assert_eq!(replica.run(update_access_key("alice", "AKIA0", false)), done());
-    assert_eq!(sends(&replica.view, &with_key), stale());
-    assert_eq!(outcome_for(&replica, &APP, now), done());
-    assert_eq!(replica.run(suspend(OWNER, true)), done());
-    assert_eq!(outcome_for(&replica, &APP, now), stale());
+    assert_eq!(dry_run(&replica.view, &with_key), stale());
+    assert_eq!(dry_run_write_as(&replica, &APP_SESSION, now), done());
+    assert_eq!(replica.run(set_account_suspended(OWNER, true)), done());
+    assert_eq!(dry_run_write_as(&replica, &APP_SESSION, now), stale());
 }
 
 /// Builds a `PutKeyPolicy` with the lockout check, for a session with this session policy.
@@ -231,39 +237,39 @@ fn with_session_policies(command: Command, numbers: &[u8]) -> Command {
 
 #[test]
 fn session_commands_are_stale_after_a_session_policy_changes() {
-    let mut replica = with_two_roles();
+    let mut replica = node_with_two_roles();
     for operation in [delete_role_boundary("app"), create_version("all", "[2]", false)] {
         assert!(!matches!(replica.run(operation), OutcomeResult::Rejected(_)));
     }
     let asks = |replica: &TestNode, at: u64, numbers: &[u8]| {
-        sends(
+        dry_run(
             &replica.view,
-            &with_session_policies(DEPLOY.sends(at, set_description(1, "x")), numbers),
+            &with_session_policies(DEPLOY_SESSION.command(at, set_description(1, "x")), numbers),
         )
     };
-    for change in [set_default("all", 2), create_version("all", "[3]", true)] {
-        let before = replica.view.applied();
+    for change in [set_default_version("all", 2), create_version("all", "[3]", true)] {
+        let before = replica.view.applied_index();
         assert_eq!(asks(&replica, before, &[2, 1]), done());
         replica.run(change.clone());
         assert_eq!(asks(&replica, before, &[2, 1]), stale(), "{change:?}");
         assert_eq!(asks(&replica, before, &[2]), done(), "{change:?}");
-        assert_eq!(asks(&replica, replica.view.applied(), &[2, 1]), done(), "{change:?}");
+        assert_eq!(asks(&replica, replica.view.applied_index(), &[2, 1]), done(), "{change:?}");
     }
     for change in
         [delete_version("all", 1), delete_version("all", 2), delete_entity(managed_policy("all"))]
     {
         assert_eq!(replica.run(change.clone()), done(), "{change:?}");
     }
-    let now = replica.view.applied();
+    let now = replica.view.applied_index();
     assert_eq!(asks(&replica, now, &[1]), stale());
-    let odd = DEPLOY.sends(now, set_description(1, "x"));
+    let odd = DEPLOY_SESSION.command(now, set_description(1, "x"));
     let odd = Command { session_policy_ids: vec!["ANPA".into()], ..odd };
-    assert_eq!(sends(&replica.view, &odd), rejected(Reason::Malformed));
+    assert_eq!(dry_run(&replica.view, &odd), rejected(Reason::Malformed));
 }
 
 #[test]
 fn lockout_check_considers_session_policies() {
-    let mut replica = with_two_roles();
+    let mut replica = node_with_two_roles();
     let puts = r#"{"Statement":{"Effect":"Allow","Action":"kms:PutKeyPolicy","Resource":"*"}}"#;
     let lists = r#"{"Statement":{"Effect":"Allow","Action":"kms:List*","Resource":"*"}}"#;
     for operation in
@@ -276,8 +282,9 @@ fn lockout_check_considers_session_policies() {
     let bare = "arn:aws:iam::111122223333:role/bare";
     let mut by = |policy: &str, inline: &str, managed: &[u8]| {
         let author = Author::Session(OWNER, 2, ISSUED_MS);
-        let command = author.sends(replica.view.applied(), put_with_lockout_check(policy, inline));
-        replica.send(&with_session_policies(command, managed))
+        let command =
+            author.command(replica.view.applied_index(), put_with_lockout_check(policy, inline));
+        replica.apply_command(&with_session_policies(command, managed))
     };
     for (inline, managed) in [("", &[][..]), (puts, &[]), ("", &[3]), (lists, &[3, 4])] {
         assert_eq!(by(&to(bare), inline, managed), done(), "{inline} {managed:?}");
@@ -293,7 +300,7 @@ fn lockout_check_considers_session_policies() {
 
 #[test]
 fn lockout_check_evaluates_a_session_as_its_role() {
-    let mut replica = with_two_roles();
+    let mut replica = node_with_two_roles();
     let lists = r#"{"Statement":{"Effect":"Allow","Action":"kms:List*","Resource":"*"}}"#;
     for operation in [
         create_role(2, "bare"),
@@ -308,7 +315,9 @@ fn lockout_check_evaluates_a_session_as_its_role() {
         |name| KEY_POLICY_TEMPLATE.replace(r#""111122223333","WHO""#, &format!("{:?}", arn(name)));
     let mut by = |number, policy: &str| {
         let author = Author::Session(OWNER, number, ISSUED_MS);
-        replica.send(&author.sends(replica.view.applied(), put_with_lockout_check(policy, "")))
+        replica.apply_command(
+            &author.command(replica.view.applied_index(), put_with_lockout_check(policy, "")),
+        )
     };
     assert_eq!(by(2, &names("bound")), rejected(Reason::PolicyLockout), "it names another");
     assert_eq!(by(2, &names("bare")), done());
@@ -318,7 +327,7 @@ fn lockout_check_evaluates_a_session_as_its_role() {
 
 #[test]
 fn a_role_can_be_deleted_only_without_policies() {
-    let mut replica = with_two_roles();
+    let mut replica = node_with_two_roles();
     assert_eq!(replica.run(delete_entity(role("app"))), rejected(Reason::HasInlinePolicies));
     assert_eq!(replica.run(delete_inline(role("app"), "in")), done());
     assert_eq!(replica.run(delete_entity(role("app"))), rejected(Reason::HasAttachedPolicies));
@@ -338,8 +347,8 @@ fn a_role_can_be_deleted_only_without_policies() {
 
 #[test]
 fn role_inline_policy_size_and_session_duration_are_limited() {
-    let mut replica = with_two_roles();
-    let fits = put_inline(role("deploy"), "in", &document(10_240));
+    let mut replica = node_with_two_roles();
+    let fits = put_inline(role("deploy"), "in", &document_of_size(10_240));
     assert_eq!(replica.run(fits), done());
     let one_more = put_inline(role("deploy"), "more", "[]");
     assert_eq!(replica.run(one_more), rejected(Reason::InlinePoliciesTooLong));

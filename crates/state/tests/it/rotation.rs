@@ -8,11 +8,10 @@ use keystead_state::{Command, Key, MaterialState, View};
 use keystead_types::{KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 
-/// The row tag of keys.
 const KEY_ROW_TAG: u8 = 0x15;
 
 /// Returns a state in which key 1 rotates automatically every 90 days.
-fn with_rotating_key() -> TestNode {
+fn node_with_rotating_key() -> TestNode {
     let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     assert_eq!(replica.run(enable_rotation(1, 90)), done());
@@ -24,7 +23,7 @@ fn key(replica: &TestNode, number: u8) -> Key {
 }
 
 /// The numbers of a key's materials, oldest first.
-fn materials(replica: &TestNode, number: u8) -> Vec<u8> {
+fn material_numbers(replica: &TestNode, number: u8) -> Vec<u8> {
     key(replica, number).materials.iter().map(|material| material.id.bytes()[0]).collect()
 }
 
@@ -34,18 +33,18 @@ fn due_keys(replica: &TestNode) -> Vec<keystead_types::KeyId> {
 
 #[test]
 fn a_key_rotates_when_its_period_is_over_and_not_before() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.advance_clock(90 * DAY - 1);
     assert_eq!(due_keys(&replica), []);
-    assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
-    assert_eq!(materials(&replica, 1), [1]);
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10)])), keys_rotated(&[]));
+    assert_eq!(material_numbers(&replica, 1), [1]);
 
     replica.advance_clock(1);
     assert_eq!(due_keys(&replica), [key_id(1)]);
-    assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[1]));
-    assert_eq!(materials(&replica, 1), [1, 10]);
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10)])), keys_rotated(&[1]));
+    assert_eq!(material_numbers(&replica, 1), [1, 10]);
     // Another leader may also have found the key due; its command does nothing.
-    assert_eq!(replica.run(rotate_due(&[(1, 11)])), rotated(&[]));
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 11)])), keys_rotated(&[]));
     assert_eq!(due_keys(&replica), []);
 
     let rotated_key = key(&replica, 1);
@@ -61,39 +60,42 @@ fn a_key_rotates_when_its_period_is_over_and_not_before() {
 
 #[test]
 fn a_key_listed_twice_in_a_batch_rotates_once() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.run(create_key(2));
     replica.run(enable_rotation(2, 90));
     replica.advance_clock(90 * DAY);
     let batch = [(3, 9), (1, 10), (2, 20), (1, 11)];
-    assert_eq!(replica.run(rotate_due(&batch)), rotated(&[1, 2]));
-    assert_eq!((materials(&replica, 1), materials(&replica, 2)), (vec![1, 10], vec![2, 20]));
+    assert_eq!(replica.run(rotate_due_keys(&batch)), keys_rotated(&[1, 2]));
+    assert_eq!(
+        (material_numbers(&replica, 1), material_numbers(&replica, 2)),
+        (vec![1, 10], vec![2, 20])
+    );
 }
 
 #[test]
 fn a_refused_batch_rotates_nothing() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.run(create_key(2));
     replica.run(enable_rotation(2, 90));
     replica.advance_clock(90 * DAY);
     // Key 2 already has this key material id, so its ciphertexts would be ambiguous.
-    assert_eq!(replica.run(rotate_due(&[(1, 10), (2, 2)])), rejected(Reason::Malformed));
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10), (2, 2)])), rejected(Reason::Malformed));
     let without = proto::DueRotation { key: key_ref(1), material: None };
     let operation = Operation::RotateDueKeys(proto::RotateDueKeys { rotations: vec![without] });
     assert_eq!(replica.run(operation), rejected(Reason::Malformed));
-    assert_eq!((materials(&replica, 1), materials(&replica, 2)), (vec![1], vec![2]));
+    assert_eq!((material_numbers(&replica, 1), material_numbers(&replica, 2)), (vec![1], vec![2]));
 }
 
 #[test]
 fn a_disabled_key_rotates_as_soon_as_it_is_enabled_again() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.run(disable(1));
     replica.advance_clock(200 * DAY);
     assert_eq!(due_keys(&replica), []);
-    assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10)])), keys_rotated(&[]));
     replica.run(enable(1));
     assert_eq!(due_keys(&replica), [key_id(1)]);
-    assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[1]));
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10)])), keys_rotated(&[1]));
     assert_eq!(due_keys(&replica), [], "one rotation makes up for all that were missed");
 
     replica.advance_clock(10 * DAY);
@@ -107,12 +109,12 @@ fn a_disabled_key_rotates_as_soon_as_it_is_enabled_again() {
 
 #[test]
 fn a_key_pending_deletion_keeps_its_schedule_and_does_not_rotate() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.advance_clock(80 * DAY);
     replica.run(schedule_deletion(1, 30));
     replica.advance_clock(20 * DAY);
     assert_eq!(due_keys(&replica), []);
-    assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
+    assert_eq!(replica.run(rotate_due_keys(&[(1, 10)])), keys_rotated(&[]));
     for operation in [enable_rotation(1, 90), disable_rotation(1), rotate(1, 10)] {
         assert_eq!(replica.run(operation), rejected(Reason::KeyPendingDeletion));
     }
@@ -122,13 +124,13 @@ fn a_key_pending_deletion_keeps_its_schedule_and_does_not_rotate() {
     assert_eq!(due_keys(&replica), [key_id(1)]);
     replica.run(schedule_deletion(1, 7));
     replica.advance_clock(7 * DAY);
-    replica.run(delete_due(&[1]));
+    replica.run(delete_due_keys(&[1]));
     assert_eq!(replica.view.rotations_due(replica.view.clock().plus(9999 * DAY)).count(), 0);
 }
 
 #[test]
 fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.advance_clock(60 * DAY);
     assert_eq!(replica.run(enable_rotation(1, 365)), done());
     let rotation = key(&replica, 1).rotation.unwrap();
@@ -148,7 +150,7 @@ fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
 
 #[test]
 fn on_demand_rotations_are_limited_and_keep_the_schedule() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     let before = key(&replica, 1).rotation;
     for number in 0..u8::try_from(MAX_ON_DEMAND_ROTATIONS).unwrap() {
         assert_eq!(replica.run(rotate(1, 100 + number)), done());
@@ -156,7 +158,11 @@ fn on_demand_rotations_are_limited_and_keep_the_schedule() {
     assert_eq!(key(&replica, 1).rotation, before);
     assert_eq!(replica.run(rotate(1, 200)), rejected(Reason::RotationLimit));
     replica.advance_clock(90 * DAY);
-    assert_eq!(replica.run(rotate_due(&[(1, 201)])), rotated(&[1]), "the limit is none for these");
+    assert_eq!(
+        replica.run(rotate_due_keys(&[(1, 201)])),
+        keys_rotated(&[1]),
+        "the limit is none for these"
+    );
     assert_eq!(replica.run(rotate(1, 202)), rejected(Reason::RotationLimit));
     assert_eq!(key(&replica, 1).on_demand_rotation_count(), 25);
 
@@ -170,14 +176,14 @@ fn on_demand_rotations_are_limited_and_keep_the_schedule() {
 
 #[test]
 fn on_demand_rotation_is_rejected_just_before_an_automatic_one() {
-    let mut replica = with_rotating_key();
+    let mut replica = node_with_rotating_key();
     replica.advance_clock(90 * DAY - 20 * MINUTE - 1);
     assert_eq!(replica.run(rotate(1, 10)), done());
     replica.advance_clock(1);
     assert_eq!(replica.run(rotate(1, 11)), rejected(Reason::RotationNear));
     replica.advance_clock(20 * MINUTE);
     assert_eq!(replica.run(rotate(1, 11)), rejected(Reason::RotationNear));
-    replica.run(rotate_due(&[(1, 12)]));
+    replica.run(rotate_due_keys(&[(1, 12)]));
     assert_eq!(replica.run(rotate(1, 11)), done());
 }
 
@@ -186,10 +192,10 @@ fn a_retried_request_rotates_once() {
     let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     let first = Command { request_id: request_id(1), ..command(0, rotate(1, 10)) };
-    let first = Command { authorised_at: replica.view.applied(), ..first };
+    let first = Command { authorised_at: replica.view.applied_index(), ..first };
     let again = Command { operation: Some(rotate(1, 11)), ..first.clone() };
-    assert_eq!((replica.send(&first), replica.send(&again)), (done(), done()));
-    assert_eq!(materials(&replica, 1), [1, 10]);
+    assert_eq!((replica.apply_command(&first), replica.apply_command(&again)), (done(), done()));
+    assert_eq!(material_numbers(&replica, 1), [1, 10]);
 }
 
 #[test]
@@ -219,7 +225,7 @@ fn only_enabled_symmetric_keys_rotate() {
 }
 
 /// Creates key 1 with imported key material, plus `others` as (number, state, present).
-fn with_imported_key(others: &[(u8, proto::MaterialState, bool)]) -> TestNode {
+fn node_with_imported_key(others: &[(u8, proto::MaterialState, bool)]) -> TestNode {
     let mut replica = TestNode::initialised();
     let origin = u32::from(Origin::External.code());
     let first = proto::MaterialRecord { origin, ..material(1) };
@@ -238,18 +244,18 @@ fn with_imported_key(others: &[(u8, proto::MaterialState, bool)]) -> TestNode {
         ..material(number)
     }));
     *row = record.encode_to_vec();
-    replica.view = View::from_rows(rows, replica.view.applied()).unwrap();
+    replica.view = View::from_rows(rows, replica.view.applied_index()).unwrap();
     replica
 }
 
 #[test]
 fn rotation_makes_pending_imported_material_current() {
     use proto::MaterialState::{NonCurrent, PendingRotation};
-    let mut replica = with_imported_key(&[(7, NonCurrent, true), (8, PendingRotation, true)]);
+    let mut replica = node_with_imported_key(&[(7, NonCurrent, true), (8, PendingRotation, true)]);
     // A key with imported key material ignores the key material in the command.
     assert_eq!(replica.run(rotate(1, 10)), done());
     let rotated = key(&replica, 1);
-    assert_eq!(materials(&replica, 1), [1, 7, 8]);
+    assert_eq!(material_numbers(&replica, 1), [1, 7, 8]);
     let states: Vec<_> = rotated.materials.iter().map(|material| material.state).collect();
     use MaterialState as State;
     assert_eq!(states, [State::NonCurrent, State::NonCurrent, State::Current]);
@@ -264,7 +270,7 @@ fn rotation_makes_pending_imported_material_current() {
 fn rotation_is_rejected_without_pending_imported_material() {
     use proto::MaterialState::PendingRotation;
     for others in [&[][..], &[(8, PendingRotation, false)]] {
-        let mut replica = with_imported_key(others);
+        let mut replica = node_with_imported_key(others);
         assert_eq!(replica.run(rotate(1, 10)), rejected(Reason::NoPendingMaterial));
         assert_eq!(key(&replica, 1).current_material().unwrap().id.bytes()[0], 1);
     }

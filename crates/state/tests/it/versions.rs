@@ -24,10 +24,10 @@ const FIRST_RELEASE_OPERATION_COUNT: usize = 77;
 /// Parses a fixture into row keys and records. Lines that start with # are comments.
 fn parse_rows(fixture: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
     let lines = fixture.lines().filter(|line| !line.starts_with('#'));
-    lines.map(|line| line.split_once(' ').unwrap()).map(|(a, b)| (bytes(a), bytes(b))).collect()
+    lines.map(|line| line.split_once(' ').unwrap()).map(|(a, b)| (unhex(a), unhex(b))).collect()
 }
 
-fn bytes(hex: &str) -> Vec<u8> {
+fn unhex(hex: &str) -> Vec<u8> {
     let digit = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
     (0..hex.len()).step_by(2).map(digit).collect()
 }
@@ -56,7 +56,7 @@ fn the_cluster_version_never_decreases() {
         Command { version: of, ..command(START_MS, operation) }
     };
     for (of, version, then) in [(1, 2, 1), (2, 2, 2), (2, 1, 2), (2, 2, 2), (2, 0, 2), (2, 9, 2)] {
-        let index = replica.view.applied() + 1;
+        let index = replica.view.applied_index() + 1;
         apply(&mut replica.view, index, &raise(of, version)).unwrap();
         assert_eq!(replica.view.cluster_version(), then, "{version} by a command of {of}");
     }
@@ -82,10 +82,10 @@ fn first_release_commands_give_the_recorded_outcomes_and_rows() {
     for region in COMMANDS.split("\n#\n") {
         let mut replica = TestNode::default();
         for line in region.lines().filter(|line| !line.starts_with('#')) {
-            let columns: Vec<_> = line.split(' ').map(bytes).collect();
+            let columns: Vec<_> = line.split(' ').map(unhex).collect();
             let command = Command::decode(columns[0].as_slice()).unwrap();
             let expected = Outcome::decode(columns[1].as_slice()).unwrap().result.unwrap();
-            assert_eq!(replica.send(&command), expected, "{command:?}");
+            assert_eq!(replica.apply_command(&command), expected, "{command:?}");
             assert_eq!(digest(&replica.changes)[..], columns[2], "{command:?}");
             operations.insert(mem::discriminant(&command.operation.unwrap()));
         }
@@ -137,19 +137,19 @@ fn first_release_rows_decode_to_the_expected_state() {
     let view = View::from_rows(parse_rows(ROWS), 100).unwrap();
     assert_eq!(view.cluster_version(), 8);
     assert_eq!(view.region().unwrap().as_str(), "eu-central-1");
-    assert_eq!(view.sealed_roots().len(), 1);
+    assert_eq!(view.wrapped_root_keys().len(), 1);
     assert_eq!(view.domain_key(1).unwrap().created, UnixMillis(START_MS));
     assert_eq!(view.credential(&"ACCESS0".parse().unwrap()).unwrap().account, account(ACCOUNTS[0]));
     let key = view.key(&key_id(1)).unwrap();
     assert_eq!((key.state, &*key.description), (KeyState::Disabled, "payroll"));
     assert_eq!(key.tags["stage"], "test");
     assert_eq!(
-        view.aliases_to(key_id(2)).map(|name| name.as_str()).collect::<Vec<_>>(),
+        view.aliases_of_key(key_id(2)).map(|name| name.as_str()).collect::<Vec<_>>(),
         ["alias/b"]
     );
     assert!(view.key(&key_id(2)).unwrap().multi_region.is_some());
     assert_eq!(view.key(&key_id(3)).unwrap().state, KeyState::PendingImport);
-    assert_eq!(view.next_deletion(), view.key(&key_id(4)).unwrap().deletion_at);
+    assert_eq!(view.next_deletion_time(), view.key(&key_id(4)).unwrap().deletion_at);
 
     let view = View::from_rows(parse_rows(MORE_ROWS), 100).unwrap();
     let credential = view.credential(&"ACCESS9".parse().unwrap()).unwrap();

@@ -1,49 +1,57 @@
 use fastrand::Rng;
 
-use super::super::example::{done, history, saw_state, unknown_outcome};
+use super::super::example::{history_after_create, saw_state, succeeded, unknown_outcome};
 use super::*;
 use crate::history::KeyState::{Absent, Disabled, Enabled};
-use crate::history::Kind::{Create, Decrypt, Describe, Disable, Enable, Encrypt};
+use crate::history::OperationKind::{Create, Decrypt, Describe, Disable, Enable, Encrypt};
 
 fn is_linearisable(operations: &[Operation]) -> bool {
-    check(&history(operations)).violations.is_empty()
+    check(&history_after_create(operations)).violations.is_empty()
 }
 
 #[test]
 fn sequential_reads_must_see_the_latest_write() {
     assert!(is_linearisable(&[
-        done(Encrypt, 10, 11),
+        succeeded(Encrypt, 10, 11),
         saw_state(Describe, 12, 13, Enabled),
-        done(Disable, 20, 21),
+        succeeded(Disable, 20, 21),
         saw_state(Encrypt, 30, 31, Disabled),
         saw_state(Describe, 32, 33, Disabled),
-        done(Enable, 40, 41),
-        done(Decrypt, 50, 51),
+        succeeded(Enable, 40, 41),
+        succeeded(Decrypt, 50, 51),
     ]));
-    assert!(!is_linearisable(&[done(Disable, 10, 11), done(Decrypt, 12, 13)]), "stale use");
     assert!(
-        !is_linearisable(&[done(Disable, 10, 11), saw_state(Describe, 12, 13, Enabled)]),
+        !is_linearisable(&[succeeded(Disable, 10, 11), succeeded(Decrypt, 12, 13)]),
+        "stale use"
+    );
+    assert!(
+        !is_linearisable(&[succeeded(Disable, 10, 11), saw_state(Describe, 12, 13, Enabled)]),
         "stale reading"
     );
     assert!(!is_linearisable(&[saw_state(Encrypt, 10, 11, Disabled)]), "nobody disabled it");
     assert!(!is_linearisable(&[saw_state(Describe, 10, 11, Absent)]), "lost");
     assert!(!is_linearisable(&[
-        done(Disable, 10, 11),
-        done(Enable, 12, 13),
+        succeeded(Disable, 10, 11),
+        succeeded(Enable, 12, 13),
         saw_state(Encrypt, 14, 15, Disabled)
     ]));
 }
 
 #[test]
 fn key_must_be_created_once_and_before_use() {
-    assert!(check(&[saw_state(Describe, 1, 2, Absent), done(Create, 3, 4)]).violations.is_empty());
-    assert!(!check(&[done(Encrypt, 1, 2), done(Create, 3, 4)]).violations.is_empty());
-    assert!(!check(&[done(Create, 1, 2), done(Create, 3, 4)]).violations.is_empty(), "twice");
+    assert!(
+        check(&[saw_state(Describe, 1, 2, Absent), succeeded(Create, 3, 4)]).violations.is_empty()
+    );
+    assert!(!check(&[succeeded(Encrypt, 1, 2), succeeded(Create, 3, 4)]).violations.is_empty());
+    assert!(
+        !check(&[succeeded(Create, 1, 2), succeeded(Create, 3, 4)]).violations.is_empty(),
+        "twice"
+    );
 }
 
 #[test]
 fn concurrent_writes_allow_either_order() {
-    let toggles = [done(Disable, 10, 20), done(Enable, 15, 25)];
+    let toggles = [succeeded(Disable, 10, 20), succeeded(Enable, 15, 25)];
     for end in [Enabled, Disabled] {
         assert!(is_linearisable(&[&toggles[..], &[saw_state(Describe, 30, 31, end)]].concat()));
     }
@@ -63,7 +71,7 @@ fn concurrent_writes_allow_either_order() {
 
 #[test]
 fn later_reads_must_not_see_older_state() {
-    let disabling = done(Disable, 10, 100);
+    let disabling = succeeded(Disable, 10, 100);
     let seen = |first, second| {
         let (first, second) =
             (saw_state(Describe, 20, 21, first), saw_state(Describe, 30, 31, second));
@@ -77,9 +85,9 @@ fn later_reads_must_not_see_older_state() {
 fn mutation_applied_twice_is_detected() {
     // The client retried its DisableKey, and the retry was applied a second time.
     assert!(!is_linearisable(&[
-        done(Disable, 10, 50),
+        succeeded(Disable, 10, 50),
         saw_state(Describe, 20, 21, Disabled),
-        done(Enable, 22, 23),
+        succeeded(Enable, 22, 23),
         saw_state(Describe, 24, 25, Enabled),
         saw_state(Describe, 60, 61, Disabled),
     ]));
@@ -90,10 +98,14 @@ fn write_with_unknown_outcome_takes_effect_at_most_once() {
     let disabling = unknown_outcome(Disable, 10);
     assert!(is_linearisable(&[
         disabling.clone(),
-        done(Encrypt, 20, 21),
+        succeeded(Encrypt, 20, 21),
         saw_state(Encrypt, 30, 31, Disabled)
     ]));
-    assert!(is_linearisable(&[disabling.clone(), done(Encrypt, 20, 21), done(Encrypt, 30, 31)]));
+    assert!(is_linearisable(&[
+        disabling.clone(),
+        succeeded(Encrypt, 20, 21),
+        succeeded(Encrypt, 30, 31)
+    ]));
     assert!(
         !is_linearisable(&[saw_state(Encrypt, 8, 9, Disabled), disabling.clone()]),
         "before it was sent"
@@ -101,7 +113,7 @@ fn write_with_unknown_outcome_takes_effect_at_most_once() {
     let mut twice = vec![
         disabling,
         saw_state(Describe, 20, 21, Disabled),
-        done(Enable, 22, 23),
+        succeeded(Enable, 22, 23),
         saw_state(Describe, 24, 25, Disabled),
     ];
     assert!(!is_linearisable(&twice));
@@ -112,27 +124,32 @@ fn write_with_unknown_outcome_takes_effect_at_most_once() {
 #[test]
 fn search_gives_up_above_the_in_flight_limit() {
     let all: Vec<_> =
-        (0..=MAX_IN_FLIGHT as u64).map(|number| done(Enable, 10 + number, 1000)).collect();
-    let verdict = check(&history(&all));
+        (0..=MAX_IN_FLIGHT as u64).map(|number| succeeded(Enable, 10 + number, 1000)).collect();
+    let verdict = check(&history_after_create(&all));
     assert!(verdict.violations[0].contains("not decided"), "{verdict:?}");
     assert!(is_linearisable(&all[..MAX_IN_FLIGHT]));
 }
 
 /// Decides linearisability by trying every possible order.
-fn brute_force(operations: &[Operation], order: &mut Vec<usize>, state: KeyState) -> bool {
+fn is_linearisable_by_brute_force(
+    operations: &[Operation],
+    order: &mut Vec<usize>,
+    state: KeyState,
+) -> bool {
     let left = || (0..operations.len()).filter(|number| !order.contains(number));
-    if left().all(|number| operations[number].observed == Observed::Nothing) {
+    if left().all(|number| operations[number].observed == ObservedResult::Unknown) {
         return true;
     }
     let candidates: Vec<_> = left()
         .filter(|next| {
-            left().all(|other| operations[other].latest_effect_time() >= operations[*next].invoked)
+            left()
+                .all(|other| operations[other].latest_effect_time() >= operations[*next].invoked_at)
         })
         .collect();
     candidates.into_iter().any(|next| {
         let Some(state) = state_after(state, &operations[next]) else { return false };
         order.push(next);
-        let found = brute_force(operations, order, state);
+        let found = is_linearisable_by_brute_force(operations, order, state);
         order.pop();
         found
     })
@@ -148,7 +165,7 @@ fn random_operation(rng: &mut Rng) -> Operation {
         Describe => saw_state(kind, invoked, returned, state),
         Encrypt if rng.bool() => saw_state(kind, invoked, returned, Disabled),
         kind if kind.effect().is_some() && rng.u8(..3) == 0 => unknown_outcome(kind, invoked),
-        kind => done(kind, invoked, returned),
+        kind => succeeded(kind, invoked, returned),
     }
 }
 
@@ -158,8 +175,8 @@ fn checker_agrees_with_brute_force() {
     for seed in 0..20_000 {
         let mut rng = Rng::with_seed(seed);
         let some: Vec<_> = (0..rng.usize(1..7)).map(|_| random_operation(&mut rng)).collect();
-        let all = history(&some);
-        let expected = brute_force(&all, &mut Vec::new(), Absent);
+        let all = history_after_create(&some);
+        let expected = is_linearisable_by_brute_force(&all, &mut Vec::new(), Absent);
         let found = check(&all).violations.is_empty();
         assert_eq!(found, expected, "seed {seed}: {all:#?}");
         counts[usize::from(found)] += 1;
@@ -184,12 +201,12 @@ fn correct_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
         }
         all.push(match kind {
             kind if is_lost => unknown_outcome(kind, invoked),
-            Encrypt | Decrypt if state == Enabled => done(kind, invoked, returned),
+            Encrypt | Decrypt if state == Enabled => succeeded(kind, invoked, returned),
             Encrypt | Decrypt | Describe => saw_state(kind, invoked, returned, state),
-            kind => done(kind, invoked, returned),
+            kind => succeeded(kind, invoked, returned),
         });
     }
-    history(&all)
+    history_after_create(&all)
 }
 
 #[test]

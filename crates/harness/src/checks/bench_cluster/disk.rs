@@ -19,7 +19,7 @@ const MAX_DURATION: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The folder cannot be written to.
-pub(super) fn sync_milliseconds(folder: &Path) -> Result<f64> {
+pub(super) fn median_sync_ms(folder: &Path) -> Result<f64> {
     let path = folder.join("fdatasync");
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
     let start = Instant::now();

@@ -12,13 +12,13 @@ use fastrand::Rng;
 use prost::Message;
 
 use super::load::LoadClient;
-use super::{Cluster, Fixture, NODES, POLL_INTERVAL, START_TIMEOUT, random_value, write};
+use super::{Cluster, Fixture, NODES, POLL_INTERVAL, START_TIMEOUT, random_value, write_identity};
 use crate::client::Target;
 use crate::grpc::{self, Client};
 use crate::mutate::proto;
 use crate::node::free_ports;
 use crate::process::Process;
-use crate::tls::Authority;
+use crate::tls::TestCa;
 
 const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
@@ -70,10 +70,13 @@ impl Etcd {
     /// # Errors
     /// The cluster does not form. The error includes a node's log.
     pub(super) async fn start(program: &Path, fixture: &Fixture) -> Result<Self> {
-        let folder = fixture.create_folder("etcd")?;
-        let authority = Authority::new("etcd peers")?;
+        let folder = fixture.create_dir("etcd")?;
+        let authority = TestCa::new("etcd peers")?;
         fs::write(folder.join("peers.crt"), authority.pem())?;
-        write(&authority.issue_peer(Ipv4Addr::LOCALHOST.into())?, &folder.join("peer"))?;
+        write_identity(
+            &authority.issue_server_and_client(Ipv4Addr::LOCALHOST.into())?,
+            &folder.join("peer"),
+        )?;
         let ports = free_ports::<{ 2 * NODES }>()?;
         let (clients, peers) = ports.split_at(NODES);
         let members: Vec<_> =
@@ -183,9 +186,9 @@ fn node_arguments(node: usize, client: u16, peer: u16) -> Vec<OsString> {
 
 fn tls_arguments(fixture: &Fixture, folder: &Path) -> impl Iterator<Item = OsString> {
     let files = [
-        ("--cert-file", fixture.file("tls.crt")),
-        ("--key-file", fixture.file("tls.key")),
-        ("--trusted-ca-file", fixture.file("clients.crt")),
+        ("--cert-file", fixture.path("tls.crt")),
+        ("--key-file", fixture.path("tls.key")),
+        ("--trusted-ca-file", fixture.path("clients.crt")),
         ("--peer-cert-file", folder.join("peer.crt")),
         ("--peer-key-file", folder.join("peer.key")),
         ("--peer-trusted-ca-file", folder.join("peers.crt")),

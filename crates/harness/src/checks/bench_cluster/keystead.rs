@@ -36,9 +36,9 @@ pub(super) struct Keystead {
 /// The folder and the listening addresses of a node.
 struct Node {
     name: String,
-    folder: PathBuf,
+    dir: PathBuf,
     client_addr: SocketAddr,
-    operations_addr: SocketAddr,
+    monitoring_addr: SocketAddr,
     peer_addr: SocketAddr,
 }
 
@@ -49,17 +49,17 @@ impl Keystead {
     /// The cluster does not form. The error includes the nodes' logs.
     pub(super) async fn start(binary: &Path, fixture: &Fixture, keys: usize) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
-        let folder = fixture.create_folder("keystead")?;
-        let nodes = nodes(&folder)?;
+        let folder = fixture.create_dir("keystead")?;
+        let nodes = allocate_nodes(&folder)?;
         for node in &nodes {
             node.write_config(fixture, &folder, &nodes)?;
         }
-        node::initialise(binary, &nodes[0].config_path())?;
+        node::init_cluster(binary, &nodes[0].config_path())?;
         let mut processes = Vec::new();
         for node in &nodes {
             let mut argv: Vec<OsString> = vec![binary.into(), "server".into()];
             argv.extend(["--config".into(), node.config_path().into()]);
-            let mut process = Process::new(argv, &node.folder);
+            let mut process = Process::new(argv, &node.dir);
             process.start()?;
             processes.push(process);
         }
@@ -91,7 +91,7 @@ impl Keystead {
         LoadRun::run(vec![self.encrypter(0, follower)], time).await?;
         let middle = async |node: usize, what: &str| {
             let name = format!("keystead_raft_{what}_seconds{{quantile=\"0.5\"}}");
-            metric(self.nodes[node].operations_addr, &name).await.map(|seconds| seconds * 1000.0)
+            metric(self.nodes[node].monitoring_addr, &name).await.map(|seconds| seconds * 1000.0)
         };
         Ok((middle(leader, "confirm").await?, middle(follower, "read_index").await?))
     }
@@ -115,7 +115,7 @@ impl Keystead {
 
     async fn all_ready(&self) -> bool {
         for node in &self.nodes {
-            if !is_ready(node.operations_addr).await.unwrap_or(false) {
+            if !is_ready(node.monitoring_addr).await.unwrap_or(false) {
                 return false;
             }
         }
@@ -170,7 +170,7 @@ impl Cluster for Keystead {
 
 impl Node {
     fn file(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.dir.join(name)
     }
 
     fn config_path(&self) -> PathBuf {
@@ -178,7 +178,7 @@ impl Node {
     }
 
     fn write_config(&self, fixture: &Fixture, shared: &Path, nodes: &[Self]) -> Result<()> {
-        fs::create_dir(&self.folder)?;
+        fs::create_dir(&self.dir)?;
         let seeds: Vec<_> = nodes.iter().map(|node| node.peer_addr.to_string()).collect();
         let text = format!(
             "region = {REGION:?}\ndata_dir = {:?}\nname = {:?}\n\
@@ -190,26 +190,26 @@ impl Node {
             self.file("data"),
             self.name,
             self.client_addr,
-            self.operations_addr,
+            self.monitoring_addr,
             self.peer_addr,
             shared.join("join.secret"),
-            fixture.file("tls.crt"),
-            fixture.file("tls.key"),
+            fixture.path("tls.crt"),
+            fixture.path("tls.key"),
             shared.join("seal.key"),
             self.file("audit.json"),
-            fixture.file("clients.crt"),
+            fixture.path("clients.crt"),
         );
         Ok(fs::write(self.config_path(), text)?)
     }
 }
 
-fn nodes(folder: &Path) -> Result<Vec<Node>> {
+fn allocate_nodes(folder: &Path) -> Result<Vec<Node>> {
     let ports = free_ports::<{ 3 * NODES }>()?;
     let node = |(number, ports): (usize, &[u16])| {
         let at = |index: usize| SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
         let name = format!("node-{number}");
         let folder = folder.join(&name);
-        Node { name, folder, client_addr: at(0), operations_addr: at(1), peer_addr: at(2) }
+        Node { name, dir: folder, client_addr: at(0), monitoring_addr: at(1), peer_addr: at(2) }
     };
     Ok(ports.chunks_exact(3).enumerate().map(node).collect())
 }

@@ -34,7 +34,7 @@ pub(super) struct LoadRun {
     /// How many calls failed.
     pub(super) failed_calls: usize,
     /// The error of the first failed call.
-    pub(super) failure: Option<String>,
+    pub(super) first_failure: Option<String>,
 }
 
 /// The median and 99th percentile of call latencies, in milliseconds.
@@ -83,7 +83,7 @@ impl LoadClient {
                 Err(error) => format!("{error:#}"),
             };
             load.failed_calls += 1;
-            load.failure.get_or_insert(failure);
+            load.first_failure.get_or_insert(failure);
             tokio::time::sleep(ERROR_BACKOFF).await;
         }
         Ok(load)
@@ -119,7 +119,7 @@ impl LoadRun {
             let one = task.await??;
             all.latencies.extend(one.latencies);
             all.failed_calls += one.failed_calls;
-            all.failure = all.failure.or(one.failure);
+            all.first_failure = all.first_failure.or(one.first_failure);
         }
         Ok(all)
     }

@@ -41,7 +41,7 @@ impl Measurements {
     }
 
     /// Records a rate in mutations per second.
-    pub(super) fn rate(&mut self, side: System, route: WriteRoute, rate: f64) {
+    pub(super) fn record_rate(&mut self, side: System, route: WriteRoute, rate: f64) {
         self.rates.entry((side, route)).or_default().push(rate);
     }
 
@@ -165,18 +165,18 @@ mod tests {
     }
 
     /// Returns three rounds with equal rates through the leader and through all nodes.
-    fn measured(ours: [f64; 3], theirs: [f64; 3]) -> Measurements {
+    fn measurements_with_rates(ours: [f64; 3], theirs: [f64; 3]) -> Measurements {
         let mut measured = Measurements::default();
         for route in [WriteRoute::Leader, WriteRoute::All] {
             for (ours, theirs) in ours.into_iter().zip(theirs) {
-                measured.rate(System::Keystead, route, ours);
-                measured.rate(System::Etcd, route, theirs);
+                measured.record_rate(System::Keystead, route, ours);
+                measured.record_rate(System::Etcd, route, theirs);
             }
         }
         measured
     }
 
-    fn violations(measured: &Measurements) -> usize {
+    fn violation_count(measured: &Measurements) -> usize {
         let mut outcome = Outcome::default();
         measured.report_violations(&options(), &mut outcome);
         outcome.violations.len()
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn reported_ratio_is_the_median_of_per_round_ratios() {
-        let measured = measured([100.0, 90.0, 20.0], [200.0, 100.0, 10.0]);
+        let measured = measurements_with_rates([100.0, 90.0, 20.0], [200.0, 100.0, 10.0]);
         let summary = measured.summary(&options(), Some("3"));
         let text = "through the leader: Keystead 90, etcd 100, ratio 0.90;";
         assert!(summary.contains(text), "{summary}");
@@ -192,17 +192,17 @@ mod tests {
 
     #[test]
     fn ratio_below_the_minimum_is_a_violation() {
-        assert_eq!(violations(&measured([100.0; 3], [100.0; 3])), 0);
-        assert_eq!(violations(&measured([99.0; 3], [100.0; 3])), 1);
-        assert_eq!(violations(&measured([69.0; 3], [100.0; 3])), 2);
-        assert_eq!(violations(&measured([0.0; 3], [0.0; 3])), 2);
+        assert_eq!(violation_count(&measurements_with_rates([100.0; 3], [100.0; 3])), 0);
+        assert_eq!(violation_count(&measurements_with_rates([99.0; 3], [100.0; 3])), 1);
+        assert_eq!(violation_count(&measurements_with_rates([69.0; 3], [100.0; 3])), 2);
+        assert_eq!(violation_count(&measurements_with_rates([0.0; 3], [0.0; 3])), 2);
     }
 
     #[test]
     fn no_ratio_is_reported_if_only_one_system_is_measured() {
         let mut measured = Measurements::default();
-        measured.rate(System::Etcd, WriteRoute::All, 7.0);
-        assert_eq!(violations(&measured), 0);
+        measured.record_rate(System::Etcd, WriteRoute::All, 7.0);
+        assert_eq!(violation_count(&measured), 0);
         let summary = measured.summary(&options(), None);
         assert!(summary.contains("through all three: etcd 7;"), "{summary}");
         assert!(!summary.contains("ratio"), "{summary}");

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use super::recording_client::{Ciphertext, ClientLog, ClientSettings, RecordingClient};
 use crate::cluster::{Cluster, NODES};
-use crate::history::{KeyState, Kind, Observed, Operation};
+use crate::history::{KeyState, ObservedResult, Operation, OperationKind};
 
 /// The number of concurrent clients per node.
 const CLIENTS_PER_NODE: usize = 8;
@@ -24,13 +24,13 @@ const SETTINGS: ClientSettings = ClientSettings {
 
 /// The results of the final check.
 #[derive(Default)]
-pub(super) struct FinalCheck {
+pub(super) struct FinalCheckResult {
     pub(super) log: ClientLog,
     /// The DescribeKey results of all keys on all nodes, from before the keys were enabled again.
     pub(super) final_reads: Vec<Operation>,
-    pub(super) keys: usize,
+    pub(super) key_count: usize,
     /// The number of successful decryptions, summed over all nodes.
-    pub(super) decrypted: usize,
+    pub(super) decryption_count: usize,
     pub(super) violations: Vec<String>,
 }
 
@@ -50,31 +50,33 @@ impl FinalChecker<'_> {
     ///
     /// # Errors
     /// A client panicked.
-    pub(super) async fn run(mut self, before: &ClientLog) -> Result<FinalCheck> {
-        let mut final_check = FinalCheck::default();
-        let made = before.history.iter().filter(|operation| operation.kind == Kind::Create);
-        let made = made.filter(|operation| operation.observed == Observed::Done);
+    pub(super) async fn run(mut self, before: &ClientLog) -> Result<FinalCheckResult> {
+        let mut final_check = FinalCheckResult::default();
+        let made =
+            before.history.iter().filter(|operation| operation.kind == OperationKind::Create);
+        let made = made.filter(|operation| operation.observed == ObservedResult::Success);
         let acknowledged: Keys = made.map(|operation| operation.key.clone()).collect();
 
         let all = self.list_keys(&acknowledged, &mut final_check).await;
-        self.describe(&all, &acknowledged, &mut final_check).await?;
-        let disabled =
-            |final_reads: &&Operation| final_reads.observed == Observed::State(KeyState::Disabled);
+        self.describe_keys(&all, &acknowledged, &mut final_check).await?;
+        let disabled = |final_reads: &&Operation| {
+            final_reads.observed == ObservedResult::State(KeyState::Disabled)
+        };
         let disabled = final_check.final_reads.iter().filter(disabled);
         let disabled: Keys = disabled.map(|final_reads| final_reads.key.clone()).collect();
-        self.enable(disabled, &mut final_check).await?;
-        self.decrypt_all(&before.encrypted, &mut final_check).await?;
-        final_check.keys = all.len();
+        self.enable_keys(disabled, &mut final_check).await?;
+        self.decrypt_all(&before.ciphertexts, &mut final_check).await?;
+        final_check.key_count = all.len();
         Ok(final_check)
     }
 
     /// Returns all listed keys. The nodes' lists must be equal and include every acknowledged key.
-    async fn list_keys(&mut self, acknowledged: &Keys, final_check: &mut FinalCheck) -> Keys {
+    async fn list_keys(&mut self, acknowledged: &Keys, final_check: &mut FinalCheckResult) -> Keys {
         let mut lists = Vec::<Keys>::new();
         for node in 0..NODES {
             let mut caller = self.new_client([node]);
             let listed = caller.list_keys().await;
-            final_check.log.add(caller.log);
+            final_check.log.merge(caller.log);
             let Some(listed) = listed else {
                 final_check.violations.push(format!("node {node} does not list its keys"));
                 continue;
@@ -93,11 +95,11 @@ impl FinalChecker<'_> {
 
     /// Describes each key on each node and checks that no two keys share a description. Reads of a
     /// key whose creation was not acknowledged are left out of the history.
-    async fn describe(
+    async fn describe_keys(
         &mut self,
         keys: &Keys,
         acknowledged: &Keys,
-        final_check: &mut FinalCheck,
+        final_check: &mut FinalCheckResult,
     ) -> Result<()> {
         let keys: Vec<_> = keys.iter().cloned().collect();
         let mut tasks = Vec::new();
@@ -116,7 +118,7 @@ impl FinalChecker<'_> {
         for (mut log, descriptions) in join_tasks(tasks).await? {
             log.history.retain(|operation| acknowledged.contains(&operation.key));
             final_check.final_reads.extend(log.history.iter().cloned());
-            final_check.log.add(log);
+            final_check.log.merge(log);
             for (description, key) in descriptions {
                 made.entry(description).or_default().insert(key);
             }
@@ -128,7 +130,7 @@ impl FinalChecker<'_> {
         Ok(())
     }
 
-    async fn enable(&mut self, keys: Keys, final_check: &mut FinalCheck) -> Result<()> {
+    async fn enable_keys(&mut self, keys: Keys, final_check: &mut FinalCheckResult) -> Result<()> {
         let keys: Vec<_> = keys.into_iter().collect();
         let mut tasks = Vec::new();
         for part in keys.chunks(keys.len().div_ceil(CLIENTS_PER_NODE).max(1)) {
@@ -144,7 +146,7 @@ impl FinalChecker<'_> {
             }));
         }
         for (log, failed) in join_tasks(tasks).await? {
-            final_check.log.add(log);
+            final_check.log.merge(log);
             final_check.violations.extend(failed);
         }
         Ok(())
@@ -153,7 +155,7 @@ impl FinalChecker<'_> {
     async fn decrypt_all(
         &mut self,
         encrypted: &[Arc<Ciphertext>],
-        final_check: &mut FinalCheck,
+        final_check: &mut FinalCheckResult,
     ) -> Result<()> {
         let mut tasks = Vec::new();
         for (node, part) in chunks_per_node(encrypted) {
@@ -172,8 +174,8 @@ impl FinalChecker<'_> {
             }));
         }
         for (log, (decrypted, failed)) in join_tasks(tasks).await? {
-            final_check.log.add(log);
-            final_check.decrypted += decrypted;
+            final_check.log.merge(log);
+            final_check.decryption_count += decrypted;
             final_check.violations.extend(failed);
         }
         Ok(())

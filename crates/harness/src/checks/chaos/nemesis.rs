@@ -27,7 +27,7 @@ const MIN_KILLS_PER_MINUTE: u64 = 4;
 pub(super) enum FaultKind {
     Kill,
     /// Kills the node and damages its files before it restarts.
-    Damage,
+    DamageDisk,
     Pause,
     /// Blocks all traffic between the node and the other nodes. Clients still reach it.
     Isolate,
@@ -57,8 +57,8 @@ const FAULTS: [Fault; 13] = [
     Fault(FaultKind::Isolate, Victim::Follower),
     Fault(FaultKind::Pause, Victim::Leader),
     Fault(FaultKind::Kill, Victim::Follower),
-    Fault(FaultKind::Damage, Victim::Follower),
-    Fault(FaultKind::Damage, Victim::Leader),
+    Fault(FaultKind::DamageDisk, Victim::Follower),
+    Fault(FaultKind::DamageDisk, Victim::Leader),
     Fault(FaultKind::BlockInbound, Victim::Leader),
     Fault(FaultKind::BlockInbound, Victim::Follower),
     Fault(FaultKind::BlockOutbound, Victim::Leader),
@@ -78,7 +78,7 @@ pub(super) struct Report {
     /// The time from each leader kill to the next successful mutation.
     pub(super) outages: Vec<Duration>,
     /// The number of elections in fault-free periods, whose total length is `fault_free_time`.
-    pub(super) elections: u64,
+    pub(super) fault_free_elections: u64,
     pub(super) fault_free_time: Duration,
     /// Why the cluster did not recover, if it did not.
     pub(super) failure: Option<String>,
@@ -155,7 +155,7 @@ impl<'a> Nemesis<'a> {
         let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         tokio::time::sleep(time).await;
         let after = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
-        self.report.elections += after.term.saturating_sub(before.term);
+        self.report.fault_free_elections += after.term.saturating_sub(before.term);
         self.report.fault_free_time += time;
         Ok(after)
     }
@@ -173,17 +173,17 @@ impl<'a> Nemesis<'a> {
 
     async fn inject(&mut self, fault: Fault, leadership: Leadership) -> Result<()> {
         let Fault(kind, victim) = fault;
-        let others: Vec<_> = self.cluster.network().others(leadership.leader).collect();
+        let others: Vec<_> = self.cluster.network().other_nodes(leadership.leader).collect();
         let node = match victim {
             Victim::Leader => leadership.leader,
             Victim::Follower => others[self.rng.usize(..others.len())],
         };
         match kind {
-            FaultKind::Kill | FaultKind::Damage => self.cluster.kill(node)?,
+            FaultKind::Kill | FaultKind::DamageDisk => self.cluster.kill(node)?,
             FaultKind::Pause => self.cluster.pause(node)?,
-            FaultKind::Isolate => self.cut(node, true, true)?,
-            FaultKind::BlockInbound => self.cut(node, true, false)?,
-            FaultKind::BlockOutbound => self.cut(node, false, true)?,
+            FaultKind::Isolate => self.cut_links(node, true, true)?,
+            FaultKind::BlockInbound => self.cut_links(node, true, false)?,
+            FaultKind::BlockOutbound => self.cut_links(node, false, true)?,
             FaultKind::Unplug => self.cluster.network().unplug(node)?,
         }
         // The first occurrence of each fault always exceeds the election timeout.
@@ -196,20 +196,20 @@ impl<'a> Nemesis<'a> {
         } else {
             *self.report.long_faults.entry(fault).or_default() += 1;
         }
-        if kind == FaultKind::Damage {
-            self.cluster.damage(node, &mut self.rng)?;
+        if kind == FaultKind::DamageDisk {
+            self.cluster.damage_database(node, &mut self.rng)?;
             self.cluster.restart_after_damage(node, RECOVERY_TIMEOUT).await?;
         }
         self.cluster.heal()
     }
 
-    fn cut(&mut self, node: usize, to: bool, from: bool) -> Result<()> {
-        for other in self.cluster.network().others(node) {
+    fn cut_links(&mut self, node: usize, to: bool, from: bool) -> Result<()> {
+        for other in self.cluster.network().other_nodes(node) {
             if to {
-                self.cluster.network().cut(other, node)?;
+                self.cluster.network().block_link(other, node)?;
             }
             if from {
-                self.cluster.network().cut(node, other)?;
+                self.cluster.network().block_link(node, other)?;
             }
         }
         Ok(())
@@ -235,7 +235,7 @@ impl Report {
     }
 
     /// Returns the given percentile of the outages after leader kills, in seconds.
-    fn percentile(&self, hundredths: usize) -> f64 {
+    fn outage_percentile(&self, hundredths: usize) -> f64 {
         let mut outages = self.outages.clone();
         outages.sort_unstable();
         let rank = (outages.len() * hundredths).div_ceil(100);
@@ -255,13 +255,17 @@ impl fmt::Display for Report {
                 ", too short to be noticed {}; out of service after a leader's death: p50 {:.2} s, \
                  p99 {:.2} s, max {:.2} s; ",
                 self.brief_faults,
-                self.percentile(50),
-                self.percentile(99),
-                self.percentile(100),
+                self.outage_percentile(50),
+                self.outage_percentile(99),
+                self.outage_percentile(100),
             )?;
         }
         let fault_free_time = self.fault_free_time.as_secs_f64();
-        write!(f, "{} elections without a fault in {fault_free_time:.0} s", self.elections)
+        write!(
+            f,
+            "{} elections without a fault in {fault_free_time:.0} s",
+            self.fault_free_elections
+        )
     }
 }
 
@@ -270,7 +274,7 @@ impl fmt::Display for Fault {
         let Self(kind, victim) = self;
         let kind = match kind {
             FaultKind::Kill => "kill",
-            FaultKind::Damage => "damage to the disk",
+            FaultKind::DamageDisk => "damage to the disk",
             FaultKind::Pause => "pause",
             FaultKind::Isolate => "isolation",
             FaultKind::BlockInbound => "deafness",
@@ -296,9 +300,9 @@ mod tests {
             Report { outages, ..Report::default() }
         };
         let some = report(&[300, 100, 200]);
-        assert_eq!([50, 99, 100].map(|part| some.percentile(part)), [0.2, 0.3, 0.3]);
-        assert_eq!(report(&[700]).percentile(50), 0.7);
-        assert_eq!(report(&[]).percentile(50), 0.0);
+        assert_eq!([50, 99, 100].map(|part| some.outage_percentile(part)), [0.2, 0.3, 0.3]);
+        assert_eq!(report(&[700]).outage_percentile(50), 0.7);
+        assert_eq!(report(&[]).outage_percentile(50), 0.0);
     }
 
     #[test]

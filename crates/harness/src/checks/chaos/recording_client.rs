@@ -9,7 +9,7 @@ use fastrand::Rng;
 use keystead_api::{ErrorCode, Message, Wire, kms};
 
 use crate::cluster::Cluster;
-use crate::history::{KeyState, Kind, Observed, Operation};
+use crate::history::{KeyState, ObservedResult, Operation, OperationKind};
 use crate::kms::{ApiResponse, KmsClient, ServiceError};
 
 /// The longest pause between two attempts of one call, in milliseconds.
@@ -40,9 +40,9 @@ pub(super) struct ClientSettings {
 pub(super) struct ClientLog {
     pub(super) history: Vec<Operation>,
     /// Every ciphertext that was acknowledged.
-    pub(super) encrypted: Vec<Arc<Ciphertext>>,
+    pub(super) ciphertexts: Vec<Arc<Ciphertext>>,
     /// Errors that neither a fault nor a key state explains, with their counts.
-    pub(super) unexpected: BTreeMap<String, usize>,
+    pub(super) unexpected_errors: BTreeMap<String, usize>,
 }
 
 /// A ciphertext and its expected plaintext.
@@ -53,11 +53,11 @@ pub(super) struct Ciphertext {
 }
 
 impl ClientLog {
-    pub(super) fn add(&mut self, other: Self) {
+    pub(super) fn merge(&mut self, other: Self) {
         self.history.extend(other.history);
-        self.encrypted.extend(other.encrypted);
-        for (what, times) in other.unexpected {
-            *self.unexpected.entry(what).or_default() += times;
+        self.ciphertexts.extend(other.ciphertexts);
+        for (what, times) in other.unexpected_errors {
+            *self.unexpected_errors.entry(what).or_default() += times;
         }
     }
 }
@@ -91,7 +91,7 @@ impl RecordingClient {
         };
         let (mut operation, output) = self
             .call_with_retries::<_, kms::CreateKeyResponse>(
-                Kind::Create,
+                OperationKind::Create,
                 &description.into(),
                 &input,
             )
@@ -107,8 +107,9 @@ impl RecordingClient {
     /// Enables a key and returns whether the request was acknowledged.
     pub(super) async fn enable(&mut self, key: &Arc<str>) -> bool {
         let input = kms::EnableKeyRequest { key_id: Some(key.to_string()) };
-        let (operation, output) =
-            self.call_with_retries::<_, kms::EnableKeyResponse>(Kind::Enable, key, &input).await;
+        let (operation, output) = self
+            .call_with_retries::<_, kms::EnableKeyResponse>(OperationKind::Enable, key, &input)
+            .await;
         self.log.history.push(operation);
         output.is_some()
     }
@@ -116,8 +117,9 @@ impl RecordingClient {
     /// Disables a key and returns whether the request was acknowledged.
     pub(super) async fn disable(&mut self, key: &Arc<str>) -> bool {
         let input = kms::DisableKeyRequest { key_id: Some(key.to_string()) };
-        let (operation, output) =
-            self.call_with_retries::<_, kms::DisableKeyResponse>(Kind::Disable, key, &input).await;
+        let (operation, output) = self
+            .call_with_retries::<_, kms::DisableKeyResponse>(OperationKind::Disable, key, &input)
+            .await;
         self.log.history.push(operation);
         output.is_some()
     }
@@ -131,18 +133,19 @@ impl RecordingClient {
             ..Default::default()
         };
         let (operation, output) =
-            self.attempt::<_, kms::EncryptResponse>(Kind::Encrypt, key, &input).await;
+            self.call_once::<_, kms::EncryptResponse>(OperationKind::Encrypt, key, &input).await;
         self.log.history.push(operation);
         let blob = output?.ciphertext_blob?;
         let encrypted = Arc::new(Ciphertext { key: key.clone(), blob, plaintext });
-        self.log.encrypted.push(encrypted.clone());
+        self.log.ciphertexts.push(encrypted.clone());
         Some(encrypted)
     }
 
     /// Decrypts a ciphertext, without retries.
     pub(super) async fn decrypt(&mut self, encrypted: &Ciphertext) {
         let input = Self::decrypt_request(encrypted);
-        let (operation, output) = self.attempt(Kind::Decrypt, &encrypted.key, &input).await;
+        let (operation, output) =
+            self.call_once(OperationKind::Decrypt, &encrypted.key, &input).await;
         self.record_decrypt(operation, output, encrypted);
     }
 
@@ -150,7 +153,7 @@ impl RecordingClient {
     pub(super) async fn decrypt_with_retries(&mut self, encrypted: &Ciphertext) -> bool {
         let input = Self::decrypt_request(encrypted);
         let (operation, output) =
-            self.call_with_retries(Kind::Decrypt, &encrypted.key, &input).await;
+            self.call_with_retries(OperationKind::Decrypt, &encrypted.key, &input).await;
         self.record_decrypt(operation, output, encrypted)
     }
 
@@ -176,14 +179,15 @@ impl RecordingClient {
     /// Reads a key's state, without retries.
     pub(super) async fn describe(&mut self, key: &Arc<str>) {
         let input = Self::describe_request(key);
-        let (operation, output) = self.attempt(Kind::Describe, key, &input).await;
+        let (operation, output) = self.call_once(OperationKind::Describe, key, &input).await;
         self.record_describe(operation, output);
     }
 
     /// Reads a key's state, with retries, and returns the key's description.
     pub(super) async fn describe_with_retries(&mut self, key: &Arc<str>) -> Option<String> {
         let input = Self::describe_request(key);
-        let (operation, output) = self.call_with_retries(Kind::Describe, key, &input).await;
+        let (operation, output) =
+            self.call_with_retries(OperationKind::Describe, key, &input).await;
         self.record_describe(operation, output)?.description
     }
 
@@ -198,12 +202,14 @@ impl RecordingClient {
     ) -> Option<kms::KeyMetadata> {
         let metadata = output.and_then(|output| output.key_metadata);
         match metadata.as_ref().map(kms::KeyMetadata::key_state) {
-            Some(kms::KeyState::Enabled) => operation.observed = Observed::State(KeyState::Enabled),
+            Some(kms::KeyState::Enabled) => {
+                operation.observed = ObservedResult::State(KeyState::Enabled)
+            }
             Some(kms::KeyState::Disabled) => {
-                operation.observed = Observed::State(KeyState::Disabled)
+                operation.observed = ObservedResult::State(KeyState::Disabled)
             }
             Some(other) => self.record_unexpected(&format!("Describe: {other:?}")),
-            None if operation.observed == Observed::Done => {
+            None if operation.observed == ObservedResult::Success => {
                 self.record_unexpected("Describe: no metadata")
             }
             None => {}
@@ -219,7 +225,7 @@ impl RecordingClient {
         loop {
             let (_, output) = self
                 .call_with_retries::<_, kms::ListKeysResponse>(
-                    Kind::Describe,
+                    OperationKind::Describe,
                     &"all keys".into(),
                     &input,
                 )
@@ -233,9 +239,9 @@ impl RecordingClient {
         }
     }
 
-    async fn attempt<I: Message, O: Message>(
+    async fn call_once<I: Message, O: Message>(
         &mut self,
-        kind: Kind,
+        kind: OperationKind,
         key: &Arc<str>,
         input: &I,
     ) -> (Operation, Option<O>) {
@@ -245,7 +251,7 @@ impl RecordingClient {
     /// Retries a call, as SDKs do, until there is a definite response or the retry timeout passes.
     async fn call_with_retries<I: Message, O: Message>(
         &mut self,
-        kind: Kind,
+        kind: OperationKind,
         key: &Arc<str>,
         input: &I,
     ) -> (Operation, Option<O>) {
@@ -254,7 +260,7 @@ impl RecordingClient {
 
     async fn call_within<I: Message, O: Message>(
         &mut self,
-        kind: Kind,
+        kind: OperationKind,
         key: &Arc<str>,
         input: &I,
         retry_timeout: Duration,
@@ -269,13 +275,13 @@ impl RecordingClient {
             let node = *node;
             match client.call(input, &invocation).await {
                 Ok(ApiResponse { result: Ok(output), index }) => {
-                    break (node, Observed::Done, index, Some(output));
+                    break (node, ObservedResult::Success, index, Some(output));
                 }
                 Ok(ApiResponse { result: Err(refusal), index }) if !refusal.transient => {
-                    break (node, self.classify(kind, &refusal), index, None);
+                    break (node, self.classify_error(kind, &refusal), index, None);
                 }
                 Ok(_) | Err(_) if start.elapsed() >= retry_timeout => {
-                    break (node, Observed::Nothing, None, None);
+                    break (node, ObservedResult::Unknown, None, None);
                 }
                 Ok(_) | Err(_) => {
                     let pause = Duration::from_millis(self.rng.u64(..MAX_PAUSE_MS));
@@ -284,25 +290,34 @@ impl RecordingClient {
             }
         };
         let (client, returned, key) = (self.number, self.now(), key.clone());
-        let operation =
-            Operation { client, node, kind, key, invoked, returned, observed, index, attempts };
+        let operation = Operation {
+            client,
+            node,
+            kind,
+            key,
+            invoked_at: invoked,
+            returned_at: returned,
+            observed,
+            index,
+            attempts,
+        };
         (operation, output)
     }
 
     /// Maps an error to the key state that it implies, or records it as unexpected.
-    fn classify(&mut self, kind: Kind, refusal: &ServiceError) -> Observed {
+    fn classify_error(&mut self, kind: OperationKind, refusal: &ServiceError) -> ObservedResult {
         if refusal.is(ErrorCode::NotFoundException) {
-            Observed::State(KeyState::Absent)
-        } else if kind.is_use() && refusal.is(ErrorCode::DisabledException) {
-            Observed::State(KeyState::Disabled)
+            ObservedResult::State(KeyState::Absent)
+        } else if kind.uses_key_material() && refusal.is(ErrorCode::DisabledException) {
+            ObservedResult::State(KeyState::Disabled)
         } else {
             self.record_unexpected(&format!("{kind:?}: {}", refusal.code));
-            Observed::Nothing
+            ObservedResult::Unknown
         }
     }
 
     fn record_unexpected(&mut self, unexpected: &str) {
-        *self.log.unexpected.entry(unexpected.to_owned()).or_default() += 1;
+        *self.log.unexpected_errors.entry(unexpected.to_owned()).or_default() += 1;
     }
 
     fn now(&self) -> u64 {

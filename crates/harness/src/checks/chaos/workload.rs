@@ -40,7 +40,7 @@ struct Shared {
 
 struct Key {
     id: Arc<str>,
-    encrypted: Mutex<Vec<Arc<Ciphertext>>>,
+    ciphertexts: Mutex<Vec<Arc<Ciphertext>>>,
 }
 
 impl Workload {
@@ -74,7 +74,7 @@ impl Workload {
         self.shared.stop.store(true, Ordering::Relaxed);
         let mut log = ClientLog::default();
         for client in self.clients {
-            log.add(client.await?);
+            log.merge(client.await?);
         }
         Ok(log)
     }
@@ -123,7 +123,7 @@ impl Client {
         self.keys_created += 1;
         let description = format!("key {} of client {}", self.keys_created, self.number);
         if let Some(id) = self.caller.create_key(&description).await {
-            let key = Arc::new(Key { id, encrypted: Mutex::default() });
+            let key = Arc::new(Key { id, ciphertexts: Mutex::default() });
             self.encrypt(&key).await;
             self.shared.add(key, self.caller.rng());
         }
@@ -131,14 +131,14 @@ impl Client {
 
     async fn encrypt(&mut self, key: &Key) {
         if let Some(encrypted) = self.caller.encrypt(&key.id).await {
-            let mut all = key.encrypted.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = key.ciphertexts.lock().unwrap_or_else(PoisonError::into_inner);
             push_or_replace(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.caller.rng());
         }
     }
 
     async fn decrypt(&mut self, key: &Key) {
         let encrypted = {
-            let encrypted = key.encrypted.lock().unwrap_or_else(PoisonError::into_inner);
+            let encrypted = key.ciphertexts.lock().unwrap_or_else(PoisonError::into_inner);
             self.caller.rng().choice(&*encrypted).cloned()
         };
         match encrypted {

@@ -8,7 +8,7 @@ use crate::client::Reply;
 use crate::damage;
 use crate::grpc::GrpcResponse;
 
-const MAX_SHOWN: usize = 10;
+const MAX_FAILURES_SHOWN: usize = 10;
 
 /// Errors that the service returns before it decodes the body, or to an unauthorised caller.
 const ERRORS_BEFORE_DECODING: &[&str] = &[
@@ -33,16 +33,16 @@ const AUTHENTICATION_ERRORS: &[&str] =
 /// The counts of all responses.
 #[derive(Default)]
 pub(super) struct Counts {
-    json: MutatedCounts,
-    grpc: MutatedCounts,
-    damaged: BTreeMap<String, usize>,
+    json: MutatedRequestCounts,
+    grpc: MutatedRequestCounts,
+    damaged_requests: BTreeMap<String, usize>,
     /// The count and one example of each kind of failure.
     failures: BTreeMap<String, (usize, String)>,
 }
 
 /// The responses to mutated requests in one wire format.
 #[derive(Default)]
-struct MutatedCounts {
+struct MutatedRequestCounts {
     codes: BTreeMap<String, usize>,
     /// Operations for which decoding failed at least once; `decoded_ops` is the same for success.
     undecoded_ops: BTreeSet<String>,
@@ -51,16 +51,21 @@ struct MutatedCounts {
 
 impl Counts {
     /// Records the response to a mutated AWS JSON request. `describe` formats the request.
-    pub(super) fn json(&mut self, operation: &str, reply: &Reply, describe: impl Fn() -> String) {
+    pub(super) fn record_json(
+        &mut self,
+        operation: &str,
+        reply: &Reply,
+        describe: impl Fn() -> String,
+    ) {
         let code = reply.code();
         if reply.status >= 500 || AUTHENTICATION_ERRORS.contains(&code.as_str()) {
             self.record_failure(&code, describe());
         }
-        self.json.add(operation, code);
+        self.json.record(operation, code);
     }
 
     /// Records the response to a mutated gRPC request.
-    pub(super) fn grpc(
+    pub(super) fn record_grpc(
         &mut self,
         operation: &str,
         call: &Call,
@@ -76,32 +81,32 @@ impl Counts {
             && code == "SerializationException"
             && answer.message() != GRPC_DECODE_ERROR
         {
-            self.grpc.count(format!("{code} (frame)"));
+            self.grpc.count_code(format!("{code} (frame)"));
         } else if call.known_method {
-            self.grpc.add(operation, code);
+            self.grpc.record(operation, code);
         } else {
             if code != "UnknownOperationException" {
                 self.record_failure(&format!("{code} for an unknown method"), describe());
             }
-            self.grpc.count(format!("{code} (unknown method)"));
+            self.grpc.count_code(format!("{code} (unknown method)"));
         }
     }
 
     /// Records the response to a damaged request.
-    pub(super) fn damaged(&mut self, answer: &[u8], describe: impl Fn() -> String) {
+    pub(super) fn record_damaged(&mut self, answer: &[u8], describe: impl Fn() -> String) {
         let kind = damage::classify(answer);
         let status = kind.strip_prefix("HTTP ").or_else(|| kind.strip_prefix("HTTP/2 "));
         if status.is_some_and(|status| status.starts_with('5')) || kind.contains("INTERNAL_ERROR") {
             let text = String::from_utf8_lossy(answer);
             self.record_failure(&kind, format!("{}: {}", text.escape_debug(), describe()));
         }
-        *self.damaged.entry(kind).or_default() += 1;
+        *self.damaged_requests.entry(kind).or_default() += 1;
     }
 
-    pub(super) fn add(&mut self, other: Self) {
+    pub(super) fn merge(&mut self, other: Self) {
         self.json.merge(other.json);
         self.grpc.merge(other.grpc);
-        merge(&mut self.damaged, other.damaged);
+        merge(&mut self.damaged_requests, other.damaged_requests);
         for (kind, (count, example)) in other.failures {
             self.failures.entry(kind).or_insert((0, example)).0 += count;
         }
@@ -115,10 +120,10 @@ impl Counts {
 
     /// Adds a violation for each kind of failure and for each decoder that was not exercised.
     pub(super) fn report_violations(&self, operations: &[&str], outcome: &mut Outcome) {
-        for (kind, (count, example)) in self.failures.iter().take(MAX_SHOWN) {
-            outcome.violation(format!("{kind}, {count} times, such as for {example}"));
+        for (kind, (count, example)) in self.failures.iter().take(MAX_FAILURES_SHOWN) {
+            outcome.add_violation(format!("{kind}, {count} times, such as for {example}"));
         }
-        outcome.require(self.failures.len() <= MAX_SHOWN, || {
+        outcome.require(self.failures.len() <= MAX_FAILURES_SHOWN, || {
             format!("{} kinds of failures in all", self.failures.len())
         });
         for (wire, mutated) in [("AWS JSON", &self.json), ("gRPC", &self.grpc)] {
@@ -129,7 +134,7 @@ impl Counts {
     pub(super) fn summary(&self) -> String {
         let (json, json_codes) = total_and_summary(&self.json.codes);
         let (grpc, grpc_codes) = total_and_summary(&self.grpc.codes);
-        let (damaged, kinds) = total_and_summary(&self.damaged);
+        let (damaged, kinds) = total_and_summary(&self.damaged_requests);
         format!(
             "{json} mutated before signing ({json_codes}); {grpc} mutated over gRPC \
              ({grpc_codes}); {damaged} damaged ({kinds}); {} operations reached over AWS JSON, {} \
@@ -140,8 +145,8 @@ impl Counts {
     }
 }
 
-impl MutatedCounts {
-    fn add(&mut self, operation: &str, code: String) {
+impl MutatedRequestCounts {
+    fn record(&mut self, operation: &str, code: String) {
         if DECODER_ERRORS.contains(&code.as_str()) {
             self.undecoded_ops.insert(operation.to_owned());
         } else if !ERRORS_BEFORE_DECODING.contains(&code.as_str())
@@ -150,10 +155,10 @@ impl MutatedCounts {
         {
             self.decoded_ops.insert(operation.to_owned());
         }
-        self.count(code);
+        self.count_code(code);
     }
 
-    fn count(&mut self, code: String) {
+    fn count_code(&mut self, code: String) {
         *self.codes.entry(code).or_default() += 1;
     }
 
@@ -199,7 +204,7 @@ mod tests {
         let answer =
             GrpcResponse { http_status: 200, status: Some(status), ..GrpcResponse::default() };
         let mut counts = Counts::default();
-        counts.grpc("Encrypt", &call, &answer, || "bytes".into());
+        counts.record_grpc("Encrypt", &call, &answer, || "bytes".into());
         let mut outcome = Outcome::default();
         counts.report_violations(&[], &mut outcome);
         outcome.violations
@@ -217,7 +222,7 @@ mod tests {
     }
 
     /// Returns a status whose details hold an `ErrorInfo` with this reason.
-    fn with_reason(code: Code, reason: &str) -> Status {
+    fn status_with_reason(code: Code, reason: &str) -> Status {
         let field = |tag: u8, value: &[u8]| {
             let length = u8::try_from(value.len()).unwrap();
             [&[tag, length][..], value].concat()
@@ -228,7 +233,7 @@ mod tests {
 
     #[test]
     fn unknown_method_must_return_unknown_operation_exception() {
-        let unknown = with_reason(Code::Unimplemented, "UnknownOperationException");
+        let unknown = status_with_reason(Code::Unimplemented, "UnknownOperationException");
         assert!(violations_for(unknown, false, true).is_empty());
         assert_eq!(violations_for(Status::unimplemented(""), false, true).len(), 1);
         assert_eq!(violations_for(Status::ok(""), false, true).len(), 1);

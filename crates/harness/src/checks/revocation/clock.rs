@@ -15,7 +15,7 @@ impl Clock {
         u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    pub(super) fn seconds(self) -> f64 {
+    pub(super) fn elapsed_seconds(self) -> f64 {
         self.0.elapsed().as_secs_f64()
     }
 }

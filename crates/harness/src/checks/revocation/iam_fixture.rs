@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use super::owner::Owner;
+use super::owner::AccountOwner;
 use crate::checks::revocation::keys::{ACTIONS, TENANT, create_key, root_arn};
 use crate::client::AccessKey;
 use crate::node::ACCOUNT;
@@ -14,22 +14,21 @@ pub(super) const POLICY_NAME: &str = "racing";
 
 /// A KMS key whose policy delegates to IAM, and the IAM entities that use it.
 pub(super) struct IamFixture {
-    /// The ARN of the key.
-    pub(super) key: String,
+    pub(super) key_arn: String,
     /// A user that has no permissions except those that a race gives it.
     pub(super) user: String,
-    pub(super) user_key: AccessKey,
+    pub(super) user_access_key: AccessKey,
     /// A user that may always use the key.
     pub(super) allowed_user: String,
     /// The access key of `allowed_user` that races activate and deactivate.
-    pub(super) toggled_key: AccessKey,
+    pub(super) toggled_access_key: AccessKey,
     /// A group whose members may use the key.
     pub(super) group: String,
     /// The ARN of a managed policy that allows using the key.
     pub(super) policy: String,
     /// A user that has no permissions of its own and only assumes roles.
-    pub(super) assumer: String,
-    pub(super) assumer_key: AccessKey,
+    pub(super) assuming_user: String,
+    pub(super) assuming_user_access_key: AccessKey,
     /// A role that `assumer` may assume. It has no permissions except those that a race gives it.
     pub(super) role: String,
     /// A role that `allowed_user` may assume. The role may always use the key.
@@ -40,8 +39,8 @@ impl IamFixture {
     /// Creates the key and all the IAM entities.
     ///
     /// # Errors
-    /// The errors of [`Owner::iam`], or a response lacks a required element.
-    pub(super) async fn create(owner: &mut Owner, number: usize) -> Result<Self> {
+    /// The errors of [`AccountOwner::iam`], or a response lacks a required element.
+    pub(super) async fn create(owner: &mut AccountOwner, number: usize) -> Result<Self> {
         let named = |what: &str| format!("{what}-{number}");
         let [user, allowed_user, assumer] = ["user", "entitled", "taker"].map(named);
         let [role, allowed_role] = ["role", "entitled-role"].map(named);
@@ -65,15 +64,15 @@ impl IamFixture {
         let of_role = [("RoleName", &*allowed_role)];
         owner.iam("PutRolePolicy", &[&of_role[..], &written[..]].concat()).await?;
         Ok(Self {
-            key,
+            key_arn: key,
             user,
-            user_key,
+            user_access_key: user_key,
             allowed_user,
-            toggled_key,
+            toggled_access_key: toggled_key,
             group,
             policy,
-            assumer,
-            assumer_key,
+            assuming_user: assumer,
+            assuming_user_access_key: assumer_key,
             role,
             allowed_role,
         })
@@ -89,8 +88,12 @@ pub(super) fn allow_policy() -> String {
 /// Creates a user, with or without permission to use the key.
 ///
 /// # Errors
-/// The errors of [`Owner::iam`].
-pub(super) async fn create_user(owner: &mut Owner, user: &str, with_right: bool) -> Result<()> {
+/// The errors of [`AccountOwner::iam`].
+pub(super) async fn create_user(
+    owner: &mut AccountOwner,
+    user: &str,
+    with_right: bool,
+) -> Result<()> {
     owner.iam("CreateUser", &[("UserName", user)]).await?;
     if with_right {
         let document = allow_policy();
@@ -103,8 +106,8 @@ pub(super) async fn create_user(owner: &mut Owner, user: &str, with_right: bool)
 /// Creates a role that `user` may assume.
 ///
 /// # Errors
-/// The errors of [`Owner::iam`].
-pub(super) async fn create_role(owner: &mut Owner, role: &str, user: &str) -> Result<()> {
+/// The errors of [`AccountOwner::iam`].
+pub(super) async fn create_role(owner: &mut AccountOwner, role: &str, user: &str) -> Result<()> {
     let principal = json!({ "AWS": format!("arn:aws:iam::{ACCOUNT}:user/{user}") });
     let statement =
         json!({ "Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole" });
@@ -117,8 +120,8 @@ pub(super) async fn create_role(owner: &mut Owner, role: &str, user: &str) -> Re
 /// Creates an access key for a user.
 ///
 /// # Errors
-/// The errors of [`Owner::iam`], or the response has no access key.
-pub(super) async fn create_access_key(owner: &mut Owner, user: &str) -> Result<AccessKey> {
+/// The errors of [`AccountOwner::iam`], or the response has no access key.
+pub(super) async fn create_access_key(owner: &mut AccountOwner, user: &str) -> Result<AccessKey> {
     let made = owner.iam("CreateAccessKey", &[("UserName", user)]).await?.output;
     parse_access_key(&made).context("CreateAccessKey told no access key")
 }

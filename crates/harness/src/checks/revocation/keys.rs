@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use keystead_api::kms;
 use serde_json::json;
 
-use super::owner::Owner;
+use super::owner::AccountOwner;
 use crate::node::ACCOUNT;
 
 /// A second account, without keys. Its root user needs no permission but the key owner's.
@@ -36,7 +36,7 @@ pub(super) fn root_arn(account: &str) -> String {
 
 /// Creates a key with the result of [`key_policy`] as its policy, and returns its ARN.
 pub(super) async fn create_key(
-    owner: &mut Owner,
+    owner: &mut AccountOwner,
     principal_arn: &str,
     extra_statements: &[Statement<'_>],
 ) -> Result<String> {
@@ -48,7 +48,7 @@ pub(super) async fn create_key(
 }
 
 /// Creates a grant for the root user of [`TENANT`] and returns the grant id.
-pub(super) async fn create_grant(owner: &mut Owner, key: &str) -> Result<String> {
+pub(super) async fn create_grant(owner: &mut AccountOwner, key: &str) -> Result<String> {
     use kms::GrantOperation as Op;
     let operations = [Op::Encrypt, Op::Decrypt, Op::GenerateDataKey, Op::CreateGrant];
     let input = kms::CreateGrantRequest {

@@ -135,7 +135,7 @@ impl LeaderDisruptor<'_> {
 
 impl LeaderChanges {
     /// Returns the number of leader changes that disruptions caused.
-    pub(super) fn count(&self) -> usize {
+    pub(super) fn forced_count(&self) -> usize {
         self.by_disruption.values().sum()
     }
 

@@ -29,7 +29,7 @@ const MAX_PAUSE_MS: u64 = 50;
 /// The error codes for a grant or an IAM entity that does not exist.
 const NOT_FOUND_CODES: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
 
-pub(super) struct Owner {
+pub(super) struct AccountOwner {
     rng: Rng,
     clock: Clock,
     kms: Vec<KmsClient>,
@@ -37,15 +37,15 @@ pub(super) struct Owner {
     sts: Vec<QueryClient>,
     admin_sockets: Vec<PathBuf>,
     /// The number of retries that found their grant or IAM entity already deleted.
-    pub(super) already_deleted: usize,
+    pub(super) already_deleted_count: usize,
 }
 
 /// The output and the timing of an acknowledged call.
-pub(super) struct Acknowledged<O> {
+pub(super) struct AcknowledgedCall<O> {
     pub(super) output: O,
     /// When the first attempt began.
-    pub(super) invoked: u64,
-    pub(super) acknowledged: u64,
+    pub(super) invoked_at: u64,
+    pub(super) acknowledged_at: u64,
     pub(super) index: Option<u64>,
 }
 
@@ -54,14 +54,14 @@ struct PendingCall<'a> {
     name: &'a str,
     clock: Clock,
     start: Instant,
-    invoked: u64,
-    invocation: String,
+    invoked_at: u64,
+    invocation_id: String,
     /// Whether an earlier attempt ended with an unknown outcome.
     maybe_applied: bool,
     already_deleted: bool,
 }
 
-impl Owner {
+impl AccountOwner {
     /// Creates the owner: the root of the cluster's account, which calls KMS over `wire`.
     pub(super) fn new(cluster: &Cluster, wire: Wire, clock: Clock, rng: Rng) -> Self {
         let kms = |node| KmsClient::new(cluster.target(node, wire), wire, REQUEST_TIMEOUT);
@@ -73,7 +73,7 @@ impl Owner {
         };
         let (iam, sts) = (query(Service::Iam), query(Service::Sts));
         let (kms, admin_sockets) = ((0..NODES).map(kms).collect(), cluster.admin_sockets());
-        Self { rng, clock, kms, iam, sts, admin_sockets, already_deleted: 0 }
+        Self { rng, clock, kms, iam, sts, admin_sockets, already_deleted_count: 0 }
     }
 
     pub(super) fn rng(&mut self) -> &mut Rng {
@@ -87,13 +87,13 @@ impl Owner {
     pub(super) async fn kms<I: Message, O: Message>(
         &mut self,
         input: &I,
-    ) -> Result<Acknowledged<O>> {
+    ) -> Result<AcknowledgedCall<O>> {
         let mut pending = self.begin_call(I::NAME);
         loop {
             let node = self.rng.usize(..NODES);
-            let answer = self.kms[node].call(input, &pending.invocation).await;
-            if let Some(acknowledged) = pending.outcome(answer)? {
-                self.already_deleted += usize::from(pending.already_deleted);
+            let answer = self.kms[node].call(input, &pending.invocation_id).await;
+            if let Some(acknowledged) = pending.handle_response(answer)? {
+                self.already_deleted_count += usize::from(pending.already_deleted);
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -103,18 +103,18 @@ impl Owner {
     /// Calls IAM with retries and returns the XML response.
     ///
     /// # Errors
-    /// The errors of [`Owner::kms`].
+    /// The errors of [`AccountOwner::kms`].
     pub(super) async fn iam(
         &mut self,
         action: &str,
         parameters: &[(&str, &str)],
-    ) -> Result<Acknowledged<String>> {
+    ) -> Result<AcknowledgedCall<String>> {
         let mut pending = self.begin_call(action);
         loop {
             let node = self.rng.usize(..NODES);
-            let answer = self.iam[node].call(action, parameters, &pending.invocation).await;
-            if let Some(acknowledged) = pending.outcome(answer)? {
-                self.already_deleted += usize::from(pending.already_deleted);
+            let answer = self.iam[node].call(action, parameters, &pending.invocation_id).await;
+            if let Some(acknowledged) = pending.handle_response(answer)? {
+                self.already_deleted_count += usize::from(pending.already_deleted);
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -124,11 +124,11 @@ impl Owner {
     /// Calls IAM with retries and discards the output.
     ///
     /// # Errors
-    /// The errors of [`Owner::kms`].
+    /// The errors of [`AccountOwner::kms`].
     pub(super) async fn iam_action(
         &mut self,
         (action, parameters): &IamAction,
-    ) -> Result<Acknowledged<()>> {
+    ) -> Result<AcknowledgedCall<()>> {
         let parameters = parameters.iter().map(|(name, value)| (*name, &**value));
         Ok(self.iam(action, &parameters.collect::<Vec<_>>()).await?.without_output())
     }
@@ -136,7 +136,7 @@ impl Owner {
     /// Calls STS with retries, signing with `access_key`.
     ///
     /// # Errors
-    /// The errors of [`Owner::kms`].
+    /// The errors of [`AccountOwner::kms`].
     pub(super) async fn sts(
         &mut self,
         access_key: &AccessKey,
@@ -147,8 +147,8 @@ impl Owner {
         loop {
             let node = self.rng.usize(..NODES);
             self.sts[node].set_access_key(access_key);
-            let answer = self.sts[node].call(action, parameters, &pending.invocation).await;
-            if let Some(acknowledged) = pending.outcome(answer)? {
+            let answer = self.sts[node].call(action, parameters, &pending.invocation_id).await;
+            if let Some(acknowledged) = pending.handle_response(answer)? {
                 return Ok(acknowledged.output);
             }
             self.pause().await;
@@ -159,7 +159,7 @@ impl Owner {
     ///
     /// # Errors
     /// No attempt succeeds within `RETRY_TIMEOUT`.
-    pub(super) async fn revoke_sessions(&mut self, role: &str) -> Result<Acknowledged<()>> {
+    pub(super) async fn revoke_sessions(&mut self, role: &str) -> Result<AcknowledgedCall<()>> {
         let request = proto::RevokeSessionsRequest {
             region: REGION.into(),
             account: ACCOUNT.into(),
@@ -169,13 +169,13 @@ impl Owner {
         let mut pending = self.begin_call("revoke-sessions");
         loop {
             let node = self.rng.usize(..NODES);
-            let attempt = revoke(&self.admin_sockets[node], &request);
+            let attempt = send_revoke_sessions(&self.admin_sockets[node], &request);
             let answer = match timeout(REQUEST_TIMEOUT, attempt).await {
                 Ok(Ok(())) => Ok(ApiResponse { result: Ok(()), index: None }),
                 Ok(Err(error)) => Err(error),
                 Err(late) => Err(late.into()),
             };
-            if let Some(acknowledged) = pending.outcome(answer)? {
+            if let Some(acknowledged) = pending.handle_response(answer)? {
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -190,8 +190,8 @@ impl Owner {
             name,
             clock,
             start,
-            invoked,
-            invocation,
+            invoked_at: invoked,
+            invocation_id: invocation,
             maybe_applied: false,
             already_deleted: false,
         }
@@ -202,7 +202,10 @@ impl Owner {
     }
 }
 
-pub(super) async fn revoke(socket: &Path, request: &proto::RevokeSessionsRequest) -> Result<()> {
+pub(super) async fn send_revoke_sessions(
+    socket: &Path,
+    request: &proto::RevokeSessionsRequest,
+) -> Result<()> {
     let mut admin = AdminClient::connect(socket).await?;
     admin.api().revoke_sessions(request.clone()).await.into_message()?;
     Ok(())
@@ -210,14 +213,19 @@ pub(super) async fn revoke(socket: &Path, request: &proto::RevokeSessionsRequest
 
 impl PendingCall<'_> {
     /// Returns the acknowledgement if the call has taken effect, or `None` to retry.
-    fn outcome<O: Default>(
+    fn handle_response<O: Default>(
         &mut self,
         answer: Result<ApiResponse<O>>,
-    ) -> Result<Option<Acknowledged<O>>> {
+    ) -> Result<Option<AcknowledgedCall<O>>> {
         let name = self.name;
         let acknowledged = |output, index| {
-            let (invoked, acknowledged) = (self.invoked, self.clock.now());
-            Ok(Some(Acknowledged { output, invoked, acknowledged, index }))
+            let (invoked, acknowledged) = (self.invoked_at, self.clock.now());
+            Ok(Some(AcknowledgedCall {
+                output,
+                invoked_at: invoked,
+                acknowledged_at: acknowledged,
+                index,
+            }))
         };
         let said = match answer {
             Ok(ApiResponse { result: Ok(output), index }) => {
@@ -244,11 +252,11 @@ impl PendingCall<'_> {
     }
 }
 
-impl<O> Acknowledged<O> {
+impl<O> AcknowledgedCall<O> {
     /// Discards the output.
-    pub(super) fn without_output(self) -> Acknowledged<()> {
-        let Self { invoked, acknowledged, index, .. } = self;
-        Acknowledged { output: (), invoked, acknowledged, index }
+    pub(super) fn without_output(self) -> AcknowledgedCall<()> {
+        let Self { invoked_at: invoked, acknowledged_at: acknowledged, index, .. } = self;
+        AcknowledgedCall { output: (), invoked_at: invoked, acknowledged_at: acknowledged, index }
     }
 }
 

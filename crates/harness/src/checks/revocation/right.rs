@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use keystead_api::kms;
 
-use super::owner::{Acknowledged, Owner};
+use super::owner::{AccountOwner, AcknowledgedCall};
 use super::worker::Mutation;
 use crate::checks::revocation::owner::IamAction;
 use crate::client::AccessKey;
@@ -19,15 +19,15 @@ pub(super) enum RevocationKind {
     DisabledKey,
     DeletedAccessKey,
     InactiveAccessKey,
-    UserPolicy,
-    GroupMembership,
-    PolicyAttachment,
+    DeletedUserPolicy,
+    RemovedFromGroup,
+    DetachedPolicy,
     /// Deactivates the access key that issued a session. Sessions hold all later kinds too.
-    InactiveIssuer,
-    DeletedIssuer,
+    InactiveIssuingAccessKey,
+    DeletedIssuingAccessKey,
     DeletedUser,
     DeletedRole,
-    RolePolicy,
+    DeletedRolePolicy,
     /// A policy of the role denies everything to sessions issued before a given time.
     DenyOlderSessions,
     /// An operator revokes all sessions of the role.
@@ -41,14 +41,14 @@ pub(super) const KINDS: [RevocationKind; 16] = [
     RevocationKind::DisabledKey,
     RevocationKind::DeletedAccessKey,
     RevocationKind::InactiveAccessKey,
-    RevocationKind::UserPolicy,
-    RevocationKind::GroupMembership,
-    RevocationKind::PolicyAttachment,
-    RevocationKind::InactiveIssuer,
-    RevocationKind::DeletedIssuer,
+    RevocationKind::DeletedUserPolicy,
+    RevocationKind::RemovedFromGroup,
+    RevocationKind::DetachedPolicy,
+    RevocationKind::InactiveIssuingAccessKey,
+    RevocationKind::DeletedIssuingAccessKey,
     RevocationKind::DeletedUser,
     RevocationKind::DeletedRole,
-    RevocationKind::RolePolicy,
+    RevocationKind::DeletedRolePolicy,
     RevocationKind::DenyOlderSessions,
     RevocationKind::RevokedSessions,
 ];
@@ -59,7 +59,7 @@ pub(super) struct Right {
     pub(super) key: String,
     /// The mutating operation that the holder may call.
     pub(super) mutation: Mutation,
-    pub(super) holder_key: AccessKey,
+    pub(super) holder_access_key: AccessKey,
     pub(super) revocation: Revocation,
 }
 
@@ -82,14 +82,14 @@ impl RevocationKind {
             Self::DisabledKey => "DisableKey",
             Self::DeletedAccessKey => "DeleteAccessKey",
             Self::InactiveAccessKey => "UpdateAccessKey",
-            Self::UserPolicy => "DeleteUserPolicy",
-            Self::GroupMembership => "RemoveUserFromGroup",
-            Self::PolicyAttachment => "DetachUserPolicy",
-            Self::InactiveIssuer => "UpdateAccessKey of a session",
-            Self::DeletedIssuer => "DeleteAccessKey of a session",
+            Self::DeletedUserPolicy => "DeleteUserPolicy",
+            Self::RemovedFromGroup => "RemoveUserFromGroup",
+            Self::DetachedPolicy => "DetachUserPolicy",
+            Self::InactiveIssuingAccessKey => "UpdateAccessKey of a session",
+            Self::DeletedIssuingAccessKey => "DeleteAccessKey of a session",
             Self::DeletedUser => "DeleteUser of a session",
             Self::DeletedRole => "DeleteRole",
-            Self::RolePolicy => "DeleteRolePolicy",
+            Self::DeletedRolePolicy => "DeleteRolePolicy",
             Self::DenyOlderSessions => "PutRolePolicy denying older sessions",
             Self::RevokedSessions => "revoke-sessions",
         }
@@ -100,8 +100,8 @@ impl Right {
     /// Revokes the right.
     ///
     /// # Errors
-    /// The errors of [`Owner::kms`], [`Owner::iam`] and [`Owner::revoke_sessions`].
-    pub(super) async fn revoke(&self, owner: &mut Owner) -> Result<Acknowledged<()>> {
+    /// The errors of [`AccountOwner::kms`], [`AccountOwner::iam`] and [`AccountOwner::revoke_sessions`].
+    pub(super) async fn revoke(&self, owner: &mut AccountOwner) -> Result<AcknowledgedCall<()>> {
         let key_id = Some(self.key.clone());
         match &self.revocation {
             Revocation::PutKeyPolicy(policy) => {
@@ -122,7 +122,10 @@ impl Right {
                 let (first, rest) = steps.split_first().context("nothing to revoke")?;
                 let mut done = owner.iam_action(first).await?;
                 for step in rest {
-                    done = Acknowledged { invoked: done.invoked, ..owner.iam_action(step).await? };
+                    done = AcknowledgedCall {
+                        invoked_at: done.invoked_at,
+                        ..owner.iam_action(step).await?
+                    };
                 }
                 Ok(done)
             }

@@ -7,7 +7,7 @@ use super::iam_fixture::{
     IamFixture, POLICY_NAME, allow_policy, create_access_key, create_role, create_user,
     parse_access_key,
 };
-use super::owner::Owner;
+use super::owner::AccountOwner;
 use super::right::{Revocation, RevocationKind, Right};
 use super::worker::Mutation;
 use crate::checks::revocation::keys::{ACTIONS, create_key};
@@ -23,17 +23,24 @@ const FUTURE_DATE: &str = "2099-12-31T00:00:00Z";
 /// Creates a session with a right that a revocation of this `kind` removes.
 ///
 /// # Errors
-/// The errors of [`Owner::kms`] and [`Owner::iam`].
+/// The errors of [`AccountOwner::kms`] and [`AccountOwner::iam`].
 pub(super) async fn set_up_right(
     kind: RevocationKind,
-    owner: &mut Owner,
+    owner: &mut AccountOwner,
     iam_fixture: &IamFixture,
 ) -> Result<Right> {
-    let IamFixture { allowed_user, toggled_key, assumer_key, role, allowed_role, .. } = iam_fixture;
-    let (mut key, mut revocation_steps) = (iam_fixture.key.clone(), Vec::new());
+    let IamFixture {
+        allowed_user,
+        toggled_access_key: toggled_key,
+        assuming_user_access_key: assumer_key,
+        role,
+        allowed_role,
+        ..
+    } = iam_fixture;
+    let (mut key, mut revocation_steps) = (iam_fixture.key_arn.clone(), Vec::new());
     let of_issuer = |id: &str| vec![("UserName", allowed_user.clone()), ("AccessKeyId", id.into())];
     let holder_key = match kind {
-        RevocationKind::InactiveIssuer => {
+        RevocationKind::InactiveIssuingAccessKey => {
             let status = |status: &str| {
                 let of_key = of_issuer(&toggled_key.id);
                 ("UpdateAccessKey", [&of_key[..], &[("Status", status.into())]].concat())
@@ -42,7 +49,7 @@ pub(super) async fn set_up_right(
             revocation_steps.push(status("Inactive"));
             assume_role(owner, toggled_key, allowed_role).await?
         }
-        RevocationKind::DeletedIssuer => {
+        RevocationKind::DeletedIssuingAccessKey => {
             let issuer = create_access_key(owner, allowed_user).await?;
             revocation_steps.push(("DeleteAccessKey", of_issuer(&issuer.id)));
             get_session_token(owner, &issuer).await?
@@ -62,7 +69,7 @@ pub(super) async fn set_up_right(
         }
         RevocationKind::DeletedRole => {
             let name = unique_name(owner, "mortal-role");
-            create_role(owner, &name, &iam_fixture.assumer).await?;
+            create_role(owner, &name, &iam_fixture.assuming_user).await?;
             // The key policy gives the right, so the role has no policy to delete first.
             key = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
             revocation_steps.push(iam_action("DeleteRole", &[("RoleName", &name)]));
@@ -74,7 +81,7 @@ pub(super) async fn set_up_right(
                 .iam_action(&put_role_policy(role, DENY_POLICY_NAME, &deny_policy(PAST_DATE)))
                 .await?;
             match kind {
-                RevocationKind::RolePolicy => {
+                RevocationKind::DeletedRolePolicy => {
                     let parameters = [("RoleName", &**role), ("PolicyName", POLICY_NAME)];
                     revocation_steps.push(iam_action("DeleteRolePolicy", &parameters));
                 }
@@ -92,10 +99,10 @@ pub(super) async fn set_up_right(
         RevocationKind::RevokedSessions => Revocation::Sessions(role.clone()),
         _ => Revocation::Iam(revocation_steps),
     };
-    Ok(Right { key, mutation: Mutation::TagResource, holder_key, revocation })
+    Ok(Right { key, mutation: Mutation::TagResource, holder_access_key: holder_key, revocation })
 }
 
-fn unique_name(owner: &mut Owner, what: &str) -> String {
+fn unique_name(owner: &mut AccountOwner, what: &str) -> String {
     format!("{what}-{:016x}", owner.rng().u64(..))
 }
 
@@ -117,14 +124,18 @@ fn deny_policy(date: &str) -> String {
     json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
 }
 
-async fn assume_role(owner: &mut Owner, issuer: &AccessKey, role: &str) -> Result<AccessKey> {
+async fn assume_role(
+    owner: &mut AccountOwner,
+    issuer: &AccessKey,
+    role: &str,
+) -> Result<AccessKey> {
     let arn = role_arn(role);
     let parameters = [("RoleArn", &*arn), ("RoleSessionName", "racing")];
     let made = owner.sts(issuer, "AssumeRole", &parameters).await?;
     parse_access_key(&made).context("AssumeRole told no credentials")
 }
 
-async fn get_session_token(owner: &mut Owner, issuer: &AccessKey) -> Result<AccessKey> {
+async fn get_session_token(owner: &mut AccountOwner, issuer: &AccessKey) -> Result<AccessKey> {
     let made = owner.sts(issuer, "GetSessionToken", &[]).await?;
     parse_access_key(&made).context("GetSessionToken told no credentials")
 }

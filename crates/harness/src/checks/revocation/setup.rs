@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::iam_fixture::{self, IamFixture, POLICY_NAME};
-use super::owner::Owner;
+use super::owner::AccountOwner;
 use super::right::RevocationKind;
 use super::session;
 use super::worker::Mutation;
@@ -17,7 +17,7 @@ use crate::client::AccessKey;
 /// The principals that can be given rights.
 pub(super) struct Principals {
     /// The root of the account [`TENANT`].
-    pub(super) tenant_key: AccessKey,
+    pub(super) tenant_root_access_key: AccessKey,
     pub(super) iam_fixture: IamFixture,
 }
 
@@ -25,16 +25,16 @@ impl RevocationKind {
     /// Gives a principal a right that this kind of revocation removes.
     ///
     /// # Errors
-    /// The errors of [`Owner::kms`] and [`Owner::iam`].
+    /// The errors of [`AccountOwner::kms`] and [`AccountOwner::iam`].
     pub(super) async fn set_up_right(
         self,
-        owner: &mut Owner,
+        owner: &mut AccountOwner,
         principals: &Principals,
     ) -> Result<Right> {
         let foreign = |key, revocation| Right {
             key,
             mutation: Mutation::CreateGrant,
-            holder_key: principals.tenant_key.clone(),
+            holder_access_key: principals.tenant_root_access_key.clone(),
             revocation,
         };
         let allowed: [Statement<'_>; 1] = [("Allow", &ACTIONS)];
@@ -59,18 +59,27 @@ impl RevocationKind {
             }
             Self::DeletedAccessKey
             | Self::InactiveAccessKey
-            | Self::UserPolicy
-            | Self::GroupMembership
-            | Self::PolicyAttachment => {
-                self.set_up_user_right(owner, &principals.iam_fixture).await
-            }
+            | Self::DeletedUserPolicy
+            | Self::RemovedFromGroup
+            | Self::DetachedPolicy => self.set_up_user_right(owner, &principals.iam_fixture).await,
             _ => session::set_up_right(self, owner, &principals.iam_fixture).await,
         }
     }
 
-    async fn set_up_user_right(self, owner: &mut Owner, iam_fixture: &IamFixture) -> Result<Right> {
-        let IamFixture { user, user_key, allowed_user, toggled_key, group, policy, .. } =
-            iam_fixture;
+    async fn set_up_user_right(
+        self,
+        owner: &mut AccountOwner,
+        iam_fixture: &IamFixture,
+    ) -> Result<Right> {
+        let IamFixture {
+            user,
+            user_access_key: user_key,
+            allowed_user,
+            toggled_access_key: toggled_key,
+            group,
+            policy,
+            ..
+        } = iam_fixture;
         let document = iam_fixture::allow_policy();
         let holder_key = match self {
             Self::DeletedAccessKey => &iam_fixture::create_access_key(owner, allowed_user).await?,
@@ -88,14 +97,14 @@ impl RevocationKind {
                 let giving = ("UpdateAccessKey", status("Active"));
                 (Some(giving), ("UpdateAccessKey", status("Inactive")))
             }
-            Self::UserPolicy => {
+            Self::DeletedUserPolicy => {
                 (Some(("PutUserPolicy", written())), ("DeleteUserPolicy", of_policy))
             }
-            Self::GroupMembership => {
+            Self::RemovedFromGroup => {
                 let giving = ("AddUserToGroup", of_group.clone());
                 (Some(giving), ("RemoveUserFromGroup", of_group))
             }
-            Self::PolicyAttachment => {
+            Self::DetachedPolicy => {
                 let giving = ("AttachUserPolicy", of_user.clone());
                 (Some(giving), ("DetachUserPolicy", of_user))
             }
@@ -107,9 +116,9 @@ impl RevocationKind {
         }
         let (action, parameters) = revocation;
         Ok(Right {
-            key: iam_fixture.key.clone(),
+            key: iam_fixture.key_arn.clone(),
             mutation: Mutation::TagResource,
-            holder_key: holder_key.clone(),
+            holder_access_key: holder_key.clone(),
             revocation: Revocation::Iam(vec![iam_action(action, &parameters)]),
         })
     }

@@ -10,7 +10,7 @@ use keystead_api::{ErrorCode, Message, kms};
 use tokio::sync::watch;
 
 use super::clock::Clock;
-use crate::checkers::race::{Use, UseOutcome};
+use crate::checkers::race::{KeyUse, UseOutcome};
 use crate::checks::revocation::keys::root_arn;
 use crate::kms::{ApiResponse, KmsClient};
 use crate::node::ACCOUNT;
@@ -52,14 +52,14 @@ pub(super) struct Worker<'a> {
 /// The uses and errors that a worker recorded.
 #[derive(Debug, Default)]
 pub(super) struct UseLog {
-    pub(super) uses: Vec<Use>,
+    pub(super) uses: Vec<KeyUse>,
     /// Errors that neither a fault nor the revocation explains, with their counts.
-    pub(super) unexpected: BTreeMap<String, usize>,
+    pub(super) unexpected_errors: BTreeMap<String, usize>,
 }
 
 impl Worker<'_> {
     /// Uses the key until the revocation is acknowledged, then `USES_AFTER_REVOCATION` more times.
-    pub(super) async fn work(mut self, mut revoked: watch::Receiver<bool>) -> UseLog {
+    pub(super) async fn run(mut self, mut revoked: watch::Receiver<bool>) -> UseLog {
         let mut left = USES_AFTER_REVOCATION;
         while left > 0 {
             let after = *revoked.borrow_and_update();
@@ -145,7 +145,15 @@ impl Worker<'_> {
         let answer = self.client.call::<I, O>(input, &invocation).await;
         let (node, returned) = (self.node, self.clock.now());
         let (outcome, index, output) = self.classify(operation, answer);
-        self.log.uses.push(Use { operation, mutation, node, invoked, returned, outcome, index });
+        self.log.uses.push(KeyUse {
+            operation,
+            is_mutation: mutation,
+            node,
+            invoked_at: invoked,
+            returned_at: returned,
+            outcome,
+            index,
+        });
         if outcome == UseOutcome::Unknown {
             // Back off, so that a node that is down is not called in a tight loop.
             tokio::time::sleep(Duration::from_millis(MAX_PAUSE_MS)).await;
@@ -162,7 +170,7 @@ impl Worker<'_> {
             return (UseOutcome::Unknown, None, None);
         };
         let refusal = match result {
-            Ok(output) => return (UseOutcome::Done, index, Some(output)),
+            Ok(output) => return (UseOutcome::Succeeded, index, Some(output)),
             Err(refusal) => refusal,
         };
         if REJECTION_CODES.iter().any(|code| refusal.is(*code)) {
@@ -170,7 +178,7 @@ impl Worker<'_> {
         }
         if !refusal.transient {
             let what = format!("{operation}: {}", refusal.code);
-            *self.log.unexpected.entry(what).or_default() += 1;
+            *self.log.unexpected_errors.entry(what).or_default() += 1;
         }
         (UseOutcome::Unknown, None, None)
     }
@@ -179,8 +187,8 @@ impl Worker<'_> {
 impl UseLog {
     pub(super) fn add(&mut self, other: Self) {
         self.uses.extend(other.uses);
-        for (what, times) in other.unexpected {
-            *self.unexpected.entry(what).or_default() += times;
+        for (what, times) in other.unexpected_errors {
+            *self.unexpected_errors.entry(what).or_default() += times;
         }
     }
 }

@@ -28,7 +28,7 @@ pub(super) const P521: Curve =
 
 impl Curve {
     /// Encodes a private key in PKCS#8, without the public key. `number` may have leading zeros.
-    pub(super) fn pkcs8(&self, number: &[u8]) -> Vec<u8> {
+    pub(super) fn encode_pkcs8(&self, number: &[u8]) -> Vec<u8> {
         let zeros = number.iter().take_while(|&&byte| byte == 0).count();
         let number = &number[zeros..];
         let padded = [&vec![0; self.field_len.saturating_sub(number.len())][..], number].concat();
@@ -38,7 +38,7 @@ impl Curve {
     }
 
     /// Encodes a point as a SubjectPublicKeyInfo.
-    pub(super) fn public_key(&self, point: &[u8]) -> Vec<u8> {
+    pub(super) fn encode_public_key(&self, point: &[u8]) -> Vec<u8> {
         let bits = encode_tlv(BIT_STRING, &[&[0], point].concat());
         sequence(&[self.algorithm_id(), bits].concat())
     }

@@ -21,7 +21,7 @@ const OAEP: &str = "RSAES-OAEP";
 pub(super) const SUITES: [&str; 3] = [HMAC, ECDH, OAEP];
 
 /// A key and the vectors that use it.
-pub(super) struct Job {
+pub(super) struct KeyVectors {
     pub(super) suite: &'static str,
     pub(super) spec: KeySpec,
     pub(super) usage: KeyUsage,
@@ -67,10 +67,10 @@ pub(super) enum Assertion {
 /// The jobs to run, and the numbers of skipped vectors by suite and reason.
 #[derive(Default)]
 pub(super) struct Plan {
-    pub(super) jobs: Vec<Job>,
+    pub(super) keys: Vec<KeyVectors>,
     pub(super) skipped: BTreeMap<(&'static str, &'static str), usize>,
     /// The index in `jobs` of each key, by suite, spec and key material.
-    job_indexes: HashMap<(&'static str, KeySpec, Vec<u8>), usize>,
+    key_indexes: HashMap<(&'static str, KeySpec, Vec<u8>), usize>,
 }
 
 impl Plan {
@@ -80,9 +80,9 @@ impl Plan {
     /// The vectors cannot be read.
     pub(super) fn new() -> Result<Self> {
         let mut plan = Self::default();
-        plan.hmac()?;
-        plan.ecdh()?;
-        plan.oaep()?;
+        plan.add_hmac_vectors()?;
+        plan.add_ecdh_vectors()?;
+        plan.add_oaep_vectors()?;
         plan.skip_signature_vectors()?;
         // No operation takes an AES key and an IV: both are derived for each message, and
         // ciphertexts have their own format. `crates/crypto` tests the library directly.
@@ -92,14 +92,14 @@ impl Plan {
 
     /// Samples at most `keys` of the keys with fewer than `min_vectors` vectors. Keeps all others.
     pub(super) fn sample_keys(&mut self, keys: usize, min_vectors: usize, rng: &mut Rng) {
-        let all = std::mem::take(&mut self.jobs);
+        let all = std::mem::take(&mut self.keys);
         let (mut with_few, kept): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|job| job.vectors.len() < min_vectors);
         rng.shuffle(&mut with_few);
         for job in with_few.drain(keys.min(with_few.len())..) {
             self.skip(job.suite, "not chosen this time", job.vectors.len());
         }
-        self.jobs = kept.into_iter().chain(with_few).collect();
+        self.keys = kept.into_iter().chain(with_few).collect();
     }
 
     fn skip(&mut self, suite: &'static str, reason: &'static str, count: usize) {
@@ -107,23 +107,23 @@ impl Plan {
     }
 
     /// Finds or creates the job of a key, so that it is imported once for all its vectors.
-    fn job_for_key(
+    fn vectors_for_key(
         &mut self,
         suite: &'static str,
         spec: KeySpec,
         usage: KeyUsage,
         material: &[u8],
-    ) -> &mut Job {
+    ) -> &mut KeyVectors {
         let name = (suite, spec, material.to_vec());
-        let at = *self.job_indexes.entry(name).or_insert(self.jobs.len());
-        if at == self.jobs.len() {
+        let at = *self.key_indexes.entry(name).or_insert(self.keys.len());
+        if at == self.keys.len() {
             let (material, vectors) = (material.to_vec(), Vec::new());
-            self.jobs.push(Job { suite, spec, usage, material, importable: true, vectors });
+            self.keys.push(KeyVectors { suite, spec, usage, material, importable: true, vectors });
         }
-        &mut self.jobs[at]
+        &mut self.keys[at]
     }
 
-    fn hmac(&mut self) -> Result<()> {
+    fn add_hmac_vectors(&mut self) -> Result<()> {
         use mac::TestName as Name;
         for (name, spec, algorithm, len) in [
             (Name::HmacSha224, KeySpec::Hmac224, "HMAC_SHA_224", 28),
@@ -141,7 +141,7 @@ impl Plan {
                     self.skip(HMAC, "AWS KMS has no empty messages", 1);
                     continue;
                 }
-                let job = self.job_for_key(HMAC, spec, KeyUsage::GenerateVerifyMac, &test.key);
+                let job = self.vectors_for_key(HMAC, spec, KeyUsage::GenerateVerifyMac, &test.key);
                 job.importable = importable;
                 job.vectors.push(mac_vector(test, algorithm, len));
             }
@@ -149,7 +149,7 @@ impl Plan {
         Ok(())
     }
 
-    fn ecdh(&mut self) -> Result<()> {
+    fn add_ecdh_vectors(&mut self) -> Result<()> {
         use ecdh::TestName as Name;
         for (names, curve) in [
             ([Name::EcdhSecp256r1, Name::EcdhSecp256r1Ecpoint], &super::der::P256),
@@ -160,9 +160,9 @@ impl Plan {
                 for group in map_load_error(ecdh::TestSet::load(name))?.test_groups {
                     let bare = group.encoding == ecdh::EcdhEncoding::EcPoint;
                     for test in group.tests {
-                        let material = curve.pkcs8(&test.private_key);
+                        let material = curve.encode_pkcs8(&test.private_key);
                         let public = match bare {
-                            true => curve.public_key(&test.public_key),
+                            true => curve.encode_public_key(&test.public_key),
                             false => test.public_key.to_vec(),
                         };
                         let input = json!({
@@ -178,8 +178,12 @@ impl Plan {
                                 assertion: expect_bytes("SharedSecret", &test.shared_secret),
                             }],
                         };
-                        let job =
-                            self.job_for_key(ECDH, curve.spec, KeyUsage::KeyAgreement, &material);
+                        let job = self.vectors_for_key(
+                            ECDH,
+                            curve.spec,
+                            KeyUsage::KeyAgreement,
+                            &material,
+                        );
                         job.vectors.push(vector);
                     }
                 }
@@ -188,7 +192,7 @@ impl Plan {
         Ok(())
     }
 
-    fn oaep(&mut self) -> Result<()> {
+    fn add_oaep_vectors(&mut self) -> Result<()> {
         for name in rsa_oaep::TestName::all() {
             for group in map_load_error(rsa_oaep::TestSet::load(name))?.test_groups {
                 let spec = match group.key_size {
@@ -210,7 +214,7 @@ impl Plan {
                         continue;
                     }
                 };
-                let job = self.job_for_key(OAEP, spec, KeyUsage::EncryptDecrypt, &group.pkcs8);
+                let job = self.vectors_for_key(OAEP, spec, KeyUsage::EncryptDecrypt, &group.pkcs8);
                 job.vectors
                     .extend(group.tests.iter().map(|test| oaep_vector(test, spec, algorithm)));
             }

@@ -20,18 +20,18 @@ mod store;
 use std::io::{self, BufReader, Read, Write};
 
 use keystead_crypto::digest::sha256;
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::View;
 use keystead_types::ClusterId;
 use prost::Message;
 
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
-use crate::format::SealedRootForm;
+use crate::node_metadata::SealedRootProto;
 use crate::snapshot_data::{Reader, SnapshotData};
 use crate::traits::Row;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
-use crate::wire::{LogIdForm, StoredMembershipForm, Wire};
+use crate::wire::{LogIdProto, ProtoCodec, StoredMembershipProto};
 
 pub use store::SnapshotStore;
 
@@ -47,53 +47,53 @@ pub(crate) struct Header {
     pub(crate) cluster_id: ClusterId,
     pub(crate) meta: SnapshotMeta,
     /// The snapshot's root key, wrapped by each seal. The reader may not have this key yet.
-    pub(crate) sealed_roots: Vec<SealedRoot>,
+    pub(crate) wrapped_root_keys: Vec<WrappedRootKey>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct HeaderForm {
+pub(crate) struct HeaderProto {
     #[prost(bytes = "vec", tag = "1")]
     cluster_id: Vec<u8>,
     #[prost(message, optional, tag = "2")]
-    last_log_id: Option<LogIdForm>,
+    last_log_id: Option<LogIdProto>,
     #[prost(message, optional, tag = "3")]
-    last_membership: Option<StoredMembershipForm>,
+    last_membership: Option<StoredMembershipProto>,
     #[prost(message, repeated, tag = "4")]
-    sealed_roots: Vec<SealedRootForm>,
+    wrapped_root_keys: Vec<SealedRootProto>,
 }
 
-impl Wire for Header {
-    type Form = HeaderForm;
+impl ProtoCodec for Header {
+    type Proto = HeaderProto;
 
-    fn to_form(&self) -> HeaderForm {
-        HeaderForm {
+    fn to_proto(&self) -> HeaderProto {
+        HeaderProto {
             cluster_id: self.cluster_id.bytes().to_vec(),
-            last_log_id: self.meta.last_log_id.as_ref().map(Wire::to_form),
-            last_membership: Some(self.meta.last_membership.to_form()),
-            sealed_roots: self.sealed_roots.iter().map(Into::into).collect(),
+            last_log_id: self.meta.last_log_id.as_ref().map(ProtoCodec::to_proto),
+            last_membership: Some(self.meta.last_membership.to_proto()),
+            wrapped_root_keys: self.wrapped_root_keys.iter().map(Into::into).collect(),
         }
     }
 
-    fn from_form(form: HeaderForm) -> Option<Self> {
+    fn from_proto(form: HeaderProto) -> Option<Self> {
         let cluster_id = ClusterId::new(form.cluster_id.try_into().ok()?);
-        let last_log_id = form.last_log_id.and_then(LogId::from_form);
-        let last_membership = StoredMembership::from_form(form.last_membership?)?;
+        let last_log_id = form.last_log_id.and_then(LogId::from_proto);
+        let last_membership = StoredMembership::from_proto(form.last_membership?)?;
         let meta = SnapshotMeta { last_log_id, last_membership };
-        let sealed_roots = form.sealed_roots.into_iter().map(Into::into).collect();
-        Some(Self { cluster_id, meta, sealed_roots })
+        let sealed_roots = form.wrapped_root_keys.into_iter().map(Into::into).collect();
+        Some(Self { cluster_id, meta, wrapped_root_keys: sealed_roots })
     }
 }
 
 impl Header {
     pub(super) fn new(cluster_id: ClusterId, meta: SnapshotMeta, view: &View) -> Self {
-        Self { cluster_id, meta, sealed_roots: view.sealed_roots().to_vec() }
+        Self { cluster_id, meta, wrapped_root_keys: view.wrapped_root_keys().to_vec() }
     }
 
-    fn check(&self, cluster: ClusterId) -> io::Result<()> {
+    fn check_cluster(&self, cluster: ClusterId) -> io::Result<()> {
         if self.cluster_id == cluster {
             return Ok(());
         }
-        Err(damaged(format!("it belongs to cluster {}", self.cluster_id)))
+        Err(damage_error(format!("it belongs to cluster {}", self.cluster_id)))
     }
 }
 
@@ -111,7 +111,7 @@ pub(super) fn write(
     crash_point(failpoint::SNAPSHOT_BEFORE_WRITE);
     let mut draft = snapshots.new_draft()?;
     write_to(&mut draft, &header, view, codec)?;
-    snapshots.finish(draft, header.meta)
+    snapshots.commit_draft(draft, header.meta)
 }
 
 pub(super) fn write_to(
@@ -121,7 +121,7 @@ pub(super) fn write_to(
     codec: &Codec,
 ) -> io::Result<()> {
     // The root key may have been rotated since the View was taken.
-    let codec = codec.for_sealed_roots(&header.sealed_roots);
+    let codec = codec.for_sealed_roots(&header.wrapped_root_keys);
     let mut writer = DigestWriter::new(output);
     writer.write_part(&MAGIC)?;
     let encoded = header.encode();
@@ -130,7 +130,7 @@ pub(super) fn write_to(
     let (mut count, mut plain) = (0u64, Digest::default());
     for (key, value) in view.rows() {
         plain.add_row(&key, &value);
-        let sealed = codec.encrypt_record(&key, &value)?;
+        let sealed = codec.encrypt_snapshot_record(&key, &value)?;
         writer.write_part(&frame_record(&key, &sealed)?)?;
         count += 1;
     }
@@ -144,10 +144,13 @@ pub(super) fn write_to(
 ///
 /// # Errors
 /// The snapshot is damaged or belongs to another cluster.
-pub(super) fn sealed_roots(data: &SnapshotData, cluster: ClusterId) -> io::Result<Vec<SealedRoot>> {
+pub(super) fn read_wrapped_root_keys(
+    data: &SnapshotData,
+    cluster: ClusterId,
+) -> io::Result<Vec<WrappedRootKey>> {
     let (header, _) = PartReader::open(data)?;
-    header.check(cluster)?;
-    Ok(header.sealed_roots)
+    header.check_cluster(cluster)?;
+    Ok(header.wrapped_root_keys)
 }
 
 /// Verifies the digest over all bytes of a snapshot, without decrypting its records.
@@ -170,9 +173,9 @@ pub(super) fn read(
     codec: &Codec,
 ) -> io::Result<View> {
     let (header, parts) = PartReader::open(data)?;
-    header.check(codec.cluster_id())?;
+    header.check_cluster(codec.cluster_id())?;
     if header.meta != *expected {
-        return Err(damaged(format!("it covers {} instead of {expected}", header.meta)));
+        return Err(damage_error(format!("it covers {} instead of {expected}", header.meta)));
     }
     let mut records = Records { parts, codec, plain_digest: Digest::default(), failure: None };
     let applied = expected.last_log_id.map_or(0, |log_id| log_id.index);
@@ -180,7 +183,7 @@ pub(super) fn read(
     if let Some(error) = records.failure.take() {
         return Err(error);
     }
-    let view = view.map_err(|error| damaged(error.to_string()))?;
+    let view = view.map_err(|error| damage_error(error.to_string()))?;
     records.check_trailer()?;
     Ok(view)
 }
@@ -189,7 +192,8 @@ pub(super) fn read(
 fn header_and_digest(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
     let (header, _) = PartReader::open(data)?;
     let mut digest = [0; 32];
-    let at = data.len().checked_sub(2 * DIGEST_BYTES).ok_or_else(|| damaged("too short".into()))?;
+    let at =
+        data.len().checked_sub(2 * DIGEST_BYTES).ok_or_else(|| damage_error("too short".into()))?;
     data.reader_at(at).read_exact(&mut digest)?;
     Ok((header, digest))
 }
@@ -197,7 +201,7 @@ fn header_and_digest(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
 /// Reads the raw parts that follow a snapshot's header.
 struct PartReader<R> {
     reader: R,
-    count: u64,
+    record_count: u64,
     digest: Digest,
 }
 
@@ -207,9 +211,9 @@ impl PartReader<BufReader<Reader>> {
         let mut magic = [0; MAGIC.len()];
         reader.read_exact(&mut magic)?;
         if magic != MAGIC {
-            return Err(damaged("it does not begin like a snapshot".into()));
+            return Err(damage_error("it does not begin like a snapshot".into()));
         }
-        let mut parts = Self { reader, count: 0, digest: Digest::default() };
+        let mut parts = Self { reader, record_count: 0, digest: Digest::default() };
         parts.digest.add(&magic);
         let encoded = parts.next_part()?;
         Ok((Header::decode(encoded, "snapshot header")?, parts))
@@ -230,7 +234,7 @@ impl<R: Read> PartReader<R> {
 
     fn next_record(&mut self) -> io::Result<Option<Vec<u8>>> {
         let record = Some(self.next_part()?).filter(|record| !record.is_empty());
-        self.count += u64::from(record.is_some());
+        self.record_count += u64::from(record.is_some());
         Ok(record)
     }
 
@@ -245,8 +249,8 @@ impl<R: Read> PartReader<R> {
         self.reader.read_exact(&mut digest)?;
         self.digest.add(&[&0u32.to_be_bytes()[..], &count, &plain].concat());
         let more = self.reader.read(&mut [0])? != 0;
-        if digest != self.digest.0 || u64::from_be_bytes(count) != self.count || more {
-            return Err(damaged("its digest is wrong".into()));
+        if digest != self.digest.0 || u64::from_be_bytes(count) != self.record_count || more {
+            return Err(damage_error("its digest is wrong".into()));
         }
         Ok(plain)
     }
@@ -264,7 +268,7 @@ impl<R: Read> Records<'_, R> {
     fn read_record(&mut self) -> io::Result<Option<Row>> {
         let Some(record) = self.parts.next_record()? else { return Ok(None) };
         let (key, sealed) = split_record(&record)?;
-        let value = self.codec.decrypt_record(key, sealed)?;
+        let value = self.codec.decrypt_snapshot_record(key, sealed)?;
         self.plain_digest.add_row(key, &value);
         Ok(Some((key.to_vec(), value)))
     }
@@ -273,7 +277,7 @@ impl<R: Read> Records<'_, R> {
     /// The trailer does not match the records.
     fn check_trailer(self) -> io::Result<()> {
         if self.parts.read_trailer()? != self.plain_digest.0 {
-            return Err(damaged("the digest of its records is wrong".into()));
+            return Err(damage_error("the digest of its records is wrong".into()));
         }
         Ok(())
     }
@@ -326,7 +330,7 @@ impl<W: Write> DigestWriter<W> {
 }
 
 fn frame_record(key: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
-    let too_long = || damaged("a row key is too long for it".into());
+    let too_long = || damage_error("a row key is too long for it".into());
     let key_length = u16::try_from(key.len()).map_err(|_| too_long())?;
     let body = [&key_length.to_be_bytes()[..], key, sealed].concat();
     Ok([&part_len(&body)?.to_be_bytes()[..], &body].concat())
@@ -338,29 +342,29 @@ fn split_record(record: &[u8]) -> io::Result<(&[u8], &[u8])> {
         let key_length = u16::from_be_bytes(key_length.try_into().ok()?);
         rest.split_at_checked(usize::from(key_length))
     };
-    split().ok_or_else(|| damaged("a record is cut short".into()))
+    split().ok_or_else(|| damage_error("a record is cut short".into()))
 }
 
 fn part_len(part: &[u8]) -> io::Result<u32> {
     u32::try_from(part.len())
         .ok()
         .filter(|length| *length <= MAX_PART_BYTES)
-        .ok_or_else(|| damaged("a part is too long for it".into()))
+        .ok_or_else(|| damage_error("a part is too long for it".into()))
 }
 
 /// Reads a part. The length comes from the stream, so no memory is allocated for it in advance.
 fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     if length > MAX_PART_BYTES {
-        return Err(damaged("a part is too long".into()));
+        return Err(damage_error("a part is too long".into()));
     }
     let mut part = Vec::new();
     reader.take(u64::from(length)).read_to_end(&mut part)?;
     if part.len() as u64 != u64::from(length) {
-        return Err(damaged("it is cut short".into()));
+        return Err(damage_error("it is cut short".into()));
     }
     Ok(part)
 }
 
-fn damaged(why: String) -> io::Error {
+fn damage_error(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot cannot be used: {why}"))
 }

@@ -17,7 +17,7 @@ const DRAFT_FILE: &str = "draft.tmp";
 /// Keeps the current snapshot of a node.
 #[derive(Debug)]
 pub struct SnapshotStore {
-    folder: Option<PathBuf>,
+    dir: Option<PathBuf>,
     current: Mutex<Option<StoredSnapshot>>,
     // Allows one draft at a time, because building and installing use the same file name.
     draft_lock: Mutex<()>,
@@ -35,7 +35,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// The directory could not be read or written.
-    pub fn in_folder(folder: &Path) -> io::Result<Self> {
+    pub fn in_dir(folder: &Path) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let mut newest: Option<(PathBuf, StoredSnapshot)> = None;
         let mut superseded = Vec::new();
@@ -56,19 +56,19 @@ impl SnapshotStore {
             fs::remove_file(path)?;
         }
         let current = Mutex::new(newest.map(|(_, kept)| kept));
-        Ok(Self { folder: Some(folder.to_owned()), current, draft_lock: Mutex::new(()) })
+        Ok(Self { dir: Some(folder.to_owned()), current, draft_lock: Mutex::new(()) })
     }
 
     /// Creates a store that keeps snapshots in memory.
     pub fn in_memory() -> Self {
-        Self { folder: None, current: Mutex::new(None), draft_lock: Mutex::new(()) }
+        Self { dir: None, current: Mutex::new(None), draft_lock: Mutex::new(()) }
     }
 
     /// Returns the store as it would be after a power failure.
     #[cfg(any(test, feature = "testkit"))]
     pub fn after_crash(&self) -> Self {
         let current = Mutex::new(self.lock().clone());
-        Self { folder: self.folder.clone(), current, draft_lock: Mutex::new(()) }
+        Self { dir: self.dir.clone(), current, draft_lock: Mutex::new(()) }
     }
 
     /// Returns the last log index of the current snapshot, and the digest of its plaintext records.
@@ -99,7 +99,7 @@ impl SnapshotStore {
     }
 
     pub(crate) fn is_blocking(&self) -> bool {
-        self.folder.is_some()
+        self.dir.is_some()
     }
 
     /// Stores a received snapshot. Nothing is copied if it already is the current one.
@@ -109,13 +109,13 @@ impl SnapshotStore {
         }
         let mut draft = self.new_draft()?;
         io::copy(&mut data.reader(), &mut draft)?;
-        self.finish(draft, meta).map(|_| ())
+        self.commit_draft(draft, meta).map(|_| ())
     }
 
     /// Creates a buffer for receiving a snapshot. Its file is unnamed, so an incomplete transfer
     /// leaves nothing behind.
-    pub(crate) fn new_incoming(&self) -> io::Result<IncomingSnapshot> {
-        let Some(folder) = &self.folder else { return Ok(IncomingSnapshot::Memory(Vec::new())) };
+    pub(crate) fn new_incoming_snapshot(&self) -> io::Result<IncomingSnapshot> {
+        let Some(folder) = &self.dir else { return Ok(IncomingSnapshot::Memory(Vec::new())) };
         let number = INCOMING_COUNTER.fetch_add(1, Ordering::Relaxed);
         let path = folder.join(format!("incoming-{}-{number}.tmp", std::process::id()));
         let file = File::options().read(true).write(true).create_new(true).open(&path)?;
@@ -126,7 +126,7 @@ impl SnapshotStore {
     /// Starts writing a snapshot. Only one draft exists at a time.
     pub(super) fn new_draft(&self) -> io::Result<Draft<'_>> {
         let turn = self.draft_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let target = match &self.folder {
+        let target = match &self.dir {
             Some(folder) => {
                 let path = folder.join(DRAFT_FILE);
                 let options = File::options()
@@ -143,7 +143,7 @@ impl SnapshotStore {
     }
 
     /// Makes a finished draft the current snapshot, durably, unless there is a newer one.
-    pub(super) fn finish(
+    pub(super) fn commit_draft(
         &self,
         draft: Draft<'_>,
         meta: SnapshotMeta,
@@ -174,17 +174,17 @@ impl SnapshotStore {
 
     /// Renames a draft atomically to its final name, and syncs the directory to make that durable.
     fn rename_draft(&self, draft: &Path, meta: &SnapshotMeta) -> io::Result<()> {
-        let Some(folder) = &self.folder else { return Ok(()) };
+        let Some(folder) = &self.dir else { return Ok(()) };
         fs::rename(draft, folder.join(file_name(meta.last_log_id)))?;
         crash_point(failpoint::SNAPSHOT_AFTER_RENAME);
         File::open(folder)?.sync_all()?;
-        crash_point(failpoint::SNAPSHOT_AFTER_FOLDER_SYNC);
+        crash_point(failpoint::SNAPSHOT_AFTER_DIR_SYNC);
         Ok(())
     }
 
     /// Removes all snapshots but `newest`. Readers that have a removed file open can finish.
     fn remove_superseded(&self, newest: Option<LogId>) -> io::Result<()> {
-        let Some(folder) = &self.folder else { return Ok(()) };
+        let Some(folder) = &self.dir else { return Ok(()) };
         let keep = file_name(newest);
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();

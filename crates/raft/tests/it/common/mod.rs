@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_raft::traits::{Clock, Store};
-use keystead_raft::{Format, Node, NodeOptions, SnapshotStore, StartError, Timings};
+use keystead_raft::{Node, NodeMetadata, NodeOptions, SnapshotStore, StartError, Timings};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, Tick, outcome};
 use keystead_state::{Command, Outcome, View};
@@ -13,7 +13,7 @@ use keystead_types::{AccountId, ClusterId, Incarnation, NodeId, UnixMillis};
 use tokio::time::Instant;
 
 /// Part of every secret that the tests store. It must never be found in plaintext.
-pub const MARKER: &[u8] = b"plain-marker-4711";
+pub const PLAINTEXT_MARKER: &[u8] = b"plain-marker-4711";
 
 /// A clock that stands still, so that replaying the commands gives the same timestamps.
 #[derive(Debug)]
@@ -29,24 +29,24 @@ impl Clock for FrozenClock {
 #[derive(Clone)]
 pub struct TestCluster {
     pub keyring: Arc<Keyring>,
-    pub format: Format,
+    pub metadata: NodeMetadata,
     pub timings: Timings,
     pub wrapped_domain_key: Vec<u8>,
 }
 
 impl TestCluster {
     pub fn new() -> Self {
-        Self::with_root(&RootKey::generate().unwrap())
+        Self::with_root_key(&RootKey::generate().unwrap())
     }
 
-    pub fn with_root(root: &RootKey) -> Self {
+    pub fn with_root_key(root: &RootKey) -> Self {
         let keyring = Keyring::new(root).unwrap();
         let wrapped = keyring.wrap_domain_key(&DomainKey::generate(1).unwrap()).unwrap();
-        let format = Format {
+        let format = NodeMetadata {
             cluster_id: ClusterId::new([7; 16]),
             node_id: NodeId(0x1234_5678_9abc_def0),
             region: "eu-central-1".parse().unwrap(),
-            sealed_roots: Vec::new(),
+            wrapped_root_keys: Vec::new(),
             incarnation: Incarnation::FIRST,
         };
         let timings = Timings {
@@ -54,14 +54,14 @@ impl TestCluster {
             election_min: Duration::from_millis(60),
             election_max: Duration::from_millis(120),
             snapshot_every: 1_000_000,
-            snapshot_rows_per_entry: u64::MAX,
+            snapshot_row_budget_per_log_entry: u64::MAX,
             keep_entries: 0,
         };
-        Self { keyring: Arc::new(keyring), format, timings, wrapped_domain_key: wrapped }
+        Self { keyring: Arc::new(keyring), metadata: format, timings, wrapped_domain_key: wrapped }
     }
 
     pub fn options(&self, store: Arc<dyn Store>, snapshots: SnapshotStore) -> NodeOptions {
-        let format = self.format.clone();
+        let format = self.metadata.clone();
         let mut options =
             NodeOptions::single_node(format, store, snapshots, Arc::clone(&self.keyring));
         options.timings = self.timings.clone();
@@ -78,21 +78,21 @@ impl TestCluster {
     pub async fn bootstrap(&self, store: Arc<dyn Store>) -> Node {
         let node = self.start(store).await.unwrap();
         node.initialize().await.unwrap();
-        node.propose(self.initialise()).await.unwrap();
+        node.propose(self.init_command()).await.unwrap();
         node
     }
 
     /// Returns the Region's first command.
-    pub fn initialise(&self) -> Command {
+    pub fn init_command(&self) -> Command {
         let domain_key = DomainKeyRecord {
             epoch: 1,
             wrapped: self.wrapped_domain_key.clone(),
             ..DomainKeyRecord::default()
         };
         command(Operation::Initialise(Initialise {
-            cluster_id: self.format.cluster_id.bytes().to_vec(),
-            region: self.format.region.to_string(),
-            sealed_roots: self.format.sealed_roots.iter().cloned().map(Into::into).collect(),
+            cluster_id: self.metadata.cluster_id.bytes().to_vec(),
+            region: self.metadata.region.to_string(),
+            sealed_roots: self.metadata.wrapped_root_keys.iter().cloned().map(Into::into).collect(),
             domain_key: Some(domain_key),
         }))
     }
@@ -113,7 +113,7 @@ pub fn create_account(number: u64) -> Command {
     let operation = Operation::CreateAccount(CreateAccount {
         account: number,
         access_key_id: access_key(number),
-        sealed_secret: [MARKER, &number.to_be_bytes()].concat(),
+        sealed_secret: [PLAINTEXT_MARKER, &number.to_be_bytes()].concat(),
         service: String::new(),
     });
     Command { request_id, ..command(operation) }
@@ -155,7 +155,7 @@ pub fn replay(cluster: &TestCluster, view: &View) -> View {
     let mut oracle = View::empty();
     if view.is_initialised() {
         // Index 2 follows the membership entry and the first leader's blank entry.
-        keystead_state::apply(&mut oracle, 2, &cluster.initialise()).unwrap();
+        keystead_state::apply(&mut oracle, 2, &cluster.init_command()).unwrap();
     }
     for (index, command) in commands {
         keystead_state::apply(&mut oracle, index, &command).unwrap();
@@ -167,7 +167,7 @@ pub fn replay(cluster: &TestCluster, view: &View) -> View {
 pub fn check_state(cluster: &TestCluster, view: &View, acknowledged: &[(u64, u64)]) {
     for &(number, index) in acknowledged {
         assert_eq!(creation_index(view, number), Some(index), "acknowledged account {number}");
-        assert!(view.applied() >= index);
+        assert!(view.applied_index() >= index);
     }
     assert_eq!(rows(view), rows(&replay(cluster, view)));
 }

@@ -6,8 +6,10 @@ mod world;
 use std::collections::{BTreeMap, BTreeSet};
 
 use keystead_crypto::seal::Seal;
-use keystead_lifecycle::boot::{DataLocation, Setup};
-use keystead_policy::{Attached, Caller, Context, Grant, Policies, Query, Rules, Verdict, decide};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
+use keystead_policy::{
+    Caller, Context, Grant, NamedDocument, Policies, Query, Rules, Verdict, decide,
+};
 use keystead_state::proto::command::Operation;
 use keystead_state::{NamedPolicy, User, proto as state};
 use keystead_types::Principal;
@@ -15,11 +17,11 @@ use world::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
 
 use super::*;
 
-const STATES: u64 = 1000;
+const STATE_COUNT: u64 = 1000;
 
 async fn region() -> RegionServer {
     let (name, seals) = (REGION.parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
+    let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
     setup.open_or_initialise().await.unwrap()
 }
 
@@ -38,7 +40,7 @@ fn simulated_request(world: &TestState, action: &str, dept: Option<&str>) -> pro
 
 /// Computes who is allowed, and why, by calling the policy evaluator for each principal.
 struct NaiveExplainer<'a> {
-    world: &'a TestState,
+    state: &'a TestState,
     action: &'static str,
     dept: Option<&'static str>,
 }
@@ -46,7 +48,7 @@ struct NaiveExplainer<'a> {
 impl NaiveExplainer<'_> {
     fn allowed_principals(&self) -> BTreeMap<String, String> {
         let mut able = BTreeMap::new();
-        for principal in &self.world.principals {
+        for principal in &self.state.principals {
             let verdict = self.verdict_for(principal);
             if verdict.starts_with("allowed") {
                 able.insert(principal.to_string(), verdict);
@@ -69,11 +71,11 @@ impl NaiveExplainer<'_> {
 
     /// Returns the verdict for a principal as text.
     fn verdict_for(&self, principal: &Principal) -> String {
-        if self.world.suspended.contains(&principal.account()) {
+        if self.state.suspended.contains(&principal.account()) {
             return format!("denied: account {} is suspended", principal.account());
         }
         let user =
-            principal.user_id().map(|id| self.world.view.user(&id.parse().unwrap()).unwrap());
+            principal.user_id().map(|id| self.state.view.user(&id.parse().unwrap()).unwrap());
         let mut context = Context::new();
         context.add("aws:PrincipalIsAWSService", "false");
         context.add("aws:PrincipalAccount", principal.account().to_string());
@@ -87,8 +89,8 @@ impl NaiveExplainer<'_> {
     }
 
     fn decide(&self, caller: &Caller, user: Option<&User>, mut context: Context) -> String {
-        let view = &self.world.view;
-        let key = view.key(&self.world.key).unwrap();
+        let view = &self.state.view;
+        let key = view.key(&self.state.key).unwrap();
         context.add("aws:ResourceAccount", key.account.to_string());
         context.add("kms:ResourceAliases", "alias/it");
         let pairs: Vec<_> = self.dept.map(|dept| ("dept", dept)).into_iter().collect();
@@ -97,7 +99,7 @@ impl NaiveExplainer<'_> {
         }
         let own = user.map(|user| view.identity_policies(user)).unwrap_or_default();
         let boundary = user.and_then(|user| view.boundary_of(user));
-        let attached: Vec<Attached<'_>> = own.iter().map(NamedPolicy::attached).collect();
+        let attached: Vec<NamedDocument<'_>> = own.iter().map(NamedPolicy::as_attached).collect();
         let grants: Vec<_> = view.grants_on(key.id, None).map(|g| PreparedGrant::new(g)).collect();
         let grants: Vec<Grant<'_>> = grants.iter().map(PreparedGrant::grant).collect();
         let query = Query {
@@ -110,9 +112,9 @@ impl NaiveExplainer<'_> {
             rules: Rules::Current,
         };
         let policies = Policies {
-            key: Some(&key.policy.document),
+            resource: Some(&key.policy.document),
             identity: &attached,
-            boundary: boundary.as_ref().map(NamedPolicy::attached),
+            boundary: boundary.as_ref().map(NamedPolicy::as_attached),
             session: &[],
             grants: &grants,
         };
@@ -125,11 +127,11 @@ impl NaiveExplainer<'_> {
 async fn who_can_and_explain_match_the_evaluator() {
     let region = region().await;
     let mut seen = BTreeSet::new();
-    for seed in 0..STATES {
+    for seed in 0..STATE_COUNT {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
         let (action, dept) = world::random_request(&mut rng);
-        let naive = NaiveExplainer { world: &world, action, dept };
+        let naive = NaiveExplainer { state: &world, action, dept };
         let explainer = Explainer { region: &region, view: &world.view };
         let asked = simulated_request(&world, action, dept);
 

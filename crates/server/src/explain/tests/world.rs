@@ -108,7 +108,7 @@ impl TestState {
                 account,
                 path: "/".into(),
                 name: name.into(),
-                document: identity_policy(rng),
+                document: random_identity_policy(rng),
                 ..Default::default()
             }));
         }
@@ -162,7 +162,7 @@ impl TestState {
     fn add_permissions(&mut self, rng: &mut Rng, kind: EntityKind, account: u64, name: &str) {
         let entity = Some(EntityRef { kind: kind.into(), account, name: name.into() });
         if rng.chance(30) {
-            let (name, document) = ("mine".into(), identity_policy(rng));
+            let (name, document) = ("mine".into(), random_identity_policy(rng));
             let put = proto::PutInlinePolicy { entity: entity.clone(), name, document };
             self.must_apply(Operation::PutInlinePolicy(put));
         }
@@ -187,7 +187,7 @@ impl TestState {
                 state: proto::MaterialState::Current.into(),
                 ..Default::default()
             }),
-            policy: self.key_policy(rng),
+            policy: self.random_key_policy(rng),
             policy_given: true,
             ..Default::default()
         }));
@@ -218,7 +218,7 @@ impl TestState {
         self.must_apply(Operation::CreateGrant(proto::CreateGrant { grant: Some(grant) }));
     }
 
-    fn key_policy(&self, rng: &mut Rng) -> String {
+    fn random_key_policy(&self, rng: &mut Rng) -> String {
         let statements: Vec<_> = (0..1 + rng.below(3))
             .map(|at| {
                 let denies = rng.chance(20);
@@ -227,7 +227,7 @@ impl TestState {
                 } else {
                     format!(r#""Principal": {}"#, self.random_principal_json(rng))
                 };
-                statement(rng, denies, &format!(r#""Sid": "S{at}", {principal}, "#))
+                random_statement(rng, denies, &format!(r#""Sid": "S{at}", {principal}, "#))
             })
             .collect();
         format!(r#"{{"Version": "2012-10-17", "Statement": [{}]}}"#, statements.join(", "))
@@ -274,17 +274,17 @@ pub(super) fn random_request(rng: &mut Rng) -> (&'static str, Option<&'static st
     (rng.pick(&ACTIONS), rng.pick(&[None, Some("finance"), Some("sales")]))
 }
 
-fn identity_policy(rng: &mut Rng) -> String {
+fn random_identity_policy(rng: &mut Rng) -> String {
     let statements: Vec<_> = (0..1 + rng.below(2))
         .map(|at| {
             let denies = rng.chance(15);
-            statement(rng, denies, &format!(r#""Sid": "I{at}", "#))
+            random_statement(rng, denies, &format!(r#""Sid": "I{at}", "#))
         })
         .collect();
     format!(r#"{{"Version": "2012-10-17", "Statement": [{}]}}"#, statements.join(", "))
 }
 
-fn statement(rng: &mut Rng, denies: bool, more: &str) -> String {
+fn random_statement(rng: &mut Rng, denies: bool, more: &str) -> String {
     let effect = if denies { "Deny" } else { "Allow" };
     let actions = ["kms:*", "kms:Encrypt", "kms:De*", "kms:Sign", "*"];
     let resources = ["*", "*", "arn:aws:kms:*:111122223333:key/*", "arn:aws:kms:*:*:key/other"];

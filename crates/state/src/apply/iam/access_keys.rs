@@ -13,7 +13,7 @@ use crate::transition::Transition;
 
 pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAccessKey) -> OpResult {
     let id: AccessKeyId = parse(&op.access_key_id)?;
-    let (account, user) = owner(next, at, op.account, &op.user)?;
+    let (account, user) = resolve_owner(next, at, op.account, &op.user)?;
     if next.view.credential(&id).is_some() {
         return Err(Reason::AccessKeyExists.into());
     }
@@ -66,12 +66,12 @@ fn find(
     id: &str,
 ) -> Result<Credential, Refusal> {
     let id: AccessKeyId = parse(id)?;
-    let owner = owner(next, at, account, user)?;
+    let owner = resolve_owner(next, at, account, user)?;
     let key = next.view.credential(&id).filter(|key| (key.account, key.user) == owner);
     Ok(key.map(|key| Credential::clone(key)).ok_or(Reason::AccessKeyNotFound)?)
 }
 
-fn owner(
+fn resolve_owner(
     next: &Transition<'_>,
     at: u64,
     number: u64,
@@ -80,6 +80,6 @@ fn owner(
     if user.is_empty() {
         return Ok((account(next, number)?, None));
     }
-    let user = entity::user(next, at, number, user)?;
+    let user = entity::user_unless_stale(next, at, number, user)?;
     Ok((user.account, Some(user.id)))
 }

@@ -20,8 +20,8 @@ pub(in crate::apply) fn check_author(
     command: &Command,
 ) -> Result<(), Refusal> {
     let (at, issued) = (command.authorised_at, command.session_issued_ms);
-    let user: Option<UserId> = unique_id(&command.user_id)?;
-    let role: Option<RoleId> = unique_id(&command.role_id)?;
+    let user: Option<UserId> = parse_optional_id(&command.user_id)?;
+    let role: Option<RoleId> = parse_optional_id(&command.role_id)?;
     check_credential(next, command, user)?;
     check_forwarding_service(next, command)?;
     for id in &command.session_policy_ids {
@@ -39,7 +39,7 @@ pub(in crate::apply) fn check_author(
         check_role(next, role, at)?;
         refuse_revoked(role.sessions_valid_after, issued)?;
     }
-    if let Some(id) = unique_id::<OidcProviderId>(&command.provider_id)? {
+    if let Some(id) = parse_optional_id::<OidcProviderId>(&command.provider_id)? {
         next.view.oidc_provider(&id).ok_or(Refusal::Stale)?;
     }
     // Callers with a client certificate have no access key, but they do have an ARN.
@@ -52,7 +52,7 @@ pub(in crate::apply) fn check_author(
     check_account(next, account, at)
 }
 
-fn unique_id<T: FromStr>(text: &str) -> Result<Option<T>, Reason> {
+fn parse_optional_id<T: FromStr>(text: &str) -> Result<Option<T>, Reason> {
     if text.is_empty() { Ok(None) } else { parse(text).map(Some) }
 }
 

@@ -6,12 +6,12 @@ use super::{OpResult, done};
 use crate::proto;
 use crate::transition::Transition;
 
-pub(crate) fn put(
+pub(crate) fn put_for_user(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::PutPermissionsBoundary,
 ) -> OpResult {
-    let mut user = entity::user(next, at, op.account, &op.user)?;
+    let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     let policy = entity::attachable_policy(next, at, op.account, &op.policy)?;
     if user.boundary.replace(policy) != Some(policy) {
         put_user(next, user);
@@ -19,12 +19,12 @@ pub(crate) fn put(
     Ok(done())
 }
 
-pub(crate) fn delete(
+pub(crate) fn delete_for_user(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DeletePermissionsBoundary,
 ) -> OpResult {
-    let mut user = entity::user(next, at, op.account, &op.user)?;
+    let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     if user.boundary.take().is_some() {
         put_user(next, user);
     }
@@ -36,7 +36,7 @@ pub(crate) fn put_for_role(
     at: u64,
     op: &proto::PutRoleBoundary,
 ) -> OpResult {
-    let mut role = entity::role(next, at, op.account, &op.role)?;
+    let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     let policy = entity::attachable_policy(next, at, op.account, &op.policy)?;
     if role.boundary.replace(policy) != Some(policy) {
         put_role(next, role);
@@ -49,7 +49,7 @@ pub(crate) fn delete_for_role(
     at: u64,
     op: &proto::DeleteRoleBoundary,
 ) -> OpResult {
-    let mut role = entity::role(next, at, op.account, &op.role)?;
+    let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     if role.boundary.take().is_some() {
         put_role(next, role);
     }

@@ -13,7 +13,7 @@ use crate::model::{Group, ManagedPolicy, OidcProvider, Permissions, Role, User};
 use crate::proto::{EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
 
-pub(super) fn user(
+pub(super) fn user_unless_stale(
     next: &Transition<'_>,
     at: u64,
     owner: u64,
@@ -25,7 +25,7 @@ pub(super) fn user(
     Ok(User::clone(user))
 }
 
-pub(super) fn group(
+pub(super) fn group_unless_stale(
     next: &Transition<'_>,
     at: u64,
     owner: u64,
@@ -37,7 +37,7 @@ pub(super) fn group(
     Ok(Group::clone(group))
 }
 
-pub(super) fn role(
+pub(super) fn role_unless_stale(
     next: &Transition<'_>,
     at: u64,
     owner: u64,
@@ -49,7 +49,7 @@ pub(super) fn role(
     Ok(Role::clone(role))
 }
 
-pub(super) fn oidc_provider(
+pub(super) fn oidc_provider_unless_stale(
     next: &Transition<'_>,
     at: u64,
     owner: u64,
@@ -58,13 +58,13 @@ pub(super) fn oidc_provider(
     let issuer: Issuer = parse(issuer)?;
     let provider = next
         .view
-        .oidc_provider_of(account(next, owner)?, &issuer)
+        .oidc_provider_by_issuer(account(next, owner)?, &issuer)
         .ok_or(Reason::OidcProviderNotFound)?;
     refuse_stale(provider.rights_removed_at, at)?;
     Ok(OidcProvider::clone(provider))
 }
 
-pub(super) fn managed_policy(
+pub(super) fn managed_policy_unless_stale(
     next: &Transition<'_>,
     at: u64,
     owner: u64,
@@ -87,7 +87,7 @@ pub(super) fn attachable_policy(
     named: &str,
 ) -> Result<PolicyId, Refusal> {
     if !named.starts_with("arn:") || next.view.cluster_version() < AWS_POLICY_VERSION {
-        return managed_policy(next, at, owner, named).map(|policy| policy.id);
+        return managed_policy_unless_stale(next, at, owner, named).map(|policy| policy.id);
     }
     let arn: IamArn = parse(named)?;
     let policy = next.view.managed_policy_by_arn(&arn).filter(|_| arn.account == AccountId::AWS);
@@ -110,9 +110,15 @@ impl PolicyHolder {
     ) -> Result<Self, Refusal> {
         let entity = entity.ok_or(Reason::Malformed)?;
         match entity.kind() {
-            EntityKind::User => user(next, at, entity.account, &entity.name).map(Self::User),
-            EntityKind::Group => group(next, at, entity.account, &entity.name).map(Self::Group),
-            EntityKind::Role => role(next, at, entity.account, &entity.name).map(Self::Role),
+            EntityKind::User => {
+                user_unless_stale(next, at, entity.account, &entity.name).map(Self::User)
+            }
+            EntityKind::Group => {
+                group_unless_stale(next, at, entity.account, &entity.name).map(Self::Group)
+            }
+            EntityKind::Role => {
+                role_unless_stale(next, at, entity.account, &entity.name).map(Self::Role)
+            }
             EntityKind::ManagedPolicy | EntityKind::OidcProvider | EntityKind::Unspecified => {
                 Err(Reason::Malformed.into())
             }
@@ -127,7 +133,7 @@ impl PolicyHolder {
         }
     }
 
-    pub(super) fn permissions(&mut self) -> &mut Permissions {
+    pub(super) fn permissions_mut(&mut self) -> &mut Permissions {
         match self {
             Self::User(user) => &mut user.permissions,
             Self::Group(group) => &mut group.permissions,
@@ -136,7 +142,7 @@ impl PolicyHolder {
     }
 
     /// Returns the maximum total size of the entity's inline policies.
-    pub(super) fn inline_limit(&self) -> usize {
+    pub(super) fn max_inline_policy_chars(&self) -> usize {
         match self {
             Self::User(_) => MAX_USER_INLINE_CHARS,
             Self::Group(_) => MAX_GROUP_INLINE_CHARS,

@@ -19,7 +19,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateGroup) -> OpRe
     if next.view.group(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.directory.groups.count(account) >= GROUPS_PER_ACCOUNT {
+    if next.view.iam.groups.count(account) >= GROUPS_PER_ACCOUNT {
         return Err(Reason::GroupLimit.into());
     }
     let (created, permissions) = (next.view.clock, Permissions::default());
@@ -35,7 +35,7 @@ pub(super) fn update(
     new_name: Option<&str>,
     new_path: Option<&str>,
 ) -> OpResult {
-    let mut group = entity::group(next, at, entity.account, &entity.name)?;
+    let mut group = entity::group_unless_stale(next, at, entity.account, &entity.name)?;
     if let Some(name) = new_name {
         group.name = parse(name)?;
     }
@@ -50,8 +50,8 @@ pub(super) fn update(
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
-    let group = entity::group(next, at, entity.account, &entity.name)?;
-    if next.view.members_of(&group.id).next().is_some() {
+    let group = entity::group_unless_stale(next, at, entity.account, &entity.name)?;
+    if next.view.group_members(&group.id).next().is_some() {
         return Err(Reason::GroupHasMembers.into());
     }
     if !group.permissions.inline.is_empty() {
@@ -65,8 +65,8 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> 
 }
 
 pub(crate) fn add_user(next: &mut Transition<'_>, at: u64, op: &proto::AddUserToGroup) -> OpResult {
-    let group = entity::group(next, at, op.account, &op.group)?;
-    let mut user = entity::user(next, at, op.account, &op.user)?;
+    let group = entity::group_unless_stale(next, at, op.account, &op.group)?;
+    let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     if user.groups.insert(group.id) {
         if user.groups.len() > GROUPS_PER_USER {
             return Err(Reason::GroupsPerUserLimit.into());
@@ -81,8 +81,8 @@ pub(crate) fn remove_user(
     at: u64,
     op: &proto::RemoveUserFromGroup,
 ) -> OpResult {
-    let group = entity::group(next, at, op.account, &op.group)?;
-    let mut user = entity::user(next, at, op.account, &op.user)?;
+    let group = entity::group_unless_stale(next, at, op.account, &op.group)?;
+    let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     if user.groups.remove(&group.id) {
         put_user(next, user);
     }

@@ -14,13 +14,13 @@ pub(crate) fn put(next: &mut Transition<'_>, at: u64, op: &proto::PutInlinePolic
         return Err(Reason::Malformed.into());
     }
     let mut holder = PolicyHolder::find(next, at, op.entity.as_ref())?;
-    let limit = holder.inline_limit();
-    let permissions = holder.permissions();
+    let limit = holder.max_inline_policy_chars();
+    let permissions = holder.permissions_mut();
     permissions.inline.remove(&name);
     if permissions.inline_size() + policy_size(&op.document) > limit {
         return Err(Reason::InlinePoliciesTooLong.into());
     }
-    permissions.inline.insert(name, next.intern_text(&op.document));
+    permissions.inline.insert(name, next.intern_policy_text(&op.document));
     holder.put(next);
     Ok(done())
 }
@@ -32,7 +32,7 @@ pub(crate) fn delete(
 ) -> OpResult {
     let name: PolicyName = parse(&op.name)?;
     let mut holder = PolicyHolder::find(next, at, op.entity.as_ref())?;
-    if holder.permissions().inline.remove(&name).is_none() {
+    if holder.permissions_mut().inline.remove(&name).is_none() {
         return Err(Reason::InlinePolicyNotFound.into());
     }
     holder.put(next);

@@ -22,12 +22,12 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
     if next.view.managed_policy(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.directory.policies.count(account) >= POLICIES_PER_ACCOUNT {
+    if next.view.iam.policies.count(account) >= POLICIES_PER_ACCOUNT {
         return Err(Reason::ManagedPolicyLimit.into());
     }
     let (created, tags) =
         (next.view.clock, tags::initial_tags(next.view, EntityKind::ManagedPolicy, &op.tags)?);
-    let first = PolicyVersion { number: 1, policy: next.intern_text(&op.document), created };
+    let first = PolicyVersion { number: 1, policy: next.intern_policy_text(&op.document), created };
     let policy = ManagedPolicy {
         id,
         account,
@@ -47,7 +47,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
-    let policy = entity::managed_policy(next, at, entity.account, &entity.name)?;
+    let policy = entity::managed_policy_unless_stale(next, at, entity.account, &entity.name)?;
     if next.view.policy_uses(&policy.id).next().is_some() {
         return Err(Reason::ManagedPolicyInUse.into());
     }

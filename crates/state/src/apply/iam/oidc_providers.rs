@@ -13,13 +13,13 @@ use crate::transition::Transition;
 pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) -> OpResult {
     let (id, issuer): (OidcProviderId, Issuer) = (parse(&op.provider_id)?, parse(&op.issuer)?);
     let account = account(next, op.account)?;
-    if next.view.oidc_provider_of(account, &issuer).is_some() {
+    if next.view.oidc_provider_by_issuer(account, &issuer).is_some() {
         return Err(Reason::OidcProviderExists.into());
     }
     if next.view.oidc_provider(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.directory.oidc_providers.count(account) >= OIDC_PROVIDERS_PER_ACCOUNT {
+    if next.view.iam.oidc_providers.count(account) >= OIDC_PROVIDERS_PER_ACCOUNT {
         return Err(Reason::OidcProviderLimit.into());
     }
     let mut client_ids = Vec::new();
@@ -43,7 +43,7 @@ pub(crate) fn add_client_id(
     at: u64,
     op: &proto::AddClientId,
 ) -> OpResult {
-    let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
+    let mut provider = entity::oidc_provider_unless_stale(next, at, op.account, &op.issuer)?;
     add_unique(&mut provider.client_ids, &op.client_id)?;
     put_oidc_provider(next, provider);
     Ok(done())
@@ -54,7 +54,7 @@ pub(crate) fn remove_client_id(
     at: u64,
     op: &proto::RemoveClientId,
 ) -> OpResult {
-    let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
+    let mut provider = entity::oidc_provider_unless_stale(next, at, op.account, &op.issuer)?;
     provider.client_ids.retain(|client_id| *client_id != op.client_id);
     put_oidc_provider(next, provider);
     Ok(done())
@@ -65,14 +65,14 @@ pub(crate) fn put_thumbprints(
     at: u64,
     op: &proto::PutThumbprints,
 ) -> OpResult {
-    let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
+    let mut provider = entity::oidc_provider_unless_stale(next, at, op.account, &op.issuer)?;
     provider.thumbprints = op.thumbprints.clone();
     put_oidc_provider(next, provider);
     Ok(done())
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
-    let provider = entity::oidc_provider(next, at, entity.account, &entity.name)?;
+    let provider = entity::oidc_provider_unless_stale(next, at, entity.account, &entity.name)?;
     next.remove_oidc_provider(&provider);
     Ok(done())
 }

@@ -20,7 +20,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
     if next.view.role(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.directory.roles.count(account) >= ROLES_PER_ACCOUNT {
+    if next.view.iam.roles.count(account) >= ROLES_PER_ACCOUNT {
         return Err(Reason::RoleLimit.into());
     }
     let boundary = match op.boundary.as_str() {
@@ -52,7 +52,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
 }
 
 pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateRole) -> OpResult {
-    let mut role = entity::role(next, at, op.account, &op.role)?;
+    let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     if let Some(description) = &op.description {
         role.description = description.as_str().into();
     }
@@ -68,7 +68,7 @@ pub(crate) fn put_trust_policy(
     at: u64,
     op: &proto::UpdateAssumeRolePolicy,
 ) -> OpResult {
-    let mut role = entity::role(next, at, op.account, &op.role)?;
+    let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
     role.trust_policy = next.intern_policy(trust_policy);
     put_role(next, role);
@@ -76,7 +76,7 @@ pub(crate) fn put_trust_policy(
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
-    let role = entity::role(next, at, entity.account, &entity.name)?;
+    let role = entity::role_unless_stale(next, at, entity.account, &entity.name)?;
     if !role.permissions.inline.is_empty() {
         return Err(Reason::HasInlinePolicies.into());
     }

@@ -19,12 +19,12 @@ pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessi
             next.put_account(Account { sessions_valid_after: from, ..account });
         }
         (user, "") => {
-            let mut user = entity::user(next, at, op.account, user)?;
+            let mut user = entity::user_unless_stale(next, at, op.account, user)?;
             user.sessions_valid_after = from;
             put_user(next, user);
         }
         ("", role) => {
-            let mut role = entity::role(next, at, op.account, role)?;
+            let mut role = entity::role_unless_stale(next, at, op.account, role)?;
             role.sessions_valid_after = from;
             put_role(next, role);
         }

@@ -28,12 +28,12 @@ pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity)
 
 /// Whether tag keys are compared case-sensitively.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Case {
+enum CaseSensitivity {
     Insensitive,
     Sensitive,
 }
 
-impl Case {
+impl CaseSensitivity {
     fn of(view: &View, kind: EntityKind) -> Self {
         match kind {
             EntityKind::User | EntityKind::Role => Self::Insensitive,
@@ -53,7 +53,7 @@ impl Case {
 /// Validates and returns the tags of a new entity.
 pub(super) fn initial_tags(view: &View, kind: EntityKind, tags: &Tags) -> Result<Tags, Reason> {
     let mut all = Tags::new();
-    add(&mut all, tags, Case::of(view, kind))?;
+    add(&mut all, tags, CaseSensitivity::of(view, kind))?;
     Ok(all)
 }
 
@@ -61,28 +61,30 @@ fn change_tags(
     next: &mut Transition<'_>,
     at: u64,
     entity: Option<&EntityRef>,
-    change: impl FnOnce(&mut Tags, Case) -> Result<(), Reason>,
+    change: impl FnOnce(&mut Tags, CaseSensitivity) -> Result<(), Reason>,
 ) -> OpResult {
     let entity = entity.ok_or(Reason::Malformed)?;
-    let case = Case::of(next.view, entity.kind());
+    let case = CaseSensitivity::of(next.view, entity.kind());
     match entity.kind() {
         EntityKind::User => {
-            let mut user = entity::user(next, at, entity.account, &entity.name)?;
+            let mut user = entity::user_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut user.tags, case)?;
             put_user(next, user);
         }
         EntityKind::Role => {
-            let mut role = entity::role(next, at, entity.account, &entity.name)?;
+            let mut role = entity::role_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut role.tags, case)?;
             put_role(next, role);
         }
         EntityKind::ManagedPolicy => {
-            let mut policy = entity::managed_policy(next, at, entity.account, &entity.name)?;
+            let mut policy =
+                entity::managed_policy_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut policy.tags, case)?;
             put_managed_policy(next, policy);
         }
         EntityKind::OidcProvider => {
-            let mut provider = entity::oidc_provider(next, at, entity.account, &entity.name)?;
+            let mut provider =
+                entity::oidc_provider_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut provider.tags, case)?;
             put_oidc_provider(next, provider);
         }
@@ -93,7 +95,7 @@ fn change_tags(
     Ok(done())
 }
 
-fn add(tags: &mut Tags, new: &Tags, case: Case) -> Result<(), Reason> {
+fn add(tags: &mut Tags, new: &Tags, case: CaseSensitivity) -> Result<(), Reason> {
     let names: BTreeSet<_> = new.keys().map(|name| case.normalise(name)).collect();
     if names.len() < new.len() {
         return Err(Reason::DuplicateTagKeys);
@@ -103,6 +105,6 @@ fn add(tags: &mut Tags, new: &Tags, case: Case) -> Result<(), Reason> {
     if tags.len() > TAGS_PER_ENTITY { Err(Reason::EntityTagLimit) } else { Ok(()) }
 }
 
-fn remove(tags: &mut Tags, name: &str, case: Case) {
+fn remove(tags: &mut Tags, name: &str, case: CaseSensitivity) {
     tags.retain(|other, _| case.normalise(other) != case.normalise(name));
 }

@@ -21,7 +21,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser)
     if next.view.user(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.directory.users.count(account) >= USERS_PER_ACCOUNT {
+    if next.view.iam.users.count(account) >= USERS_PER_ACCOUNT {
         return Err(Reason::UserLimit.into());
     }
     let boundary = match op.boundary.as_str() {
@@ -52,7 +52,7 @@ pub(super) fn update(
     new_name: Option<&str>,
     new_path: Option<&str>,
 ) -> OpResult {
-    let mut user = entity::user(next, at, entity.account, &entity.name)?;
+    let mut user = entity::user_unless_stale(next, at, entity.account, &entity.name)?;
     if let Some(name) = new_name {
         user.name = parse(name)?;
     }
@@ -67,7 +67,7 @@ pub(super) fn update(
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
-    let user = entity::user(next, at, entity.account, &entity.name)?;
+    let user = entity::user_unless_stale(next, at, entity.account, &entity.name)?;
     if next.view.access_keys_of(user.account, Some(&user.id)).next().is_some() {
         return Err(Reason::UserHasAccessKeys.into());
     }

@@ -16,7 +16,7 @@ pub(crate) fn create(
     if op.document.is_empty() {
         return Err(Reason::Malformed.into());
     }
-    let mut policy = entity::managed_policy(next, at, op.account, &op.policy)?;
+    let mut policy = entity::managed_policy_unless_stale(next, at, op.account, &op.policy)?;
     if policy.versions.len() >= MAX_POLICY_VERSIONS {
         return Err(Reason::PolicyVersionLimit.into());
     }
@@ -25,7 +25,11 @@ pub(crate) fn create(
     let created = next.view.clock;
     policy.latest_version = number;
     policy.updated = created;
-    policy.versions.push(PolicyVersion { number, policy: next.intern_text(&op.document), created });
+    policy.versions.push(PolicyVersion {
+        number,
+        policy: next.intern_policy_text(&op.document),
+        created,
+    });
     if op.set_as_default {
         policy.default_version = number;
         put_managed_policy(next, policy);
@@ -40,7 +44,7 @@ pub(crate) fn delete(
     at: u64,
     op: &proto::DeletePolicyVersion,
 ) -> OpResult {
-    let mut policy = entity::managed_policy(next, at, op.account, &op.policy)?;
+    let mut policy = entity::managed_policy_unless_stale(next, at, op.account, &op.policy)?;
     if policy.version(op.version).is_none() {
         return Err(Reason::PolicyVersionNotFound.into());
     }
@@ -58,7 +62,7 @@ pub(crate) fn set_default(
     at: u64,
     op: &proto::SetDefaultPolicyVersion,
 ) -> OpResult {
-    let mut policy = entity::managed_policy(next, at, op.account, &op.policy)?;
+    let mut policy = entity::managed_policy_unless_stale(next, at, op.account, &op.policy)?;
     if policy.version(op.version).is_none() {
         return Err(Reason::PolicyVersionNotFound.into());
     }

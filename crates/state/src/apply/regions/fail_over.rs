@@ -5,7 +5,7 @@ use keystead_types::{KeyId, Region};
 
 use super::take_over::cancel_take_over;
 use crate::apply::OpResult;
-use crate::apply::execution::key_id;
+use crate::apply::execution::parse_key_id;
 use crate::model::{Key, Replica, Revision};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -18,7 +18,8 @@ pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOve
     if lost == own {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    let mut ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
+    let mut ids =
+        op.keys.iter().map(|key| parse_key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     if ids.iter().any(|id| next.view.key(id).is_none()) {
         return Err(Reason::KeyNotFound.into());
     }
@@ -29,8 +30,8 @@ pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOve
     for id in ids {
         let Some(key) = next.key(&id) else { continue };
         if key.as_primary().is_some() {
-            stop_waiting_for(next, &key, &lost);
-        } else if promote(next, &key, &own, &lost) {
+            stop_waiting_for_replica(next, &key, &lost);
+        } else if promote_replica(next, &key, &own, &lost) {
             promoted.push(id.into());
         }
     }
@@ -38,9 +39,9 @@ pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOve
 }
 
 /// Promotes a replica whose primary is in the lost Region. Returns whether it was promoted.
-fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) -> bool {
+fn promote_replica(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) -> bool {
     let mut new = key.clone();
-    let tag = next.tag;
+    let tag = next.command_tag;
     let Some(related) = new.multi_region.as_deref_mut() else { return false };
     // A replica that never received the shared properties has no key material.
     if related.primary != *lost || related.revision == Revision::default() {
@@ -63,7 +64,7 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
 }
 
 /// Stops a primary from waiting for its replica in the lost Region.
-fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
+fn stop_waiting_for_replica(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     let mut new = key.clone();
     let Some(related) = new.multi_region.as_deref_mut() else { return };
     let moves = related.successor.as_ref() == Some(lost);
@@ -75,11 +76,11 @@ fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     };
     replica.known_revision = None;
     if moves {
-        cancel_take_over(&mut new, next.tag);
+        cancel_take_over(&mut new, next.command_tag);
         next.notify_replicas(&new);
     } else if !new.awaits_take_over() {
         // After a takeover, stop waiting for the old primary, which may be in the lost Region.
-        new.leave_updating();
+        new.leave_updating_state();
     }
     next.update_propagation(&mut new);
     next.put_key(new);

@@ -3,10 +3,10 @@
 
 use keystead_types::{KeyId, Region};
 
-use super::{orphans, replicas, shared, take_over};
+use super::{orphans, replicas, shared_properties, take_over};
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::apply::{OpResult, done};
-use crate::model::{Key, RegionStream, Revision, generation};
+use crate::model::{Key, RegionStream, Revision, stream_generation};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Command, Reason};
@@ -22,21 +22,26 @@ pub(in crate::apply) fn receive(
 ) -> OpResult {
     let (region, mut stream) = peer_stream(next, &op.region)?;
     let name = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
-    if stream.incoming != Some(name) {
-        if generation(&name) <= stream.incoming.as_ref().map_or(0, generation) {
+    if stream.incoming_name != Some(name) {
+        if stream_generation(&name) <= stream.incoming_name.as_ref().map_or(0, stream_generation) {
             return Err(Reason::MessagesMissing.into());
         }
         // The peer has started a new stream.
-        stream = RegionStream { incoming: Some(name), received: 0, received_tag: 0, ..stream };
+        stream = RegionStream {
+            incoming_name: Some(name),
+            received_sequence: 0,
+            received_tag: 0,
+            ..stream
+        };
     }
-    if op.first == 0 || op.first > stream.received + 1 {
+    if op.first == 0 || op.first > stream.received_sequence + 1 {
         return Err(Reason::MessagesMissing.into());
     }
     let mut received = proto::MessagesReceived::default();
     for (sequence, message) in (op.first..).zip(&op.messages) {
-        let is_known = sequence <= stream.received;
+        let is_known = sequence <= stream.received_sequence;
         if !is_known {
-            (stream.received, stream.received_tag) = (sequence, message.tag);
+            (stream.received_sequence, stream.received_tag) = (sequence, message.tag);
         }
         match &message.kind {
             // Skip duplicates, except `Change`: it has the key's state when sent, so a rolled-back
@@ -44,7 +49,7 @@ pub(in crate::apply) fn receive(
             Some(kind) if is_known && !matches!(kind, Kind::Change(_)) => {}
             Some(Kind::AllTold(sync)) => {
                 stream.sync_request = stream.sync_request.filter(|wanted| sync.wanted != *wanted);
-                stream.joining &= stream.sync_request.is_some();
+                stream.is_initial_sync &= stream.sync_request.is_some();
             }
             Some(kind) => {
                 apply_message(next, command, &region, &message.key_id, kind, &mut received)
@@ -53,10 +58,12 @@ pub(in crate::apply) fn receive(
         }
     }
     // Confirm only this batch: a rolled-back peer may reuse later numbers for new messages.
-    received.through = stream.received.min(op.first.saturating_add(op.messages.len() as u64) - 1);
+    received.through =
+        stream.received_sequence.min(op.first.saturating_add(op.messages.len() as u64) - 1);
     // Applying the messages may have queued replies to this peer.
-    let sent = next.view.region_stream(&region).map_or(stream.sent, |now| now.sent);
-    next.put_region_stream(&region, RegionStream { sent, ..stream });
+    let sent =
+        next.view.region_stream(&region).map_or(stream.sent_sequence, |now| now.sent_sequence);
+    next.put_region_stream(&region, RegionStream { sent_sequence: sent, ..stream });
     Ok(OutcomeResult::MessagesReceived(Box::new(received)))
 }
 
@@ -80,13 +87,14 @@ fn apply_message(
         Kind::Change(change) => {
             let before = revision_of(next, id);
             let was_primary = next.key(&id).is_some_and(|key| key.as_primary().is_some());
-            shared::handle_change(next, from, id, change);
+            shared_properties::handle_change(next, from, id, change);
             if revision_of(next, id) != before {
                 received.synchronised.push(name.clone());
             }
             let replica = next.key(&id).filter(|key| was_primary && key.as_replica().is_some());
-            if replica.is_some_and(|key| key.multi_region.iter().any(|own| own.discarded.is_some()))
-            {
+            if replica.is_some_and(|key| {
+                key.multi_region.iter().any(|own| own.discarded_changes.is_some())
+            }) {
                 received.given_up.push(name);
             }
         }
@@ -97,7 +105,7 @@ fn apply_message(
             }
         }
         Kind::End(end) => replicas::handle_replica_deleted(next, from, id, end),
-        Kind::Inquiry(inquiry) => shared::handle_inquiry(next, from, id, inquiry),
+        Kind::Inquiry(inquiry) => shared_properties::handle_inquiry(next, from, id, inquiry),
         Kind::PrimaryEnd(end) => orphans::handle_primary_missing(next, from, id, end),
         Kind::TakeOver(question) => {
             if take_over::handle_take_over(next, from, id, question) {
@@ -120,7 +128,7 @@ pub(in crate::apply) fn confirm(
     op: &proto::ConfirmMessages,
 ) -> OpResult {
     let (region, stream) = peer_stream(next, &op.region)?;
-    if op.stream != stream.outgoing || op.through > stream.sent {
+    if op.stream != stream.outgoing_name || op.through > stream.sent_sequence {
         return Err(Reason::MessagesMissing.into());
     }
     let confirmed: Vec<_> = next
@@ -133,7 +141,7 @@ pub(in crate::apply) fn confirm(
         next.put_region_stream(&region, RegionStream { confirmed_tag: last.tag, ..stream });
     }
     for (sequence, message) in confirmed {
-        next.remove_outgoing(&region, sequence);
+        next.remove_outbox_message(&region, sequence);
         if let Some(Kind::Change(change)) = &message.kind
             && let Ok(id) = message.key_id.as_slice().try_into()
         {

@@ -5,7 +5,7 @@ mod messages;
 mod orphans;
 mod replicas;
 mod resynchronise;
-mod shared;
+mod shared_properties;
 mod take_over;
 
 use keystead_types::Region;
@@ -32,7 +32,11 @@ pub(super) fn create_identity(
     }
     let (public, sealed_private) = (op.public.clone(), op.sealed_private.clone());
     let created = next.view.clock;
-    next.put_region_identity(RegionIdentity { public, sealed_private, created });
+    next.put_region_identity(RegionIdentity {
+        public_keys: public,
+        encrypted_private_keys: sealed_private,
+        created,
+    });
     Ok(done())
 }
 
@@ -40,17 +44,17 @@ pub(super) fn create_identity(
 /// connected before. For a Region that is already connected, only updates the endpoints.
 pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> OpResult {
     let peer = op.peer.clone().and_then(records::read_peer).ok_or(Reason::Malformed)?;
-    let peer = RegionPeer { added: next.view.clock, ..peer };
+    let peer = RegionPeer { connected_at: next.view.clock, ..peer };
     let stream = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     if next.view.region() == Some(&peer.region) || next.view.cluster_id() == Some(peer.cluster) {
         return Err(Reason::RegionPeerExists.into());
     }
     let region = peer.region.clone();
     if let Some(known) = next.view.region_peer(&region).cloned() {
-        if (known.cluster, &known.identity) != (peer.cluster, &peer.identity) {
+        if (known.cluster, &known.public_keys) != (peer.cluster, &peer.public_keys) {
             return Err(Reason::RegionPeerExists.into());
         }
-        next.put_region_peer(RegionPeer { added: known.added, ..peer });
+        next.put_region_peer(RegionPeer { connected_at: known.connected_at, ..peer });
         return Ok(done());
     }
     next.put_region_peer(peer);
@@ -59,7 +63,7 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
     next.put_region_stream(
         &region,
         match joining {
-            true => RegionStream { sync_request: Some(stream), joining, ..first },
+            true => RegionStream { sync_request: Some(stream), is_initial_sync: joining, ..first },
             false => first,
         },
     );
@@ -74,8 +78,7 @@ pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPee
     if next.view.region_peer(&region).is_none() {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    if next.view.cluster_version() < FAILOVER_VERSION
-        && replicas::is_take_over_target(next, &region)
+    if next.view.cluster_version() < FAILOVER_VERSION && replicas::is_takeover_target(next, &region)
     {
         return Err(Reason::PrimaryMoving.into());
     }

@@ -32,7 +32,7 @@ pub(super) fn handle_primary_missing(
     let heir = others.chain([&own]).min().cloned().unwrap_or_else(|| own.clone());
 
     let mut new = Key::clone(&key);
-    let tag = next.tag;
+    let tag = next.command_tag;
     let Some(related) = new.multi_region.as_deref_mut() else { return };
     related.revision = related.revision.after_epochs(1, tag);
     related.primary = heir.clone();

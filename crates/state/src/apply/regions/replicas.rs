@@ -8,11 +8,11 @@ use super::take_over::cancel_take_over;
 use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::apply::{OpResult, customer_key_unless_stale, done, policies};
-use crate::model::{Key, MultiRegion, RefusedOffer, RelatedSecret, Replica, Revision};
+use crate::model::{Key, MultiRegion, RefusedOffer, RelatedKeysSecret, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
-use crate::records::{code, read_revision, revision};
+use crate::records::{enum_from_code, read_revision, revision_record};
 use crate::transition::{self, Transition};
 
 /// Offers a replica to a peer. The primary lists the replica at once, but sends the shared
@@ -39,14 +39,14 @@ pub(in crate::apply) fn replicate(
         let resource = KeyArn { region: region.clone(), account: key.account, id: key.id };
         policies::refuse_lockout(next.view, command, check, &resource, &policy)?;
     }
-    let since = related.revision.next(next.tag);
+    let since = related.revision.next(next.command_tag);
     let replica = Replica::offered(region.clone(), since);
     key.multi_region.iter_mut().for_each(|related| {
-        related.refused.retain(|refused| refused.region != region);
+        related.refused_offers.retain(|refused| refused.region != region);
         related.replicas.push(replica.clone());
     });
     let offer = proto::ReplicaOffer {
-        since: Some(revision(since)),
+        since: Some(revision_record(since)),
         account: key.account.number(),
         author: command.principal.clone(),
         description: op.description.clone(),
@@ -95,7 +95,8 @@ pub(super) fn handle_offer(
 fn matches_offer(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
     let Some(related) = key.multi_region.as_deref() else { return false };
     let since = offer.since.map(read_revision);
-    let family = offer.shared.as_ref().and_then(|shared| RelatedSecret::read(&shared.family));
+    let family =
+        offer.shared.as_ref().and_then(|shared| RelatedKeysSecret::from_bytes(&shared.family));
     (related.secret.is_set() && family == Some(related.secret))
         || (related.primary == *from && related.offer_revision == since)
 }
@@ -128,9 +129,9 @@ fn new_replica_key(
         id,
         account,
         manager: KeyManager::Customer,
-        spec: code(shared.spec, KeySpec::from_code).ok_or(Reason::Malformed)?,
-        usage: code(shared.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?,
-        origin: code(shared.origin, Origin::from_code).ok_or(Reason::Malformed)?,
+        spec: enum_from_code(shared.spec, KeySpec::from_code).ok_or(Reason::Malformed)?,
+        usage: enum_from_code(shared.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?,
+        origin: enum_from_code(shared.origin, Origin::from_code).ok_or(Reason::Malformed)?,
         state: KeyState::Creating,
         description: offer.description.as_str().into(),
         created: next.view.clock,
@@ -148,9 +149,9 @@ fn new_replica_key(
             offer_revision: Some(offer.since.map(read_revision).unwrap_or_default()),
             material_revision: None,
             successor: None,
-            secret: RelatedSecret::read(&shared.family).ok_or(Reason::Malformed)?,
-            discarded: None,
-            refused: Vec::new(),
+            secret: RelatedKeysSecret::from_bytes(&shared.family).ok_or(Reason::Malformed)?,
+            discarded_changes: None,
+            refused_offers: Vec::new(),
         })),
         rotation: None,
         rights_removed_at: 0,
@@ -172,7 +173,7 @@ pub(super) fn handle_refusal(
     {
         // Store the refusal, because the caller may not have waited for the answer.
         let reason = Reason::try_from(reason).unwrap_or(Reason::Unspecified);
-        related.refused.push(RefusedOffer { region: from.clone(), reason, at });
+        related.refused_offers.push(RefusedOffer { region: from.clone(), reason, at });
     }
     drop_replica(next, key, from);
     true
@@ -208,7 +209,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     related.replicas.retain(|replica| replica.region != *region);
     if related.successor.as_ref() == Some(region) {
         // The replica that was to become the primary is gone, and cannot answer the takeover.
-        cancel_take_over(&mut key, next.tag);
+        cancel_take_over(&mut key, next.command_tag);
         next.notify_replicas(&key);
     }
     key.update_deletion_state(next.view.clock);
@@ -218,7 +219,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
 }
 
 /// Returns whether any primary here is waiting for `region` to take over.
-pub(super) fn is_take_over_target(next: &Transition<'_>, region: &Region) -> bool {
+pub(super) fn is_takeover_target(next: &Transition<'_>, region: &Region) -> bool {
     next.view.multi_region_keys().filter_map(|id| next.view.key(&id)).any(|key| {
         key.as_primary().is_some_and(|primary| primary.successor.as_ref() == Some(region))
     })
@@ -238,13 +239,13 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
             continue;
         }
         if new.as_primary().is_some_and(|primary| primary.successor.as_ref() == Some(region)) {
-            cancel_take_over(&mut new, next.tag);
+            cancel_take_over(&mut new, next.command_tag);
             next.notify_replicas(&new);
         }
         next.update_propagation(&mut new);
         if !new.awaits_take_over() {
             // After a takeover, stop waiting for the old primary, which may be in this peer.
-            new.leave_updating();
+            new.leave_updating_state();
         }
         if new != *key {
             next.put_key(new);
@@ -255,6 +256,6 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
 /// Notifies the primary that this replica was deleted.
 pub(in crate::apply) fn notify_replica_deleted(next: &mut Transition<'_>, key: &Key) {
     let Some(related) = key.as_replica() else { return };
-    let since = related.offer_revision.map(revision);
+    let since = related.offer_revision.map(revision_record);
     next.enqueue(&related.primary.clone(), key.id, Kind::End(proto::ReplicaEnd { since }));
 }

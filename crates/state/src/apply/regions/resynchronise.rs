@@ -8,7 +8,7 @@ use keystead_types::{KeyId, Region};
 use super::messages::peer_stream;
 use super::take_over::take_over_request;
 use crate::apply::{OpResult, done};
-use crate::model::{Key, RegionStream, generation, stream_name};
+use crate::model::{Key, RegionStream, stream_generation, stream_name};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Reason, RegionMessage};
 use crate::transition::{self, Transition};
@@ -22,28 +22,33 @@ pub(in crate::apply) fn resynchronise(
     let (region, _) = peer_stream(next, &op.region)?;
     let random = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let wanted = op.wanted.as_slice().try_into().map_err(|_| Reason::Malformed)?;
-    let peer = op.peer.as_ref().and_then(Cursors::read).ok_or(Reason::Malformed)?;
-    if next.view.is_rolled_back(&region, &peer) && peer_stream(next, &op.region)?.1.joining {
+    let peer = op.peer.as_ref().and_then(Cursors::from_proto).ok_or(Reason::Malformed)?;
+    if next.view.is_rolled_back(&region, &peer) && peer_stream(next, &op.region)?.1.is_initial_sync
+    {
         // Not a rollback: the peer was reconnected, and still has streams from the old connection.
         restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
             next.put_region_stream(&region, RegionStream { sync_request: Some(wanted), ..stream });
         }
-        enqueue_inquiries(next, &region);
+        enqueue_related_key_inquiries(next, &region);
     } else if next.view.is_rolled_back(&region, &peer) {
         restart_stream(next, &region, &peer, random);
         // This peer has seen changes that the rollback lost, so other peers may have too.
         let all: Vec<Region> = next.view.region_peers().map(|peer| peer.region.clone()).collect();
         for region in &all {
             let Some(stream) = next.view.region_stream(region).copied() else { continue };
-            let asks = RegionStream { sync_request: Some(wanted), joining: false, ..stream };
+            let asks =
+                RegionStream { sync_request: Some(wanted), is_initial_sync: false, ..stream };
             next.put_region_stream(region, asks);
-            enqueue_inquiries(next, region);
+            enqueue_related_key_inquiries(next, region);
         }
     }
     let Some(stream) = next.view.region_stream(&region).copied() else { return Ok(done()) };
     if peer.needs_full_sync(&stream) {
-        next.put_region_stream(&region, RegionStream { answered: peer.sync_request, ..stream });
+        next.put_region_stream(
+            &region,
+            RegionStream { answered_sync_request: peer.sync_request, ..stream },
+        );
         enqueue_full_sync(next, &region);
         let wanted = peer.sync_request.map(Vec::from).unwrap_or_default();
         next.enqueue_control(&region, Kind::AllTold(proto::AllTold { wanted }));
@@ -55,19 +60,21 @@ pub(in crate::apply) fn resynchronise(
 /// position; the caller requests a full sync to cover the earlier messages.
 fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random: [u8; 16]) {
     let Some(old) = next.view.region_stream(region).copied() else { return };
-    let known = peer.incoming.as_ref().map_or(0, generation);
-    let newest = generation(&old.outgoing).max(known);
+    let known = peer.incoming_stream_id.as_ref().map_or(0, stream_generation);
+    let newest = stream_generation(&old.outgoing_name).max(known);
     let mut new = RegionStream {
-        outgoing: stream_name(random, newest + 1),
-        sent: 0,
+        outgoing_name: stream_name(random, newest + 1),
+        sent_sequence: 0,
         confirmed_tag: 0,
-        answered: None,
+        answered_sync_request: None,
         ..old
     };
     // The peer may have been rolled back too, so never continue an older stream of the peer.
-    if generation(&peer.outgoing) >= old.incoming.as_ref().map_or(0, generation) {
-        new.incoming = Some(peer.outgoing);
-        (new.received, new.received_tag) = (peer.confirmed, peer.confirmed_tag);
+    if stream_generation(&peer.outgoing_stream_id)
+        >= old.incoming_name.as_ref().map_or(0, stream_generation)
+    {
+        new.incoming_name = Some(peer.outgoing_stream_id);
+        (new.received_sequence, new.received_tag) = (peer.confirmed_sequence, peer.confirmed_tag);
     }
     for message in next.begin_stream(region, new) {
         next.requeue(region, &message);
@@ -76,13 +83,13 @@ fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, ra
 }
 
 /// Queues an inquiry for each key that has no known related key in `region`.
-fn enqueue_inquiries(next: &mut Transition<'_>, region: &Region) {
+fn enqueue_related_key_inquiries(next: &mut Transition<'_>, region: &Region) {
     let Some(own) = next.view.region().cloned() else { return };
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let key = next.key(&id);
         let related = key.as_deref().and_then(|key| key.multi_region.as_deref());
-        let unrelated = related.filter(|related| !related.is_related(region));
+        let unrelated = related.filter(|related| !related.has_related_key_in(region));
         if let Some(proof) = unrelated.and_then(|related| related.secret.proof(id, &own)) {
             next.enqueue(region, id, Kind::Inquiry(proto::RelativeInquiry { proof: proof.into() }));
         }
@@ -109,9 +116,10 @@ pub(super) fn enqueue_full_sync(next: &mut Transition<'_>, region: &Region) {
 
 /// Returns the message that brings the related key in `region` up to date, if there is such a key.
 fn sync_message(next: &Transition<'_>, key: &Key, region: &Region) -> Option<Kind> {
-    let related = key.multi_region.as_deref().filter(|related| related.is_related(region))?;
+    let related =
+        key.multi_region.as_deref().filter(|related| related.has_related_key_in(region))?;
     Some(match related.successor.as_ref() == Some(region) {
-        true => take_over_request(related, region, next.tag),
+        true => take_over_request(related, region, next.command_tag),
         false => transition::change_message(related),
     })
 }

@@ -4,13 +4,13 @@
 
 use keystead_types::{KeyId, KeyState, Region};
 
-use super::shared::ReceivedProperties;
+use super::shared_properties::ReceivedProperties;
 use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
 use crate::apply::{OpResult, customer_key_unless_stale, done};
 use crate::model::{Key, MultiRegion, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Reason};
-use crate::records::{read_replica, read_revision, revision, shared_replica_record};
+use crate::records::{read_replica, read_revision, revision_record, shared_replica_record};
 use crate::transition::{self, Transition};
 
 /// Asks the Region of a replica to become the primary.
@@ -35,7 +35,7 @@ pub(in crate::apply) fn update_primary(
     if next.view.region_peer(&region).is_none() {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    let question = take_over_request(related, &region, next.tag);
+    let question = take_over_request(related, &region, next.command_tag);
     key.state = KeyState::Updating;
     key.multi_region.iter_mut().for_each(|related| related.successor = Some(region.clone()));
     let id = key.id;
@@ -47,16 +47,20 @@ pub(in crate::apply) fn update_primary(
 /// Builds the takeover request that a primary sends to the replica that is to succeed it.
 pub(super) fn take_over_request(related: &MultiRegion, successor: &Region, tag: u64) -> Kind {
     let since = related.revision.after_epochs(1, tag);
-    let holds = Some(revision(Revision::default()));
+    let holds = Some(revision_record(Revision::default()));
     let old = Replica::offered(related.primary.clone(), since);
     let old = proto::ReplicaRecord { holds, ..shared_replica_record(&old) };
     let others = related.replicas.iter().filter(|replica| replica.region != *successor);
     let others = others.map(|replica| proto::ReplicaRecord {
-        holds: replica.known_revision.map(revision),
+        holds: replica.known_revision.map(revision_record),
         ..shared_replica_record(replica)
     });
     let replicas = others.chain([old]).collect();
-    Kind::TakeOver(proto::TakeOver { revision: Some(revision(since)), shared: None, replicas })
+    Kind::TakeOver(proto::TakeOver {
+        revision: Some(revision_record(since)),
+        shared: None,
+        replicas,
+    })
 }
 
 /// Makes this replica the primary, or sends a refusal. Returns whether it became the primary.
@@ -71,7 +75,7 @@ pub(super) fn handle_take_over(
     let related = key.as_deref().and_then(|key| key.multi_region.as_deref());
     if let Some(related) = related.filter(|own| own.revision.epoch >= first.epoch) {
         // A duplicate request: the sender missed the answer, so send the current revision.
-        if related.is_related(from) {
+        if related.has_related_key_in(from) {
             next.enqueue(from, id, transition::change_message(related));
         }
         return false;
@@ -82,7 +86,7 @@ pub(super) fn handle_take_over(
         next.put_key(key);
         return true;
     }
-    let refusal = proto::TakeOverRefusal { revision: Some(revision(first)) };
+    let refusal = proto::TakeOverRefusal { revision: Some(revision_record(first)) };
     next.enqueue(from, id, Kind::TakeOverRefusal(refusal));
     false
 }
@@ -99,7 +103,7 @@ fn promoted_key(
     if related.primary != *from || key.state != KeyState::Enabled {
         return None;
     }
-    let received = ReceivedProperties::read(op.shared.as_ref()?)?;
+    let received = ReceivedProperties::from_record(op.shared.as_ref()?)?;
     if !received.matches_key(key, from) || !received.includes_material(key) {
         return None;
     }
@@ -119,8 +123,8 @@ fn promoted_key(
         material_revision: None,
         successor: None,
         secret: related.secret,
-        discarded: None,
-        refused: Vec::new(),
+        discarded_changes: None,
+        refused_offers: Vec::new(),
     }));
     Some(new)
 }
@@ -136,15 +140,15 @@ pub(super) fn handle_refusal(
     let Some(refused) = refusal.revision.map(read_revision) else { return };
     let Some(key) = next.key(&id) else { return };
     let mut key = Key::clone(&key);
-    let tag = next.tag;
+    let tag = next.command_tag;
     let Some(related) = key.multi_region.as_deref_mut() else { return };
-    let asked = related.revision.after_epochs(1, refused.tag);
+    let asked = related.revision.after_epochs(1, refused.command_tag);
     if related.successor.as_ref() != Some(from) || refused != asked {
         return;
     }
     related.successor = None;
     related.revision = asked.after_epochs(1, tag);
-    key.leave_updating();
+    key.leave_updating_state();
     next.notify_replicas(&key);
     next.put_key(key);
 }
@@ -155,5 +159,5 @@ pub(super) fn cancel_take_over(key: &mut Key, tag: u64) {
         related.successor = None;
         related.revision = related.revision.after_epochs(2, tag);
     }
-    key.leave_updating();
+    key.leave_updating_state();
 }

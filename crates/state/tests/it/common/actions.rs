@@ -34,7 +34,7 @@ pub const KEY_KINDS: [(KeySpec, KeyUsage, u8); 4] = [
 #[derive(Debug, Clone)]
 pub enum Action {
     CreateAccount(u64, &'static str),
-    CreateAuthority(u8),
+    CreateCa(u8),
     CreateKey(NewKey),
     /// The account, the alias and the key number.
     CreateManagedKey(u64, &'static str, u8),
@@ -43,7 +43,7 @@ pub enum Action {
     SetDescription(u8, String),
     ScheduleDeletion(u8, u32),
     CancelDeletion(u8),
-    DeleteDue(Vec<u8>),
+    DeleteDueKeys(Vec<u8>),
     CreateAlias(u64, &'static str, u8),
     UpdateAlias(u64, &'static str, u8),
     DeleteAlias(u64, &'static str),
@@ -52,9 +52,9 @@ pub enum Action {
     EnableRotation(u8, u32),
     DisableRotation(u8),
     Rotate(u8, u8),
-    RotateDue(Vec<(u8, u8)>),
+    RotateDueKeys(Vec<(u8, u8)>),
     /// The key, time and operation of each use.
-    RecordUses(Vec<(u8, u64, u32)>),
+    RecordKeyUses(Vec<(u8, u64, u32)>),
     /// An IAM operation. IAM has a separate model.
     Iam(Box<Operation>),
     Tick,
@@ -75,10 +75,10 @@ pub struct NewKey {
 pub struct Step {
     pub action: Action,
     /// The proposer's time relative to the replicated clock, in milliseconds.
-    pub time: i64,
+    pub clock_offset_ms: i64,
     /// The number of log entries between authorisation and execution.
-    pub lag: u64,
-    pub request: Option<u32>,
+    pub authorisation_lag: u64,
+    pub request_number: Option<u32>,
     pub access_key: Option<&'static str>,
 }
 
@@ -86,15 +86,15 @@ impl Step {
     /// Builds the command for a state with this clock and log index.
     pub fn command(&self, clock: u64, applied: u64) -> Command {
         Command {
-            request_id: self.request.map(request_id).unwrap_or_default(),
-            authorised_at: applied.saturating_sub(self.lag),
+            request_id: self.request_number.map(request_id).unwrap_or_default(),
+            authorised_at: applied.saturating_sub(self.authorisation_lag),
             access_key_id: self.access_key.unwrap_or_default().into(),
-            ..command(clock.saturating_add_signed(self.time), self.action.operation())
+            ..command(clock.saturating_add_signed(self.clock_offset_ms), self.action.operation())
         }
     }
 
     pub fn command_for(&self, view: &View) -> Command {
-        self.command(view.clock().0, view.applied())
+        self.command(view.clock().0, view.applied_index())
     }
 }
 
@@ -102,7 +102,7 @@ impl Action {
     pub fn operation(&self) -> Operation {
         match self {
             Self::CreateAccount(account, access_key) => create_account(*account, access_key),
-            Self::CreateAuthority(number) => create_authority(*number),
+            Self::CreateCa(number) => create_ca(*number),
             Self::CreateKey(new) => new.operation(),
             Self::CreateManagedKey(account, name, number) => {
                 let service = name.strip_prefix("alias/aws/").unwrap();
@@ -114,7 +114,7 @@ impl Action {
             Self::SetDescription(key, text) => set_description(*key, text),
             Self::ScheduleDeletion(key, days) => schedule_deletion(*key, *days),
             Self::CancelDeletion(key) => cancel_deletion(*key),
-            Self::DeleteDue(keys) => delete_due(keys),
+            Self::DeleteDueKeys(keys) => delete_due_keys(keys),
             Self::CreateAlias(account, name, key) => create_alias(*account, name, *key),
             Self::UpdateAlias(account, name, key) => update_alias(*account, name, *key),
             Self::DeleteAlias(account, name) => delete_alias(*account, name),
@@ -128,8 +128,8 @@ impl Action {
             Self::EnableRotation(key, days) => enable_rotation(*key, *days),
             Self::DisableRotation(key) => disable_rotation(*key),
             Self::Rotate(key, number) => rotate(*key, *number),
-            Self::RotateDue(keys) => rotate_due(keys),
-            Self::RecordUses(uses) => {
+            Self::RotateDueKeys(keys) => rotate_due_keys(keys),
+            Self::RecordKeyUses(uses) => {
                 let uses =
                     uses.iter().map(|&(key, at, operation)| key_use_record(key, at, operation));
                 record_uses(uses.collect())
@@ -165,20 +165,26 @@ pub fn steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// Generates a step, which may be an IAM operation.
-pub fn mixed_step() -> BoxedStrategy<Step> {
-    let of_iam = iam::operation().prop_map(|operation| Action::Iam(Box::new(operation)));
+pub fn kms_or_iam_step() -> BoxedStrategy<Step> {
+    let of_iam = iam::any_operation().prop_map(|operation| Action::Iam(Box::new(operation)));
     let of_iam = (of_iam, step()).prop_map(|(action, step)| Step { action, ..step });
     prop_oneof![step(), of_iam].boxed()
 }
 
 /// Generates steps that create a few IAM entities, followed by random KMS and IAM steps.
-pub fn mixed_steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
+pub fn kms_and_iam_steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
     let beginning = iam::initial_operations().into_iter().map(|first| {
         let action = Action::Iam(Box::new(first));
-        Step { action, time: 0, lag: 0, request: None, access_key: None }
+        Step {
+            action,
+            clock_offset_ms: 0,
+            authorisation_lag: 0,
+            request_number: None,
+            access_key: None,
+        }
     });
     let beginning: Vec<_> = beginning.collect();
-    let rest = proptest::collection::vec(mixed_step(), 0..=most);
+    let rest = proptest::collection::vec(kms_or_iam_step(), 0..=most);
     rest.prop_map(move |rest| beginning.iter().cloned().chain(rest).collect())
 }
 
@@ -200,7 +206,13 @@ pub fn step() -> impl Strategy<Value = Step> {
         1 => proptest::sample::select(&ALL_ACCESS_KEYS[..]).prop_map(Some),
     ];
     (action(), time, lag, request, access_key).prop_map(
-        |(action, time, lag, request, access_key)| Step { action, time, lag, request, access_key },
+        |(action, time, lag, request, access_key)| Step {
+            action,
+            clock_offset_ms: time,
+            authorisation_lag: lag,
+            request_number: request,
+            access_key,
+        },
     )
 }
 
@@ -211,7 +223,7 @@ fn action() -> impl Strategy<Value = Action> {
     let days = proptest::sample::select(vec![0_u32, 7, 8, 30, u32::MAX]);
     prop_oneof![
         1 => (owner(), access_key).prop_map(|(a, k)| Action::CreateAccount(a, k)),
-        1 => (0..3_u8).prop_map(Action::CreateAuthority),
+        1 => (0..3_u8).prop_map(Action::CreateCa),
         6 => new_key().prop_map(Action::CreateKey),
         2 => (owner(), proptest::sample::select(&MANAGED_ALIASES[..]), key())
             .prop_map(|(a, n, k)| Action::CreateManagedKey(a, n, k)),
@@ -220,7 +232,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (key(), "[a-c]{0,2}").prop_map(|(key, text)| Action::SetDescription(key, text)),
         3 => (key(), days).prop_map(|(key, days)| Action::ScheduleDeletion(key, days)),
         2 => key().prop_map(Action::CancelDeletion),
-        3 => proptest::collection::vec(key(), 0..6).prop_map(Action::DeleteDue),
+        3 => proptest::collection::vec(key(), 0..6).prop_map(Action::DeleteDueKeys),
         5 => (owner(), name(), key()).prop_map(|(a, n, k)| Action::CreateAlias(a, n, k)),
         4 => (owner(), name(), key()).prop_map(|(a, n, k)| Action::UpdateAlias(a, n, k)),
         2 => (owner(), name()).prop_map(|(a, n)| Action::DeleteAlias(a, n)),
@@ -231,8 +243,8 @@ fn action() -> impl Strategy<Value = Action> {
             .prop_map(|(key, days)| Action::EnableRotation(key, days)),
         1 => key().prop_map(Action::DisableRotation),
         3 => (key(), 0..MATERIAL_COUNT).prop_map(|(key, number)| Action::Rotate(key, number)),
-        3 => proptest::collection::vec((key(), 0..MATERIAL_COUNT), 0..6).prop_map(Action::RotateDue),
-        2 => proptest::collection::vec(key_use(), 0..4).prop_map(Action::RecordUses),
+        3 => proptest::collection::vec((key(), 0..MATERIAL_COUNT), 0..6).prop_map(Action::RotateDueKeys),
+        2 => proptest::collection::vec(key_use(), 0..4).prop_map(Action::RecordKeyUses),
         1 => Just(Action::Tick),
     ]
 }

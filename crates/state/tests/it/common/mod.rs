@@ -113,7 +113,7 @@ pub fn create_account(account: u64, access_key: &str) -> Operation {
     })
 }
 
-pub fn create_authority(number: u8) -> Operation {
+pub fn create_ca(number: u8) -> Operation {
     let (certificate, sealed_key) = (vec![number; 40], vec![number; 40]);
     Operation::CreateAuthority(proto::CreateAuthority { certificate, sealed_key })
 }
@@ -175,7 +175,7 @@ pub fn cancel_deletion(key: u8) -> Operation {
     Operation::CancelKeyDeletion(proto::CancelKeyDeletion { key: key_ref(key) })
 }
 
-pub fn delete_due(keys: &[u8]) -> Operation {
+pub fn delete_due_keys(keys: &[u8]) -> Operation {
     let keys = keys.iter().filter_map(|&key| key_ref(key)).collect();
     Operation::DeleteDueKeys(proto::DeleteDueKeys { keys })
 }
@@ -196,7 +196,7 @@ pub fn rotate(key: u8, number: u8) -> Operation {
 }
 
 /// Rotates the listed keys that are due. Each pair is a key and its new key material.
-pub fn rotate_due(keys: &[(u8, u8)]) -> Operation {
+pub fn rotate_due_keys(keys: &[(u8, u8)]) -> Operation {
     let due = |&(key, number): &(u8, u8)| proto::DueRotation {
         key: key_ref(key),
         material: Some(material(number)),
@@ -205,7 +205,7 @@ pub fn rotate_due(keys: &[(u8, u8)]) -> Operation {
     Operation::RotateDueKeys(proto::RotateDueKeys { rotations })
 }
 
-pub fn rotated(keys: &[u8]) -> OutcomeResult {
+pub fn keys_rotated(keys: &[u8]) -> OutcomeResult {
     let keys = keys.iter().filter_map(|&key| key_ref(key)).collect();
     OutcomeResult::KeysRotated(proto::KeysRotated { keys })
 }
@@ -226,7 +226,7 @@ pub fn create_managed_key(number: u8, service: &str) -> Operation {
     Operation::CreateManagedKey(managed_key(number, service))
 }
 
-pub fn created(key: u8) -> OutcomeResult {
+pub fn key_created(key: u8) -> OutcomeResult {
     OutcomeResult::KeyCreated(proto::KeyCreated { key: key_ref(key) })
 }
 
@@ -279,7 +279,7 @@ pub fn requests_in(value: &[u8]) -> Vec<proto::RequestRecord> {
 }
 
 /// Applies a command's row changes to `rows`, as a store would.
-pub fn write(rows: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &[RowChange]) {
+pub fn apply_row_changes(rows: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &[RowChange]) {
     for change in changes {
         assert!(change.key.first().is_some_and(|tag| ROW_TAGS.contains(tag)));
         match &change.value {
@@ -300,7 +300,7 @@ impl TestNode {
     /// Returns a Region with the two accounts, at time `START_MS`.
     pub fn initialised() -> Self {
         let mut replica = Self::default();
-        assert_eq!(replica.send(&command(START_MS, initialise())), done());
+        assert_eq!(replica.apply_command(&command(START_MS, initialise())), done());
         for (account, access_key) in ACCOUNTS.into_iter().zip(ACCESS_KEYS) {
             assert_eq!(replica.run(create_account(account, access_key)), done());
         }
@@ -308,8 +308,8 @@ impl TestNode {
     }
 
     /// Applies a command at the next index.
-    pub fn send(&mut self, command: &Command) -> OutcomeResult {
-        let index = self.view.applied() + 1;
+    pub fn apply_command(&mut self, command: &Command) -> OutcomeResult {
+        let index = self.view.applied_index() + 1;
         let applied = apply(&mut self.view, index, command).unwrap();
         self.changes = applied.changes;
         // Reloading costs time in proportion to the state, so check it less often as the log grows.
@@ -322,19 +322,19 @@ impl TestNode {
 
     /// Applies an operation that was authorised on the current View.
     pub fn run(&mut self, operation: Operation) -> OutcomeResult {
-        let authorised_at = self.view.applied();
-        self.send(&Command { authorised_at, ..command(0, operation) })
+        let authorised_at = self.view.applied_index();
+        self.apply_command(&Command { authorised_at, ..command(0, operation) })
     }
 
     /// Applies an operation that was authorised on an older View.
     pub fn run_authorised_at(&mut self, index: u64, operation: Operation) -> OutcomeResult {
-        self.send(&Command { authorised_at: index, ..command(0, operation) })
+        self.apply_command(&Command { authorised_at: index, ..command(0, operation) })
     }
 
     /// Moves the replicated clock.
     pub fn advance_clock(&mut self, millis: u64) {
         let time = self.view.clock().plus(millis).0;
-        assert_eq!(self.send(&command(time, tick())), done());
+        assert_eq!(self.apply_command(&command(time, tick())), done());
     }
 
     pub fn rows(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -349,7 +349,7 @@ impl TestNode {
 
     /// Reloads the View from its rows, as a restart does.
     pub fn reload(&mut self) {
-        self.view = View::from_rows(self.view.rows(), self.view.applied()).unwrap();
+        self.view = View::from_rows(self.view.rows(), self.view.applied_index()).unwrap();
     }
 
     pub fn key_state(&self, number: u8) -> Option<KeyState> {

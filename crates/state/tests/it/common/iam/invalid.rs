@@ -15,7 +15,7 @@ struct ArbitraryFields {
     flag: bool,
 }
 
-pub fn operation() -> BoxedStrategy<Operation> {
+pub fn arbitrary_operation() -> BoxedStrategy<Operation> {
     let text = || {
         prop_oneof![
             any::<String>(),
@@ -35,13 +35,13 @@ pub fn operation() -> BoxedStrategy<Operation> {
     let texts = [text(), text(), text(), text()];
     (proptest::option::of(entity), account(), texts, tags, any::<u32>(), any::<bool>(), 0..32_u8)
         .prop_map(|(entity, account, texts, tags, number, flag, which)| {
-            ArbitraryFields { entity, account, texts, tags, number, flag }.operation(which)
+            ArbitraryFields { entity, account, texts, tags, number, flag }.into_operation(which)
         })
         .boxed()
 }
 
 impl ArbitraryFields {
-    fn operation(self, which: u8) -> Operation {
+    fn into_operation(self, which: u8) -> Operation {
         let Self { entity, account, texts: [a, b, c, d], tags, number: version, flag } = self;
         let access_key_id = a.clone();
         match which {
@@ -78,11 +78,11 @@ impl ArbitraryFields {
             10 => detach(entity, &a),
             11 => put_boundary(&a, &b),
             12 => delete_boundary(&a),
-            13 => join(&a, &b),
+            13 => join_group(&a, &b),
             14 => leave_group(&a, &b),
             15 => create_version(&a, &b, flag),
             16 => delete_version(&a, version),
-            17 => set_default(&a, version),
+            17 => set_default_version(&a, version),
             18 => Operation::CreateAccessKey(proto::CreateAccessKey {
                 account,
                 user: b,
@@ -106,7 +106,7 @@ impl ArbitraryFields {
             23 => put_trust_policy(&a, &b),
             24 => put_role_boundary(&a, &b),
             25 => delete_role_boundary(&a),
-            26 => revoke(&a, if flag { "" } else { &b }),
+            26 => revoke_sessions(&a, if flag { "" } else { &b }),
             27 => Operation::CreateOidcProvider(proto::CreateOidcProvider {
                 provider_id: a,
                 account,
@@ -118,7 +118,7 @@ impl ArbitraryFields {
             28 => add_client_id(&a, &b),
             29 => remove_client_id(&a, &b),
             30 => put_thumbprints(&a, &[&b]),
-            _ => suspend(account, flag),
+            _ => set_account_suspended(account, flag),
         }
     }
 }

@@ -43,7 +43,7 @@ pub fn role_id(number: u8) -> String {
 }
 
 /// Returns a trust policy that names this principal under `AWS`.
-pub fn trust(principal: &str) -> String {
+pub fn trust_policy_for(principal: &str) -> String {
     format!(
         r#"{{"Statement":{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":"sts:AssumeRole"}}}}"#
     )
@@ -102,7 +102,7 @@ pub fn new_role(number: u8, name: &str) -> proto::CreateRole {
         name: name.into(),
         description: String::new(),
         max_session_seconds: 3600,
-        trust_policy: trust("*"),
+        trust_policy: trust_policy_for("*"),
         tags: BTreeMap::new(),
         boundary: String::new(),
     }
@@ -137,7 +137,7 @@ pub fn delete_role_boundary(role: &str) -> Operation {
 }
 
 /// Revokes the sessions of a user or a role or, if both names are empty, of the account root.
-pub fn revoke(user: &str, role: &str) -> Operation {
+pub fn revoke_sessions(user: &str, role: &str) -> Operation {
     let (account, user, role) = (OWNER, user.into(), role.into());
     Operation::RevokeSessions(proto::RevokeSessions { account, user, role })
 }
@@ -249,7 +249,7 @@ pub fn delete_boundary(user: &str) -> Operation {
     Operation::DeletePermissionsBoundary(proto::DeletePermissionsBoundary { account, user })
 }
 
-pub fn join(user: &str, group: &str) -> Operation {
+pub fn join_group(user: &str, group: &str) -> Operation {
     let (account, user, group) = (OWNER, user.into(), group.into());
     Operation::AddUserToGroup(proto::AddUserToGroup { account, user, group })
 }
@@ -270,7 +270,7 @@ pub fn delete_version(policy: &str, version: u32) -> Operation {
     Operation::DeletePolicyVersion(proto::DeletePolicyVersion { account, policy, version })
 }
 
-pub fn set_default(policy: &str, version: u32) -> Operation {
+pub fn set_default_version(policy: &str, version: u32) -> Operation {
     let (account, policy) = (OWNER, policy.into());
     Operation::SetDefaultPolicyVersion(proto::SetDefaultPolicyVersion { account, policy, version })
 }
@@ -292,7 +292,7 @@ pub fn delete_access_key(user: &str, id: &str) -> Operation {
     Operation::DeleteAccessKey(proto::DeleteAccessKey { account, user, access_key_id })
 }
 
-pub fn suspend(account: u64, suspended: bool) -> Operation {
+pub fn set_account_suspended(account: u64, suspended: bool) -> Operation {
     Operation::SetAccountSuspended(proto::SetAccountSuspended { account, suspended })
 }
 
@@ -300,7 +300,7 @@ pub fn version_created(version: u32) -> OutcomeResult {
     OutcomeResult::PolicyVersionCreated(proto::PolicyVersionCreated { version })
 }
 
-pub fn key_created(id: &str) -> OutcomeResult {
+pub fn access_key_created(id: &str) -> OutcomeResult {
     OutcomeResult::AccessKeyCreated(proto::AccessKeyCreated { access_key_id: id.into() })
 }
 
@@ -309,7 +309,7 @@ pub fn key_created(id: &str) -> OutcomeResult {
 pub enum Author {
     System,
     /// The root of an account, with this access key.
-    Key(u64, &'static str),
+    AccountRoot(u64, &'static str),
     /// A user: the account, the user's number, and an optional access key.
     User(u64, u8, Option<&'static str>),
     /// A role session: the account, the role's number, and the time of issue.
@@ -318,11 +318,11 @@ pub enum Author {
 
 impl Author {
     /// Builds a command from this author.
-    pub fn sends(&self, authorised_at: u64, operation: Operation) -> Command {
+    pub fn command(&self, authorised_at: u64, operation: Operation) -> Command {
         let plain = Command { authorised_at, ..command(0, operation) };
         match self {
             Self::System => Command { principal: "system".into(), ..plain },
-            Self::Key(account, key) => Command {
+            Self::AccountRoot(account, key) => Command {
                 principal: format!("arn:aws:iam::{account:012}:root"),
                 access_key_id: (*key).into(),
                 ..plain
@@ -344,7 +344,7 @@ impl Author {
 }
 
 /// Returns a document with `size` characters, not counting white space.
-pub fn document(size: usize) -> String {
+pub fn document_of_size(size: usize) -> String {
     let padding = size - r#"{"Id":""}"#.len();
     format!("{{ \"Id\": \"{}\" }}\n", "x".repeat(padding))
 }

@@ -17,9 +17,9 @@ impl Model {
             Operation::CreateManagedPolicy(op) => self.create_policy(op)?,
             Operation::UpdateEntity(op) => {
                 let (name, path) = (op.new_name.as_deref(), op.new_path.as_deref());
-                self.update(at, op.entity.as_ref(), name, path)?;
+                self.update_entity(at, op.entity.as_ref(), name, path)?;
             }
-            Operation::DeleteEntity(op) => self.delete(at, op.entity.as_ref())?,
+            Operation::DeleteEntity(op) => self.delete_entity(at, op.entity.as_ref())?,
             Operation::TagEntity(op) => {
                 self.change_tags(at, op.entity.as_ref(), |tags| add_tags(tags, &op.tags))?;
             }
@@ -128,8 +128,8 @@ impl Model {
             created: self.clock(),
             updated: self.clock(),
             versions: [(1, (op.document.clone(), self.clock()))].into(),
-            default: 1,
-            latest: 1,
+            default_version: 1,
+            latest_version: 1,
             tags,
         };
         self.remove_rights(&policy.id);
@@ -172,12 +172,12 @@ impl Model {
                 let clock = self.clock();
                 let policy = self.policy(at, op.account, &op.policy)?;
                 ensure(policy.versions.len() < 5, Reason::PolicyVersionLimit)?;
-                policy.latest += 1;
-                policy.versions.insert(policy.latest, (op.document.clone(), clock));
+                policy.latest_version += 1;
+                policy.versions.insert(policy.latest_version, (op.document.clone(), clock));
                 policy.updated = clock;
-                let (id, number) = (policy.id.clone(), policy.latest);
+                let (id, number) = (policy.id.clone(), policy.latest_version);
                 if op.set_as_default {
-                    policy.default = number;
+                    policy.default_version = number;
                     self.remove_rights(&id);
                 }
                 return Ok(version_created(number));
@@ -187,7 +187,7 @@ impl Model {
                 let policy = self.policy(at, op.account, &op.policy)?;
                 let there = policy.versions.contains_key(&op.version);
                 ensure(there, Reason::PolicyVersionNotFound)?;
-                ensure(policy.default != op.version, Reason::PolicyVersionIsDefault)?;
+                ensure(policy.default_version != op.version, Reason::PolicyVersionIsDefault)?;
                 policy.versions.remove(&op.version);
                 policy.updated = clock;
             }
@@ -196,8 +196,8 @@ impl Model {
                 let policy = self.policy(at, op.account, &op.policy)?;
                 let there = policy.versions.contains_key(&op.version);
                 ensure(there, Reason::PolicyVersionNotFound)?;
-                if policy.default != op.version {
-                    policy.default = op.version;
+                if policy.default_version != op.version {
+                    policy.default_version = op.version;
                     policy.updated = clock;
                     let id = policy.id.clone();
                     self.remove_rights(&id);
@@ -217,41 +217,44 @@ impl Model {
         match op {
             Operation::CreateAccessKey(op) => {
                 ensure(is_valid_name(&op.access_key_id), Reason::Malformed)?;
-                let user = self.key_owner(at, op.account, &op.user)?;
-                let exists = self.keys.contains_key(&op.access_key_id);
+                let user = self.access_key_owner(at, op.account, &op.user)?;
+                let exists = self.access_keys.contains_key(&op.access_key_id);
                 ensure(!exists, Reason::AccessKeyExists)?;
                 let of_owner =
                     |key: &&ModelAccessKey| key.account == op.account && key.user == user;
-                ensure(self.keys.values().filter(of_owner).count() < 2, Reason::AccessKeyLimit)?;
+                ensure(
+                    self.access_keys.values().filter(of_owner).count() < 2,
+                    Reason::AccessKeyLimit,
+                )?;
                 let (account, active) = (op.account, true);
                 let key = ModelAccessKey {
                     account,
                     user,
                     active,
                     created_at_index: index,
-                    deactivated_at: 0,
+                    deactivated_at_index: 0,
                 };
                 let access_key_id = op.access_key_id.clone();
-                self.keys.insert(access_key_id.clone(), key);
+                self.access_keys.insert(access_key_id.clone(), key);
                 let created = proto::AccessKeyCreated { access_key_id };
                 return Ok(OutcomeResult::AccessKeyCreated(created));
             }
             Operation::UpdateAccessKey(op) => {
-                let key = self.key(at, op.account, &op.user, &op.access_key_id)?;
+                let key = self.access_key(at, op.account, &op.user, &op.access_key_id)?;
                 if key.active && !op.active {
-                    key.deactivated_at = index;
+                    key.deactivated_at_index = index;
                 }
                 key.active = op.active;
             }
             Operation::DeleteAccessKey(op) => {
-                self.key(at, op.account, &op.user, &op.access_key_id)?;
-                self.keys.remove(&op.access_key_id);
+                self.access_key(at, op.account, &op.user, &op.access_key_id)?;
+                self.access_keys.remove(&op.access_key_id);
             }
             Operation::SetAccountSuspended(op) => {
                 check_account_exists(op.account)?;
                 if !op.suspended {
-                    self.suspended.remove(&op.account);
-                } else if self.suspended.insert(op.account) {
+                    self.suspended_accounts.remove(&op.account);
+                } else if self.suspended_accounts.insert(op.account) {
                     self.remove_rights(&op.account.to_string());
                 }
             }
@@ -260,7 +263,7 @@ impl Model {
         Ok(done())
     }
 
-    fn update(
+    fn update_entity(
         &mut self,
         at: u64,
         entity: Option<&EntityRef>,
@@ -297,17 +300,17 @@ impl Model {
         Ok(())
     }
 
-    fn delete(&mut self, at: u64, entity: Option<&EntityRef>) -> ModelResult<()> {
+    fn delete_entity(&mut self, at: u64, entity: Option<&EntityRef>) -> ModelResult<()> {
         let (kind, account, name) = entity_parts(entity)?;
         match kind {
             EntityKind::User => {
                 let user = self.user(at, account, name)?.clone();
                 let owns = |key: &ModelAccessKey| key.user.as_ref() == Some(&user.id);
-                ensure(!self.keys.values().any(owns), Reason::UserHasAccessKeys)?;
+                ensure(!self.access_keys.values().any(owns), Reason::UserHasAccessKeys)?;
                 check_no_policies(&user.permissions)?;
                 ensure(user.groups.is_empty(), Reason::UserInGroups)?;
                 self.users.remove(&user.id);
-                self.valid_after.remove(&user.id);
+                self.sessions_valid_after.remove(&user.id);
             }
             EntityKind::Group => {
                 let group = self.group(at, account, name)?.clone();
@@ -321,11 +324,11 @@ impl Model {
                 check_no_policies(&role.permissions)?;
                 self.roles.remove(&role.id);
                 // A new role that reuses this id must not inherit the revocation.
-                self.valid_after.remove(&role.id);
+                self.sessions_valid_after.remove(&role.id);
             }
             EntityKind::ManagedPolicy => {
                 let policy = self.policy(at, account, name)?.clone();
-                ensure(self.uses(&policy.id).is_empty(), Reason::ManagedPolicyInUse)?;
+                ensure(self.policy_uses(&policy.id).is_empty(), Reason::ManagedPolicyInUse)?;
                 ensure(policy.versions.len() == 1, Reason::ManagedPolicyHasVersions)?;
                 self.policies.remove(&policy.id);
             }

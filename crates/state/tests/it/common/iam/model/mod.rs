@@ -42,9 +42,9 @@ pub struct ModelRole {
     pub path: String,
     pub name: String,
     pub description: String,
-    pub seconds: u32,
+    pub max_session_seconds: u32,
     /// The trust policy's text, and the unique id of the user that it is bound to.
-    pub trust: (String, Option<String>),
+    pub trust_policy: (String, Option<String>),
     pub created: u64,
     pub tags: Tags,
     pub permissions: ModelPermissions,
@@ -72,8 +72,8 @@ pub struct ModelPolicy {
     pub updated: u64,
     /// The document and creation time of each version.
     pub versions: BTreeMap<u32, (String, u64)>,
-    pub default: u32,
-    pub latest: u32,
+    pub default_version: u32,
+    pub latest_version: u32,
     pub tags: Tags,
 }
 
@@ -83,7 +83,7 @@ pub struct ModelAccessKey {
     pub user: Option<String>,
     pub active: bool,
     pub created_at_index: u64,
-    pub deactivated_at: u64,
+    pub deactivated_at_index: u64,
 }
 
 /// Returns the time of the command at a log index.
@@ -93,14 +93,14 @@ pub fn time_at(index: u64) -> u64 {
 
 pub struct Model {
     index: u64,
-    pub suspended: BTreeSet<u64>,
+    pub suspended_accounts: BTreeSet<u64>,
     pub users: BTreeMap<String, ModelUser>,
     pub groups: BTreeMap<String, ModelGroup>,
     pub roles: BTreeMap<String, ModelRole>,
     /// The earliest valid issue time of sessions, by user id, role id or account.
-    pub valid_after: BTreeMap<String, u64>,
+    pub sessions_valid_after: BTreeMap<String, u64>,
     pub policies: BTreeMap<String, ModelPolicy>,
-    pub keys: BTreeMap<String, ModelAccessKey>,
+    pub access_keys: BTreeMap<String, ModelAccessKey>,
     /// The log index at which each entity or account last lost a permission, by id.
     rights_removed: BTreeMap<String, u64>,
 }
@@ -108,7 +108,7 @@ pub struct Model {
 impl ModelPolicy {
     pub fn arn_and_default_document(&self) -> (String, String) {
         let arn = format!("arn:aws:iam::{:012}:policy{}{}", self.account, self.path, self.name);
-        (arn, self.versions[&self.default].0.clone())
+        (arn, self.versions[&self.default_version].0.clone())
     }
 }
 
@@ -120,18 +120,18 @@ impl Model {
             user: None,
             active: true,
             created_at_index,
-            deactivated_at: 0,
+            deactivated_at_index: 0,
         };
         let roots = ACCOUNTS.into_iter().zip(2..).map(root);
         Self {
             index: 3,
-            suspended: BTreeSet::new(),
+            suspended_accounts: BTreeSet::new(),
             users: BTreeMap::new(),
             groups: BTreeMap::new(),
             roles: BTreeMap::new(),
-            valid_after: BTreeMap::new(),
+            sessions_valid_after: BTreeMap::new(),
             policies: BTreeMap::new(),
-            keys: ACCESS_KEYS.map(String::from).into_iter().zip(roots).collect(),
+            access_keys: ACCESS_KEYS.map(String::from).into_iter().zip(roots).collect(),
             rights_removed: BTreeMap::new(),
         }
     }
@@ -154,12 +154,15 @@ impl Model {
         let inline = holders.flat_map(|permissions| permissions.inline.values());
         let versions = self.policies.values().flat_map(|policy| policy.versions.values());
         let plain = inline.chain(versions.map(|(document, _)| document));
-        let trust = self.roles.values().map(|role| (true, &role.trust.0, role.trust.1.as_ref()));
+        let trust = self
+            .roles
+            .values()
+            .map(|role| (true, &role.trust_policy.0, role.trust_policy.1.as_ref()));
         plain.map(|document| (false, document, None)).chain(trust).collect()
     }
 
     /// Returns a policy's uses: users, groups, user boundaries, roles and role boundaries.
-    pub fn uses(&self, policy: &str) -> Vec<String> {
+    pub fn policy_uses(&self, policy: &str) -> Vec<String> {
         let mut uses = Vec::new();
         for user in self.users.values() {
             if user.permissions.attached.contains(policy) {
@@ -201,7 +204,7 @@ impl Model {
         all
     }
 
-    pub fn step(&mut self, at: u64, author: &Author, operation: &Operation) -> OutcomeResult {
+    pub fn apply(&mut self, at: u64, author: &Author, operation: &Operation) -> OutcomeResult {
         self.index += 1;
         if !self.is_author_fresh(at, author) {
             return stale();
@@ -213,7 +216,7 @@ impl Model {
     fn is_author_fresh(&self, at: u64, author: &Author) -> bool {
         let (account, user, key) = match author {
             Author::System => return true,
-            Author::Key(account, key) => (*account, None, Some(*key)),
+            Author::AccountRoot(account, key) => (*account, None, Some(*key)),
             Author::User(account, number, key) => (*account, Some(user_id(*number)), *key),
             Author::Session(account, number, issued) => {
                 return self.is_session_fresh(at, *account, &role_id(*number), *issued);
@@ -222,10 +225,10 @@ impl Model {
         let mut dependencies = BTreeSet::new();
         let mut accounts = vec![account];
         if let Some(id) = key {
-            let Some(key) = self.keys.get(id) else { return false };
+            let Some(key) = self.access_keys.get(id) else { return false };
             if !key.active
                 || key.created_at_index > at
-                || key.deactivated_at > at
+                || key.deactivated_at_index > at
                 || key.user != user
             {
                 return false;
@@ -244,7 +247,7 @@ impl Model {
             }
         }
         dependencies.extend(accounts.iter().map(ToString::to_string));
-        !accounts.iter().any(|account| self.suspended.contains(account))
+        !accounts.iter().any(|account| self.suspended_accounts.contains(account))
             && dependencies.iter().all(|id| self.rights_removed_at(id) <= at)
     }
 
@@ -255,9 +258,9 @@ impl Model {
         dependencies.extend(role.boundary.iter().cloned());
         dependencies.insert(role.id.clone());
         dependencies.extend(accounts.iter().map(ToString::to_string));
-        !accounts.iter().any(|account| self.suspended.contains(account))
+        !accounts.iter().any(|account| self.suspended_accounts.contains(account))
             && dependencies.iter().all(|id| self.rights_removed_at(id) <= at)
-            && self.valid_after.get(&role.id).is_none_or(|from| issued >= *from)
+            && self.sessions_valid_after.get(&role.id).is_none_or(|from| issued >= *from)
     }
 
     fn role(&mut self, at: u64, account: u64, name: &str) -> ModelResult<&mut ModelRole> {
@@ -320,14 +323,19 @@ impl Model {
         }
     }
 
-    fn key_owner(&mut self, at: u64, account: u64, user: &str) -> ModelResult<Option<String>> {
+    fn access_key_owner(
+        &mut self,
+        at: u64,
+        account: u64,
+        user: &str,
+    ) -> ModelResult<Option<String>> {
         if user.is_empty() {
             return check_account_exists(account).map(|()| None);
         }
         self.user(at, account, user).map(|user| Some(user.id.clone()))
     }
 
-    fn key(
+    fn access_key(
         &mut self,
         at: u64,
         account: u64,
@@ -335,8 +343,9 @@ impl Model {
         id: &str,
     ) -> ModelResult<&mut ModelAccessKey> {
         ensure(is_valid_name(id), Reason::Malformed)?;
-        let owner = self.key_owner(at, account, user)?;
-        let key = self.keys.get_mut(id).filter(|key| key.account == account && key.user == owner);
+        let owner = self.access_key_owner(at, account, user)?;
+        let key =
+            self.access_keys.get_mut(id).filter(|key| key.account == account && key.user == owner);
         key.ok_or(rejected(Reason::AccessKeyNotFound))
     }
 

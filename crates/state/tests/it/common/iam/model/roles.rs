@@ -3,7 +3,7 @@
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, EntityKind, Reason};
 
-use super::super::trust;
+use super::super::trust_policy_for;
 use super::*;
 
 impl Model {
@@ -16,9 +16,9 @@ impl Model {
             Operation::CreateRole(op) => self.create_role(at, op),
             Operation::UpdateRole(op) => {
                 let role = self.role(at, op.account, &op.role)?;
-                let seconds = op.max_session_seconds.unwrap_or(role.seconds);
+                let seconds = op.max_session_seconds.unwrap_or(role.max_session_seconds);
                 ensure((3600..=43200).contains(&seconds), Reason::Malformed)?;
-                role.seconds = seconds;
+                role.max_session_seconds = seconds;
                 if let Some(description) = &op.description {
                     role.description.clone_from(description);
                 }
@@ -29,7 +29,7 @@ impl Model {
             Operation::UpdateAssumeRolePolicy(op) => {
                 let id = self.role(at, op.account, &op.role)?.id.clone();
                 let trust = self.bind_trust_policy(&op.trust_policy)?;
-                self.role(at, op.account, &op.role)?.trust = trust;
+                self.role(at, op.account, &op.role)?.trust_policy = trust;
                 self.remove_rights(&id);
                 Ok(())
             }
@@ -41,7 +41,7 @@ impl Model {
             Operation::DeleteRoleBoundary(op) => {
                 self.set_role_boundary(at, op.account, &op.role, None)
             }
-            Operation::RevokeSessions(op) => self.revoke(at, op),
+            Operation::RevokeSessions(op) => self.revoke_sessions(at, op),
             other => panic!("not of IAM: {other:?}"),
         }
     }
@@ -63,8 +63,8 @@ impl Model {
             path: op.path.clone(),
             name: op.name.clone(),
             description: op.description.clone(),
-            seconds: op.max_session_seconds,
-            trust: self.bind_trust_policy(&op.trust_policy)?,
+            max_session_seconds: op.max_session_seconds,
+            trust_policy: self.bind_trust_policy(&op.trust_policy)?,
             created: self.clock(),
             tags,
             permissions: ModelPermissions::default(),
@@ -78,9 +78,9 @@ impl Model {
     /// Validates and binds a trust policy. Supports only the few that the tests use.
     fn bind_trust_policy(&self, text: &str) -> ModelResult<(String, Option<String>)> {
         ensure(text != "{}", Reason::PolicyMalformed)?;
-        ensure(text != trust("999999999999"), Reason::PolicyPrincipal)?;
+        ensure(text != trust_policy_for("999999999999"), Reason::PolicyPrincipal)?;
         let arn = "arn:aws:iam::111122223333:user/alice";
-        if text != trust(arn) {
+        if text != trust_policy_for(arn) {
             return Ok((text.to_owned(), None));
         }
         let named = |user: &&ModelUser| {
@@ -106,19 +106,19 @@ impl Model {
         Ok(())
     }
 
-    fn revoke(&mut self, at: u64, op: &proto::RevokeSessions) -> ModelResult<()> {
+    fn revoke_sessions(&mut self, at: u64, op: &proto::RevokeSessions) -> ModelResult<()> {
         let from = self.clock() + 1;
         let id = match (op.user.as_str(), op.role.as_str()) {
             ("", "") => {
                 check_account_exists(op.account)?;
-                self.valid_after.insert(op.account.to_string(), from);
+                self.sessions_valid_after.insert(op.account.to_string(), from);
                 return Ok(());
             }
             (user, "") => self.user(at, op.account, user)?.id.clone(),
             ("", role) => self.role(at, op.account, role)?.id.clone(),
             _ => return Err(rejected(Reason::Malformed)),
         };
-        self.valid_after.insert(id.clone(), from);
+        self.sessions_valid_after.insert(id.clone(), from);
         self.remove_rights(&id);
         Ok(())
     }

@@ -17,7 +17,7 @@ pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64>
     let mut meter = StepCounter(0);
     let action = query.action.to_ascii_lowercase();
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
-    for document in attached.map(|attached| attached.document).chain(policies.key) {
+    for document in attached.map(|attached| attached.document).chain(policies.resource) {
         for statement in &document.statements {
             meter.count_statement(statement, &action, query)?;
         }
@@ -58,10 +58,10 @@ impl StepCounter {
             return Some(());
         }
         let principals = statement.principals.as_ref();
-        self.count(principals.map_or(0, |principals| principals.named.len() as u64))?;
+        self.count(principals.map_or(0, |principals| principals.listed.len() as u64))?;
         self.count_patterns(resources, query.resource, query.context)?;
         let mut conditions = statement.conditions.iter();
-        conditions.try_for_each(|condition| self.count(condition.steps(query.context)))
+        conditions.try_for_each(|condition| self.count(condition.max_steps(query.context)))
     }
 
     /// Counts a grant's steps. The evaluator compares a context key only after its value matches.

@@ -9,7 +9,7 @@ use keystead_types::NodeId;
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::MemberInfo;
-use crate::traits::Traffic;
+use crate::traits::ConnectionPurpose;
 
 /// How long a member may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ impl Core {
             max_cluster_version: self.max_cluster_version,
             is_short_of_space: self.disk.is_full(self.clock.monotonic()),
             has_diverged: self.divergence.has_diverged(),
-            authority_step: self.authority_step.load(Ordering::Relaxed),
+            ca_rotation_step: self.ca_rotation_step.load(Ordering::Relaxed),
         }
     }
 
@@ -31,7 +31,7 @@ impl Core {
             if *id == self.node_id.0 {
                 return (member.clone(), Some(self.member_info()));
             }
-            let peer = self.peers.get(NodeId(*id), member, Traffic::Request);
+            let peer = self.peers.get(NodeId(*id), member, ConnectionPurpose::Forwarding);
             let info = peer.member_info(REQUEST_TIMEOUT).await.inspect_err(|error| {
                 tracing::debug!(%error, %member, "a member does not say how it is");
             });

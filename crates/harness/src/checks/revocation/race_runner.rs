@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::clock::Clock;
 use super::iam_fixture::IamFixture;
-use super::owner::{Acknowledged, Owner};
+use super::owner::{AccountOwner, AcknowledgedCall};
 use super::right::{KINDS, RevocationKind, Right};
 use super::worker::{UseLog, Worker};
 use crate::checkers::race::{self, Findings, Race, UseOutcome};
@@ -30,13 +30,13 @@ const FIRST_USE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time from the first use to the revocation, in milliseconds.
 const MAX_REVOCATION_DELAY_MS: u64 = 60;
 
-pub(super) struct Lane {
+pub(super) struct RaceRunner {
     clock: Clock,
     rng: Rng,
     number: usize,
-    owner: Owner,
+    owner: AccountOwner,
     users: Vec<KmsClient>,
-    tenant_key: AccessKey,
+    tenant_root_access_key: AccessKey,
     races_left: Arc<AtomicUsize>,
     results: Results,
 }
@@ -44,16 +44,16 @@ pub(super) struct Lane {
 /// The results of a lane's races.
 #[derive(Default)]
 pub(super) struct Results {
-    pub(super) races: BTreeMap<RevocationKind, usize>,
+    pub(super) race_counts: BTreeMap<RevocationKind, usize>,
     pub(super) findings: Findings,
-    pub(super) unexpected: BTreeMap<String, usize>,
+    pub(super) unexpected_errors: BTreeMap<String, usize>,
     /// The number of retries that found their grant or IAM entity already deleted.
-    pub(super) already_deleted: usize,
+    pub(super) already_deleted_count: usize,
     /// The errors of the races that did not finish.
     pub(super) race_errors: Vec<String>,
 }
 
-impl Lane {
+impl RaceRunner {
     /// Creates lane `number`, which runs races until the shared counter `races_left` reaches zero.
     pub(super) fn new(
         cluster: &Cluster,
@@ -65,7 +65,7 @@ impl Lane {
     ) -> Self {
         let mut rng = worker_rng(seed, number);
         let wire = if number.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
-        let owner = Owner::new(cluster, wire, clock, rng.fork());
+        let owner = AccountOwner::new(cluster, wire, clock, rng.fork());
         // Users call over AWS JSON, because the races need access keys, which gRPC does not use.
         let user = |node| {
             KmsClient::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, REQUEST_TIMEOUT)
@@ -77,7 +77,7 @@ impl Lane {
             number,
             owner,
             users,
-            tenant_key,
+            tenant_root_access_key: tenant_key,
             races_left,
             results: Results::default(),
         }
@@ -86,12 +86,13 @@ impl Lane {
     pub(super) async fn run(mut self) -> Results {
         match IamFixture::create(&mut self.owner, self.number).await {
             Ok(iam_fixture) => {
-                let tenant_key = self.tenant_key.clone();
-                self.run_races(&Principals { tenant_key, iam_fixture }).await;
+                let tenant_key = self.tenant_root_access_key.clone();
+                self.run_races(&Principals { tenant_root_access_key: tenant_key, iam_fixture })
+                    .await;
             }
             Err(error) => self.results.race_errors.push(format!("before the races: {error:#}")),
         }
-        self.results.already_deleted = self.owner.already_deleted;
+        self.results.already_deleted_count = self.owner.already_deleted_count;
         self.results
     }
 
@@ -101,9 +102,9 @@ impl Lane {
             self.races_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
         {
             let kind = KINDS[races_left % KINDS.len()];
-            match self.race(kind, principals).await {
+            match self.run_race(kind, principals).await {
                 Ok(findings) => {
-                    *self.results.races.entry(kind).or_default() += 1;
+                    *self.results.race_counts.entry(kind).or_default() += 1;
                     self.results.findings.add(findings);
                 }
                 Err(error) => self.results.race_errors.push(format!("{}: {error:#}", kind.name())),
@@ -111,34 +112,45 @@ impl Lane {
         }
     }
 
-    async fn race(&mut self, kind: RevocationKind, principals: &Principals) -> Result<Findings> {
+    async fn run_race(
+        &mut self,
+        kind: RevocationKind,
+        principals: &Principals,
+    ) -> Result<Findings> {
         let right = kind.set_up_right(&mut self.owner, principals).await?;
         for user in &mut self.users {
-            user.set_access_key(&right.holder_key);
+            user.set_access_key(&right.holder_access_key);
         }
-        let first = self.first_use(&right).await?;
+        let first = self.wait_for_first_use(&right).await?;
         let ciphertext = first.ciphertext;
         let (revoked_tx, revoked_rx) = watch::channel(false);
         let workers: Vec<_> = workers(&mut self.users, &mut self.rng, self.clock, &right)
             .map(|mut worker| {
                 worker.ciphertext.clone_from(&ciphertext);
-                worker.work(revoked_rx.clone())
+                worker.run(revoked_rx.clone())
             })
             .collect();
-        let revoking = revoke(&mut self.owner, &right, &revoked_tx);
+        let revoking = revoke_after_delay(&mut self.owner, &right, &revoked_tx);
         let (revoked, log) = join(revoking, join_all(workers)).await;
         let mut all = first.log;
         log.into_iter().for_each(|log| all.add(log));
-        for (what, times) in all.unexpected {
-            *self.results.unexpected.entry(what).or_default() += times;
+        for (what, times) in all.unexpected_errors {
+            *self.results.unexpected_errors.entry(what).or_default() += times;
         }
-        let Acknowledged { invoked, acknowledged, index, .. } = revoked?;
+        let AcknowledgedCall { invoked_at: invoked, acknowledged_at: acknowledged, index, .. } =
+            revoked?;
         let kind = kind.name();
-        Ok(race::check(&Race { kind, invoked, acknowledged, index, uses: all.uses }))
+        Ok(race::check(&Race {
+            kind,
+            invoked_at: invoked,
+            acknowledged_at: acknowledged,
+            index,
+            uses: all.uses,
+        }))
     }
 
     /// Calls Encrypt through random nodes until it succeeds, to show that the right exists.
-    async fn first_use(&mut self, right: &Right) -> Result<FirstUse> {
+    async fn wait_for_first_use(&mut self, right: &Right) -> Result<FirstUse> {
         let start = Instant::now();
         let mut log = UseLog::default();
         loop {
@@ -186,11 +198,11 @@ fn workers<'a>(
 }
 
 /// Revokes a right after a random delay, and notifies the workers when that succeeds or fails.
-async fn revoke(
-    owner: &mut Owner,
+async fn revoke_after_delay(
+    owner: &mut AccountOwner,
     right: &Right,
     revoked_tx: &watch::Sender<bool>,
-) -> Result<Acknowledged<()>> {
+) -> Result<AcknowledgedCall<()>> {
     let lead = Duration::from_millis(owner.rng().u64(..=MAX_REVOCATION_DELAY_MS));
     tokio::time::sleep(lead).await;
     let revoked = right.revoke(owner).await;
@@ -200,14 +212,14 @@ async fn revoke(
 
 impl Results {
     pub(super) fn add(&mut self, other: Self) {
-        for (kind, times) in other.races {
-            *self.races.entry(kind).or_default() += times;
+        for (kind, times) in other.race_counts {
+            *self.race_counts.entry(kind).or_default() += times;
         }
         self.findings.add(other.findings);
-        for (what, times) in other.unexpected {
-            *self.unexpected.entry(what).or_default() += times;
+        for (what, times) in other.unexpected_errors {
+            *self.unexpected_errors.entry(what).or_default() += times;
         }
-        self.already_deleted += other.already_deleted;
+        self.already_deleted_count += other.already_deleted_count;
         self.race_errors.extend(other.race_errors);
     }
 }

@@ -5,11 +5,12 @@ use keystead_types::{KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin, Reg
 
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::model::{
-    DiscardedChanges, Key, Material, MaterialState, MultiRegion, RelatedSecret, Replica, Revision,
+    DiscardedChanges, Key, Material, MaterialState, MultiRegion, RelatedKeysSecret, Replica,
+    Revision,
 };
 use crate::proto::region_message::Kind;
 use crate::proto::{self, SharedKeyRecord};
-use crate::records::{self, code, read_material, read_revision, read_rotation};
+use crate::records::{self, enum_from_code, read_material, read_revision, read_rotation};
 use crate::transition::{self, Transition};
 
 /// Adopts a related key's shared properties if they are newer; replies with ours if they are older.
@@ -22,7 +23,7 @@ pub(super) fn handle_change(
     let (Some(shared), Some(own)) = (&change.shared, next.view.region().cloned()) else { return };
     let Some(key) = next.key(&id) else { return report_missing_key(next, from, &own, id, shared) };
     let Some(received) =
-        ReceivedProperties::read(shared).filter(|received| received.matches_key(&key, from))
+        ReceivedProperties::from_record(shared).filter(|received| received.matches_key(&key, from))
     else {
         return;
     };
@@ -32,7 +33,7 @@ pub(super) fn handle_change(
         region: from.clone(),
         offer_revision: read_revision(since),
         known_revision: Some(received.revision),
-        imported: records::read_material_id(&change.imported),
+        imported_material: records::read_material_id(&change.imported),
     });
     if received.revision > related.revision && received.includes_material(&key) {
         match received.primary == own {
@@ -109,7 +110,7 @@ fn become_primary(
     related.revision = received.revision;
     (related.offer_revision, related.material_revision, related.successor) = (None, None, None);
     record_replica(related, replica);
-    new.leave_updating();
+    new.leave_updating_state();
     update_key_state(next, &mut new);
     let spreads = new.is_propagating();
     next.bump_revision(&mut new, spreads);
@@ -139,13 +140,13 @@ fn become_replica(
         material_revision: None,
         successor: None,
         secret: before.secret,
-        discarded: discarded_changes(next, key, before, received)
-            .or_else(|| before.discarded.clone()),
-        refused: Vec::new(),
+        discarded_changes: discarded_changes(next, key, before, received)
+            .or_else(|| before.discarded_changes.clone()),
+        refused_offers: Vec::new(),
     };
     let change = transition::change_message(&related);
     new.multi_region = Some(Box::new(related));
-    new.leave_updating();
+    new.leave_updating_state();
     update_key_state(next, &mut new);
     next.put_key(new);
     // After a failover, the new primary may not know that this replica exists.
@@ -210,7 +211,7 @@ fn answer_as_primary(
     if !added.is_empty() && next.view.cluster_version() >= FAILOVER_VERSION {
         // A former or unknown primary rotated to this key material. Record the conflict.
         let nothing = || Box::new(DiscardedChanges::empty(from.clone(), next.view.clock));
-        related.discarded.get_or_insert_with(nothing).materials.extend(added);
+        related.discarded_changes.get_or_insert_with(nothing).materials.extend(added);
     }
     record_replica(related, replica);
     let (before, change) = (related.revision, transition::change_message(related));
@@ -266,7 +267,7 @@ pub(super) struct ReceivedProperties<'a> {
 }
 
 impl<'a> ReceivedProperties<'a> {
-    pub(super) fn read(shared: &'a SharedKeyRecord) -> Option<Self> {
+    pub(super) fn from_record(shared: &'a SharedKeyRecord) -> Option<Self> {
         let replicas = shared.replicas.iter().map(records::read_replica);
         Some(Self {
             revision: read_revision(shared.revision?),
@@ -286,15 +287,15 @@ impl<'a> ReceivedProperties<'a> {
     /// must match. Without a secret, the sender must also be known to have a related key.
     pub(super) fn matches_key(&self, key: &Key, from: &Region) -> bool {
         let Some(related) = key.multi_region.as_deref() else { return false };
-        let is_trusted = related.secret.is_set() || related.is_related(from);
+        let is_trusted = related.secret.is_set() || related.has_related_key_in(from);
         let kind = (
-            code(self.shared.spec, KeySpec::from_code),
-            code(self.shared.usage, KeyUsage::from_code),
-            code(self.shared.origin, Origin::from_code),
+            enum_from_code(self.shared.spec, KeySpec::from_code),
+            enum_from_code(self.shared.usage, KeyUsage::from_code),
+            enum_from_code(self.shared.origin, Origin::from_code),
         );
         let current = self.shared.current_material.and_then(|at| usize::try_from(at).ok());
         is_trusted
-            && RelatedSecret::read(&self.shared.family) == Some(related.secret)
+            && RelatedKeysSecret::from_bytes(&self.shared.family) == Some(related.secret)
             && kind == (Some(key.spec), Some(key.usage), Some(key.origin))
             && current.is_none_or(|at| at < self.materials.len())
     }

@@ -28,29 +28,34 @@ pub fn is_jwks_alias(name: &AliasName) -> bool {
 }
 
 /// Returns the aliases of an account that publish keys, sorted by name.
-pub fn aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> {
-    static START: LazyLock<AliasName> =
+pub fn jwks_aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> {
+    static PREFIX_AS_ALIAS: LazyLock<AliasName> =
         LazyLock::new(|| ALIAS_PREFIX.parse().expect("invariant: the prefix is an alias name"));
-    view.aliases_of(account, Some(&START)).take_while(|alias| is_jwks_alias(&alias.name))
+    view.aliases_of(account, Some(&PREFIX_AS_ALIAS)).take_while(|alias| is_jwks_alias(&alias.name))
 }
 
 /// Returns the enabled signing keys that an account has published. An unknown account has none.
 ///
 /// # Errors
 /// The node cannot confirm that its state is current.
-pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value, Error> {
-    let _in_flight = region.throttle.enter()?;
+pub async fn jwk_set(region: &RegionServer, account: AccountId) -> Result<Value, Error> {
+    let _in_flight = region.throttle.begin_request()?;
     let view = region.barrier(Instant::now() + REQUEST_TIMEOUT).await?;
     let now = clock::now().max(view.clock());
-    let counted = aliases(&view, account).take(MAX_ALIASES);
+    let counted = jwks_aliases(&view, account).take(MAX_ALIASES);
     let ids: BTreeSet<KeyId> = counted.map(|alias| alias.target).collect();
     let mut keys = Vec::new();
     for key in ids.iter().filter_map(|id| view.key_as_of(id, now)) {
         let is_usable = matches!(key.state, KeyState::Enabled | KeyState::Updating);
         if is_usable && key.usage == KeyUsage::SignVerify {
             let current = key.current_material().ok_or_else(messages::internal)?;
-            let material = region.material(&view, &key, current)?;
-            keys.extend(material.public_key().and_then(Jwk::of).map(|jwk| to_json(key.id, jwk)));
+            let material = region.unwrapped_material(&view, &key, current)?;
+            keys.extend(
+                material
+                    .public_key()
+                    .and_then(Jwk::from_public_key)
+                    .map(|jwk| to_json(key.id, jwk)),
+            );
         }
     }
     Ok(json!({ "keys": keys }))

@@ -10,14 +10,14 @@ use std::time::Duration;
 use futures::future;
 use keystead_crypto::CryptoError;
 use keystead_crypto::keyring::RootKey;
-use keystead_crypto::region::{Receiver, seal_message};
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::region::{ReceiverKeys, encrypt_message};
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
 use crate::node_core::Core;
 use crate::peer::join::root_key_aad;
-use crate::requests::NextRoot;
-use crate::traits::{NoAnswer, Traffic};
+use crate::requests::NextRootKey;
+use crate::traits::{ConnectionPurpose, NoAnswer};
 
 /// How long a member may take for each step.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,47 +25,51 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 impl Core {
     /// Generates one-time keys for receiving an encrypted root key, and returns the public keys.
     pub(crate) fn new_receiver_keys(&self) -> Result<Vec<u8>, NoAnswer> {
-        let receiver = Receiver::generate().map_err(|error| NoAnswer(error.to_string()))?;
-        let public = receiver.public().to_vec();
-        *self.receiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(receiver);
+        let receiver = ReceiverKeys::generate().map_err(|error| NoAnswer(error.to_string()))?;
+        let public = receiver.public_keys().to_vec();
+        *self.root_key_receiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(receiver);
         Ok(public)
     }
 
     /// Keeps the next root key until it is activated. Returns it wrapped by this node's open seals.
-    pub(crate) fn add_pending_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
-        let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+    pub(crate) fn add_pending_root_key(
+        &self,
+        next: NextRootKey,
+    ) -> Result<Vec<WrappedRootKey>, NoAnswer> {
+        let receiver = self.root_key_receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
-        let opened = receiver.open(&self.associated_data(self.node_id), &next.encrypted_key);
+        let opened = receiver.decrypt(&self.associated_data(self.node_id), &next.encrypted_key);
         let root = opened.and_then(|bytes| RootKey::decode(&bytes));
         let root = root.map_err(|error| NoAnswer(error.to_string()))?;
         let sealed = self.wrap_with_open_seals(&root);
-        self.codec.keyring().add_pending_root(Arc::new(root), next.sealed);
+        self.codec.keyring().add_pending_root_key(Arc::new(root), next.wrapped_root_keys);
         sealed.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    fn wrap_with_open_seals(&self, root: &RootKey) -> Result<Vec<SealedRoot>, CryptoError> {
-        let (keyring, view) = (self.codec.keyring(), self.publisher.view());
-        keyring.wrap_with_open_seals(root, self.codec.cluster_id(), view.sealed_roots())
+    fn wrap_with_open_seals(&self, root: &RootKey) -> Result<Vec<WrappedRootKey>, CryptoError> {
+        let (keyring, view) = (self.codec.keyring(), self.view_publisher.view());
+        keyring.wrap_with_open_seals(root, self.codec.cluster_id(), view.wrapped_root_keys())
     }
 
     /// Sends the next root key to every other member. Returns the key wrapped by each seal that is
     /// open on any member, including this one, and the members that did not receive the key.
-    pub(crate) async fn send_next_root(
+    pub(crate) async fn send_next_root_key(
         &self,
         root: &RootKey,
-        sealed: &[SealedRoot],
-    ) -> (Vec<SealedRoot>, Vec<NodeId>) {
+        sealed: &[WrappedRootKey],
+    ) -> (Vec<WrappedRootKey>, Vec<NodeId>) {
         let membership = self.membership();
         let others = membership.membership().nodes().filter(|(id, _)| **id != self.node_id.0);
         let told = others.map(|(id, member)| async move {
             let id = NodeId(*id);
-            let peer = self.peers.get(id, member, Traffic::Request);
+            let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
             let telling = async {
                 let keys = peer.new_receiver_keys(REQUEST_TIMEOUT).await?;
-                let encrypted_key = seal_message(&keys, &self.associated_data(id), &root.encode())
-                    .map_err(|error| NoAnswer(error.to_string()))?;
-                peer.add_pending_root(
-                    NextRoot { encrypted_key, sealed: sealed.to_vec() },
+                let encrypted_key =
+                    encrypt_message(&keys, &self.associated_data(id), &root.encode())
+                        .map_err(|error| NoAnswer(error.to_string()))?;
+                peer.add_pending_root_key(
+                    NextRootKey { encrypted_key, wrapped_root_keys: sealed.to_vec() },
                     REQUEST_TIMEOUT,
                 )
                 .await

@@ -29,34 +29,34 @@ const UNCOMPRESSED_TAG: u8 = 4;
 
 /// Why a certificate could not be created.
 #[derive(Debug, thiserror::Error)]
-pub enum AuthorityError {
+pub enum CaError {
     #[error("the certificate could not be made: {0}")]
     Certificate(#[from] rcgen::Error),
     #[error("the public key is no uncompressed point on P-256")]
-    PublicKey,
+    InvalidPublicKey,
     #[error("the cluster has no certificate authority yet")]
     Missing,
     /// The CA's private key cannot be decrypted.
     #[error("the key of the cluster's authority cannot be opened")]
-    Unreadable,
+    UndecryptableKey,
     /// The cryptographic library or the random generator failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
 /// A CA with its private key.
-pub struct Authority {
+pub struct ClusterCa {
     cluster_identity: ClusterIdentity,
     key: KeyPair,
     certificate: Vec<u8>,
 }
 
-impl Authority {
+impl ClusterCa {
     /// Generates a CA for a cluster.
     ///
     /// # Errors
     /// Generating the key or the certificate failed.
-    pub fn generate(cluster_identity: ClusterIdentity) -> Result<Self, AuthorityError> {
+    pub fn generate(cluster_identity: ClusterIdentity) -> Result<Self, CaError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = ca_parameters(cluster_identity.cluster).self_signed(&key)?.der().to_vec();
         Ok(Self { cluster_identity, key, certificate })
@@ -70,8 +70,12 @@ impl Authority {
         cluster_identity: ClusterIdentity,
         certificate: &[u8],
         key: &[u8],
-    ) -> Result<Self, AuthorityError> {
-        Ok(Self { cluster_identity, key: read_key(key)?, certificate: certificate.to_vec() })
+    ) -> Result<Self, CaError> {
+        Ok(Self {
+            cluster_identity,
+            key: parse_private_key(key)?,
+            certificate: certificate.to_vec(),
+        })
     }
 
     /// Returns the CA's certificate as DER.
@@ -80,19 +84,16 @@ impl Authority {
     }
 
     /// Returns the CA's private key as PKCS#8.
-    pub fn key(&self) -> Zeroizing<Vec<u8>> {
+    pub fn private_key_pkcs8(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.key.serialize_der())
     }
 
     /// Issues a node's certificate (DER) for a public key, an uncompressed point on P-256.
-    ///
-    /// # Errors
-    /// See [`AuthorityError`].
-    pub fn sign(&self, node: NodeId, public_key: &[u8]) -> Result<Vec<u8>, AuthorityError> {
+    pub fn issue_certificate(&self, node: NodeId, public_key: &[u8]) -> Result<Vec<u8>, CaError> {
         let is_point =
             public_key.len() == POINT_BYTES && public_key.first() == Some(&UNCOMPRESSED_TAG);
         if !is_point {
-            return Err(AuthorityError::PublicKey);
+            return Err(CaError::InvalidPublicKey);
         }
         let mut node_parameters = CertificateParams::new(self.cluster_identity.dns_names(node))?;
         node_parameters.distinguished_name.push(DnType::CommonName, format!("node {node}"));
@@ -103,13 +104,13 @@ impl Authority {
         set_validity(&mut node_parameters, NODE_CERT_VALIDITY);
         let issuer_parameters = ca_parameters(self.cluster_identity.cluster);
         let issuer = Issuer::from_params(&issuer_parameters, &self.key);
-        let signed = node_parameters.signed_by(&Point(public_key), &issuer)?;
+        let signed = node_parameters.signed_by(&P256PublicKey(public_key), &issuer)?;
         Ok(signed.der().to_vec())
     }
 }
 
 /// Parses a P-256 private key from PKCS#8.
-pub(super) fn read_key(key: &[u8]) -> Result<KeyPair, AuthorityError> {
+pub(super) fn parse_private_key(key: &[u8]) -> Result<KeyPair, CaError> {
     let key = PrivatePkcs8KeyDer::from(key);
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ECDSA_P256_SHA256)?)
 }
@@ -133,9 +134,9 @@ fn set_validity(parameters: &mut CertificateParams, valid: Duration) {
     parameters.not_after = now + valid;
 }
 
-struct Point<'a>(&'a [u8]);
+struct P256PublicKey<'a>(&'a [u8]);
 
-impl PublicKeyData for Point<'_> {
+impl PublicKeyData for P256PublicKey<'_> {
     fn der_bytes(&self) -> &[u8] {
         self.0
     }
@@ -149,19 +150,20 @@ impl PublicKeyData for Point<'_> {
 ///
 /// # Errors
 /// The cluster has no CA yet, or the CA's key cannot be decrypted.
-pub fn load_authority(server: &RegionServer) -> Result<Authority, AuthorityError> {
+pub fn load_ca(server: &RegionServer) -> Result<ClusterCa, CaError> {
     let view = server.view();
-    let stored = view.authority().ok_or(AuthorityError::Missing)?;
-    let key = server.keyring().open_value(Purpose::Credential, CA_KEY_AAD, &stored.sealed_key);
+    let stored = view.ca().ok_or(CaError::Missing)?;
+    let key =
+        server.keyring().decrypt_value(Purpose::Credential, CA_KEY_AAD, &stored.encrypted_key);
     let key = key.map_err(|_| decryption_error("the key of the cluster's authority"));
-    let key = key.map_err(|_| AuthorityError::Unreadable)?;
-    Authority::load(server.node().status().cluster_identity, &stored.certificate, &key)
+    let key = key.map_err(|_| CaError::UndecryptableKey)?;
+    ClusterCa::load(server.node().status().cluster_identity, &stored.certificate, &key)
 }
 
 /// Encrypts the private key of a CA for the replicated state.
-pub(super) fn seal_key(
+pub(super) fn encrypt_ca_key(
     server: &RegionServer,
-    authority: &Authority,
+    authority: &ClusterCa,
 ) -> Result<Vec<u8>, CryptoError> {
-    server.keyring().seal_value(Purpose::Credential, CA_KEY_AAD, &authority.key())
+    server.keyring().encrypt_value(Purpose::Credential, CA_KEY_AAD, &authority.private_key_pkcs8())
 }

@@ -9,7 +9,7 @@
 use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 use zeroize::Zeroizing;
 
-use crate::error::{CryptoError, OpenError};
+use crate::error::{CryptoError, DecryptError};
 use crate::{constant_time_eq, digest, kbkdf, random};
 
 /// Bytes that sealing adds to header and plaintext.
@@ -25,7 +25,7 @@ const KEY_LEN: usize = 32;
 ///
 /// # Errors
 /// The random generator or the library failed.
-pub(crate) fn seal(
+pub(crate) fn encrypt(
     key: &[u8; KEY_LEN],
     label: &str,
     header: &[u8],
@@ -51,33 +51,34 @@ pub(crate) fn seal(
 }
 
 /// Decrypts the output of [`seal`], given the same key, label, associated data and header length.
-pub(crate) fn open(
+pub(crate) fn decrypt(
     key: &[u8; KEY_LEN],
     label: &str,
     header_len: usize,
     binding: &[u8],
     sealed: &[u8],
-) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     if sealed.len() < header_len + OVERHEAD {
-        return Err(OpenError);
+        return Err(DecryptError);
     }
     let (salted_header, rest) = sealed.split_at(header_len + SALT_LEN);
     let (commitment, rest) = rest.split_at(COMMITMENT_LEN);
     let (iv, rest) = rest.split_at(IV_LEN);
-    let message = MessageKeys::derive(key, label, salted_header, binding).map_err(|_| OpenError)?;
+    let message =
+        MessageKeys::derive(key, label, salted_header, binding).map_err(|_| DecryptError)?;
     let aad = [salted_header, commitment, binding].concat();
-    let iv = Nonce::try_assume_unique_for_key(iv).map_err(|_| OpenError)?;
+    let iv = Nonce::try_assume_unique_for_key(iv).map_err(|_| DecryptError)?;
     let mut plaintext = Zeroizing::new(rest.to_vec());
 
     // Both checks always run, so that timing does not reveal which one failed.
     let committed = constant_time_eq(message.commitment(), commitment);
     let opened = message
         .cipher()
-        .map_err(|_| OpenError)?
+        .map_err(|_| DecryptError)?
         .open_in_place(iv, Aad::from(&aad), &mut plaintext)
         .is_ok();
     if !(committed & opened) {
-        return Err(OpenError);
+        return Err(DecryptError);
     }
     plaintext.truncate(rest.len() - TAG_LEN);
     Ok(plaintext)

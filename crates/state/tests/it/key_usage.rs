@@ -11,7 +11,7 @@ const KEY_USE_ROW_TAG: u8 = 0x24;
 const ENCRYPT: u32 = 3;
 const DECRYPT: u32 = 1;
 
-fn with_key() -> TestNode {
+fn node_with_key() -> TestNode {
     let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     replica.advance_clock(DAY);
@@ -24,7 +24,7 @@ fn last_use(replica: &TestNode) -> Option<(u64, CryptographicOperation)> {
 
 #[test]
 fn the_latest_use_is_kept_regardless_of_report_order() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     assert_eq!(last_use(&replica), None);
     let expected = Some((START_MS + 2000, CryptographicOperation::Decrypt));
     for at in [2000, 1000, 2000, 0] {
@@ -42,7 +42,7 @@ fn the_latest_use_is_kept_regardless_of_report_order() {
 
 #[test]
 fn use_time_is_capped_at_the_replicated_clock() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     let now = replica.view.clock();
     replica.run(record_uses(vec![key_use_record(1, u64::MAX, ENCRYPT)]));
     assert_eq!(last_use(&replica).unwrap().0, now.0);
@@ -53,7 +53,7 @@ fn use_time_is_capped_at_the_replicated_clock() {
 
 #[test]
 fn use_time_may_exceed_the_clock_by_ahead_ms() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     let now = replica.view.clock().0;
     let report = |at| {
         let uses = vec![key_use_record(1, at, ENCRYPT)];
@@ -71,8 +71,8 @@ fn use_time_may_exceed_the_clock_by_ahead_ms() {
 
 #[test]
 fn a_usage_report_changes_no_key_and_makes_no_command_stale() {
-    let mut replica = with_key();
-    let before = replica.view.applied();
+    let mut replica = node_with_key();
+    let before = replica.view.applied_index();
     replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
     let tags: Vec<_> = replica.changes.iter().map(|change| change.key[0]).collect();
     assert!(tags.contains(&KEY_USE_ROW_TAG) && !tags.contains(&0x15), "{tags:x?}");
@@ -85,11 +85,11 @@ fn a_usage_report_changes_no_key_and_makes_no_command_stale() {
 
 #[test]
 fn uses_of_a_deleted_key_are_removed_and_ignored() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
     replica.run(schedule_deletion(1, 7));
     replica.advance_clock(8 * DAY);
-    replica.run(delete_due(&[1]));
+    replica.run(delete_due_keys(&[1]));
     assert!(replica.rows().keys().all(|key| key[0] != KEY_USE_ROW_TAG));
     assert_eq!(replica.run(record_uses(vec![key_use_record(1, START_MS + 1, ENCRYPT)])), done());
     assert!(replica.rows().keys().all(|key| key[0] != KEY_USE_ROW_TAG));
@@ -98,15 +98,15 @@ fn uses_of_a_deleted_key_are_removed_and_ignored() {
 
 #[test]
 fn a_use_row_without_its_key_fails_to_load() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     replica.run(record_uses(vec![key_use_record(1, START_MS, ENCRYPT)]));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x15);
-    assert!(View::from_rows(rows, replica.view.applied()).is_err());
+    assert!(View::from_rows(rows, replica.view.applied_index()).is_err());
 }
 
 #[test]
 fn usage_tracking_starts_with_the_first_report() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     assert_eq!(replica.view.usage_tracked_since(), None);
     let since = replica.view.clock();
     replica.run(record_uses(Vec::new()));
@@ -118,7 +118,7 @@ fn usage_tracking_starts_with_the_first_report() {
 
 #[test]
 fn the_number_of_uses_per_command_is_limited() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     let uses = |count| record_uses(vec![key_use_record(1, START_MS, ENCRYPT); count]);
     assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND + 1)), rejected(Reason::Malformed));
     assert_eq!(last_use(&replica), None);

@@ -3,7 +3,7 @@
 /// Implements the methods of `AsyncWrite` by calling those of a field. The caller imports `io`,
 /// `Pin`, `Context` and `Poll`.
 #[macro_export]
-macro_rules! forward_writes {
+macro_rules! delegate_async_write {
     ($stream:ident) => {
         fn poll_write(
             mut self: Pin<&mut Self>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::{ClientConfig, RootCertStore};
 
-use crate::client_certificate::read_roots;
+use crate::client_certificate::read_ca_certificates;
 use crate::tls::provider;
 
 /// Returns the CAs of the operating system.
@@ -17,7 +17,7 @@ pub fn from_system() -> RootCertStore {
 
 /// Returns the CAs in a PEM file, or `None` if the file is unreadable or contains none.
 pub fn from_file(path: &Path) -> Option<RootCertStore> {
-    read_roots(path).ok()
+    read_ca_certificates(path).ok()
 }
 
 /// Returns a TLS client configuration that trusts `roots` and has no client certificate.

@@ -11,7 +11,7 @@ use keystead_aws_client::ServiceError;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use super::identity::Identity;
+use super::identity::ClientCredentials;
 
 /// The delay before a hedged request to the next node. The earlier attempt keeps running.
 const HEDGE_DELAY: Duration = Duration::from_millis(400);
@@ -20,15 +20,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub struct FailoverClient {
     urls: Vec<Uri>,
-    identity: Identity,
+    credentials: ClientCredentials,
     /// The index of the node that answered last, which is tried first.
     preferred_index: AtomicUsize,
 }
 
 impl FailoverClient {
     /// `urls` must not be empty.
-    pub fn new(urls: Vec<Uri>, identity: Identity) -> Self {
-        Self { urls, identity, preferred_index: AtomicUsize::new(0) }
+    pub fn new(urls: Vec<Uri>, identity: ClientCredentials) -> Self {
+        Self { urls, credentials: identity, preferred_index: AtomicUsize::new(0) }
     }
 
     /// Calls a read-only operation, and retries until success, a permanent error or the deadline.
@@ -39,7 +39,7 @@ impl FailoverClient {
     ) -> Result<O, Status> {
         let (first, count) = (self.preferred_index.load(Ordering::Relaxed), self.urls.len());
         let attempt = |at: usize| async move {
-            (at, self.identity.call(&self.urls[at], input.clone()).await)
+            (at, self.credentials.call(&self.urls[at], input.clone()).await)
         };
         let mut failures = vec!["no answer in time".to_owned(); count];
         let (mut running, mut started, mut next) = (FuturesUnordered::new(), 0, Instant::now());
@@ -47,7 +47,7 @@ impl FailoverClient {
             let (at, result) = tokio::select! {
                 biased;
                 Some(ended) = running.next() => ended,
-                () = sleep_until(deadline) => return Err(self.unavailable(&failures)),
+                () = sleep_until(deadline) => return Err(self.unavailable_status(&failures)),
                 () = sleep_until(next) => {
                     running.push(attempt((first + started) % count));
                     (started, next) = (started + 1, Instant::now() + HEDGE_DELAY);
@@ -69,7 +69,7 @@ impl FailoverClient {
         }
     }
 
-    fn unavailable(&self, failures: &[String]) -> Status {
+    fn unavailable_status(&self, failures: &[String]) -> Status {
         let each = self.urls.iter().zip(failures).map(|(url, failure)| match url.to_string() {
             url if failure.contains(&url) => failure.clone(),
             url => format!("{url}: {failure}"),

@@ -9,13 +9,13 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, line};
+use crate::output::{self, Output, print_line};
 use crate::seal::{parse_shares, show_shares};
 use crate::secret::{ask_new_passphrase, ask_yes_no, eprint_line, require_terminal};
 
 /// `keystead root`
 #[derive(Subcommand)]
-pub enum RootCommand {
+pub enum RootKeyCommand {
     /// Show the version of the root key and the progress of rewrapping key material.
     Status(ShowRegionArguments),
     /// Rotate the root key; old shares and passphrases do not open data written afterwards.
@@ -40,9 +40,9 @@ pub enum RootCommand {
 }
 
 /// Runs `keystead root …`.
-pub async fn run(command: RootCommand) -> Result<()> {
+pub async fn run(command: RootKeyCommand) -> Result<()> {
     match command {
-        RootCommand::Status(ShowRegionArguments { region, output }) => {
+        RootKeyCommand::Status(ShowRegionArguments { region, output }) => {
             let request = proto::DomainKeyStatusRequest { region: region.name() };
             let mut client = region.connect().await?;
             let found = client.root_of_trust().domain_key_status(request).await.into_message()?;
@@ -53,13 +53,13 @@ pub async fn run(command: RootCommand) -> Result<()> {
                 "Materials": found.materials,
                 "UnderOlderKeys": found.outdated,
             });
-            output::object(output == Output::Json, &status)
+            output::print_object(output == Output::Json, &status)
         }
-        RootCommand::Rotate { region, shares, passphrase, yes } => {
+        RootKeyCommand::Rotate { region, shares, passphrase, yes } => {
             let new = passphrase.then(ask_new_passphrase).transpose()?;
             rotate(&region, shares, new, yes).await
         }
-        RootCommand::RotateDomainKey { region } => {
+        RootKeyCommand::RotateDomainKey { region } => {
             let request = proto::RotateDomainKeyRequest { region: region.name() };
             let mut client = region.connect().await?;
             client.root_of_trust().rotate_domain_key(request).await.into_message()?;
@@ -113,5 +113,5 @@ async fn rotate(
         eprint_line(&format!("warning: node {node} was away; it may need `keystead unseal`"));
     }
     eprint_line("Backups from before need a seal from before: keep it as long as you keep them.");
-    line(&format!("The root key was rotated. Its seals: {}.", next.seals.join(", ")))
+    print_line(&format!("The root key was rotated. Its seals: {}.", next.seals.join(", ")))
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use keystead_crypto::seal::SealedRoot;
+use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region};
 use prost::Message;
 
@@ -25,7 +25,7 @@ const MAGIC: [u8; 4] = *b"KSTD";
 /// The identity of a node and how its root key is sealed. The identity is written once: a node that
 /// lost its disk comes back under a new id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Format {
+pub struct NodeMetadata {
     /// The cluster the node belongs to.
     pub cluster_id: ClusterId,
     /// The node's random id. It is never reused once the disk is lost.
@@ -33,14 +33,14 @@ pub struct Format {
     /// The Region the cluster serves.
     pub region: Region,
     /// The root key, wrapped by each seal.
-    pub sealed_roots: Vec<SealedRoot>,
+    pub wrapped_root_keys: Vec<WrappedRootKey>,
     /// The incarnation of the cluster.
     pub incarnation: Incarnation,
 }
 
 /// A format that could not be read or written.
 #[derive(Debug, thiserror::Error)]
-pub enum FormatError {
+pub enum NodeMetadataError {
     /// The data directory was written by a newer version.
     #[error(
         "the data directory has format {found}, but this version supports formats up to \
@@ -58,7 +58,7 @@ pub enum FormatError {
     Damaged(String),
     /// The data directory already has a format.
     #[error("the data directory already belongs to node {node_id} of cluster {cluster_id}")]
-    AlreadyFormatted {
+    AlreadyInitialised {
         /// The node that owns the data directory.
         node_id: NodeId,
         /// The cluster of that node.
@@ -69,70 +69,72 @@ pub enum FormatError {
     Io(#[from] io::Error),
 }
 
-impl Format {
+impl NodeMetadata {
     /// Returns the cluster and incarnation that this node belongs to.
     pub fn cluster_identity(&self) -> ClusterIdentity {
         ClusterIdentity { cluster: self.cluster_id, incarnation: self.incarnation }
     }
 
     /// Reads the format. Returns `None` if the store has none yet.
-    ///
-    /// # Errors
-    /// See [`FormatError`].
-    pub fn read(store: &dyn Store) -> Result<Option<Self>, FormatError> {
+    pub fn read(store: &dyn Store) -> Result<Option<Self>, NodeMetadataError> {
         let Some(bytes) = store.get(Column::RaftMeta, &META_KEY)? else { return Ok(None) };
-        let damaged = |why: &str| FormatError::Damaged(why.to_owned());
+        let damaged = |why: &str| NodeMetadataError::Damaged(why.to_owned());
         let rest = bytes.strip_prefix(&MAGIC).ok_or_else(|| damaged("its mark is missing"))?;
         let (version, message) =
             rest.split_first_chunk::<4>().ok_or_else(|| damaged("it is cut short"))?;
         let found = u32::from_be_bytes(*version);
         if found > FORMAT_VERSION {
-            return Err(FormatError::TooNew { found });
+            return Err(NodeMetadataError::TooNew { found });
         }
-        let form = FormatForm::decode(message).map_err(|error| damaged(&error.to_string()))?;
+        let form =
+            NodeMetadataProto::decode(message).map_err(|error| damaged(&error.to_string()))?;
         let roots = store.get(Column::RaftMeta, &SEALED_ROOTS_KEY)?.unwrap_or_default();
         let roots =
-            SealedRootsForm::decode(&roots[..]).map_err(|error| damaged(&error.to_string()))?;
-        form.into_format(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
+            SealedRootsProto::decode(&roots[..]).map_err(|error| damaged(&error.to_string()))?;
+        form.into_metadata(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
     }
 
     /// Writes the format of a new data directory, durably.
     ///
     /// # Errors
-    /// See [`FormatError`]. An existing format is not overwritten.
-    pub fn write(&self, store: &dyn Store) -> Result<(), FormatError> {
+    /// See [`NodeMetadataError`]. An existing format is not overwritten.
+    pub fn write(&self, store: &dyn Store) -> Result<(), NodeMetadataError> {
         if let Some(existing) = Self::read(store)? {
             let Self { node_id, cluster_id, .. } = existing;
-            return Err(FormatError::AlreadyFormatted { node_id, cluster_id });
+            return Err(NodeMetadataError::AlreadyInitialised { node_id, cluster_id });
         }
-        Ok(self.put(store)?)
+        Ok(self.overwrite(store)?)
     }
 
-    fn put(&self, store: &dyn Store) -> io::Result<()> {
-        let message = FormatForm::from_format(self).encode_to_vec();
+    fn overwrite(&self, store: &dyn Store) -> io::Result<()> {
+        let message = NodeMetadataProto::from_metadata(self).encode_to_vec();
         let value = [&MAGIC[..], &FORMAT_VERSION.to_be_bytes(), &message].concat();
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, META_KEY, value);
-        put_sealed_roots(&mut batch, &self.sealed_roots);
+        put_sealed_roots(&mut batch, &self.wrapped_root_keys);
         store.write(batch)?;
         store.sync()
     }
 }
 
 /// Stores the wrapped root keys with which the node can be unsealed from now on.
-pub(crate) fn put_sealed_roots(batch: &mut Batch, roots: &[SealedRoot]) {
+pub(crate) fn put_sealed_roots(batch: &mut Batch, roots: &[WrappedRootKey]) {
     let roots = roots.iter().map(Into::into).collect();
-    batch.put(Column::RaftMeta, SEALED_ROOTS_KEY, SealedRootsForm { roots }.encode_to_vec());
+    batch.put(
+        Column::RaftMeta,
+        SEALED_ROOTS_KEY,
+        SealedRootsProto { wrapped_root_keys: roots }.encode_to_vec(),
+    );
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-struct SealedRootsForm {
+struct SealedRootsProto {
     #[prost(message, repeated, tag = "1")]
-    roots: Vec<SealedRootForm>,
+    wrapped_root_keys: Vec<SealedRootProto>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-struct FormatForm {
+struct NodeMetadataProto {
     #[prost(bytes = "vec", tag = "1")]
     cluster_id: Vec<u8>,
     #[prost(fixed64, tag = "2")]
@@ -146,7 +148,7 @@ struct FormatForm {
 
 /// The stored form of the root key, wrapped by one seal.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct SealedRootForm {
+pub(crate) struct SealedRootProto {
     #[prost(string, tag = "1")]
     seal_id: String,
     #[prost(bytes = "vec", tag = "2")]
@@ -157,22 +159,22 @@ pub(crate) struct SealedRootForm {
     parameters: Vec<u8>,
 }
 
-impl From<&SealedRoot> for SealedRootForm {
-    fn from(root: &SealedRoot) -> Self {
-        let SealedRoot { seal_id, parameters, check_value, blob } = root.clone();
+impl From<&WrappedRootKey> for SealedRootProto {
+    fn from(root: &WrappedRootKey) -> Self {
+        let WrappedRootKey { seal_id, parameters, check_value, blob } = root.clone();
         Self { seal_id, check_value, blob, parameters }
     }
 }
 
-impl From<SealedRootForm> for SealedRoot {
-    fn from(form: SealedRootForm) -> Self {
-        let SealedRootForm { seal_id, check_value, blob, parameters } = form;
+impl From<SealedRootProto> for WrappedRootKey {
+    fn from(form: SealedRootProto) -> Self {
+        let SealedRootProto { seal_id, check_value, blob, parameters } = form;
         Self { seal_id, parameters, check_value, blob }
     }
 }
 
-impl FormatForm {
-    fn from_format(format: &Format) -> Self {
+impl NodeMetadataProto {
+    fn from_metadata(format: &NodeMetadata) -> Self {
         Self {
             cluster_id: format.cluster_id.bytes().to_vec(),
             node_id: format.node_id.0,
@@ -181,12 +183,12 @@ impl FormatForm {
         }
     }
 
-    fn into_format(self, roots: SealedRootsForm) -> Option<Format> {
-        Some(Format {
+    fn into_metadata(self, roots: SealedRootsProto) -> Option<NodeMetadata> {
+        Some(NodeMetadata {
             cluster_id: ClusterId::new(self.cluster_id.try_into().ok()?),
             node_id: NodeId(self.node_id),
             region: self.region.parse().ok()?,
-            sealed_roots: roots.roots.into_iter().map(Into::into).collect(),
+            wrapped_root_keys: roots.wrapped_root_keys.into_iter().map(Into::into).collect(),
             incarnation: Incarnation(self.incarnation),
         })
     }
@@ -197,12 +199,12 @@ mod tests {
     use super::*;
     use crate::store::MemStore;
 
-    fn format() -> Format {
-        Format {
+    fn sample_metadata() -> NodeMetadata {
+        NodeMetadata {
             cluster_id: ClusterId::new([1; 16]),
             node_id: NodeId(u64::MAX - 1),
             region: "eu-central-1".parse().unwrap(),
-            sealed_roots: vec![SealedRoot {
+            wrapped_root_keys: vec![WrappedRootKey {
                 seal_id: "file".into(),
                 check_value: vec![7; 16],
                 blob: vec![1, 2, 3],
@@ -212,43 +214,49 @@ mod tests {
         }
     }
 
-    fn put(store: &MemStore, value: Vec<u8>) {
+    fn put_raw_metadata(store: &MemStore, value: Vec<u8>) {
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, META_KEY, value);
         store.write(batch).unwrap();
     }
 
     #[test]
-    fn format_cannot_be_overwritten() {
+    fn metadata_cannot_be_overwritten() {
         let store = MemStore::new();
-        assert_eq!(Format::read(&store).unwrap(), None);
-        format().write(&store).unwrap();
-        assert_eq!(Format::read(&store).unwrap(), Some(format()));
-        let again = Format { node_id: NodeId(5), ..format() }.write(&store);
-        assert!(matches!(again, Err(FormatError::AlreadyFormatted { .. })));
-        assert_eq!(Format::read(&store).unwrap(), Some(format()));
+        assert_eq!(NodeMetadata::read(&store).unwrap(), None);
+        sample_metadata().write(&store).unwrap();
+        assert_eq!(NodeMetadata::read(&store).unwrap(), Some(sample_metadata()));
+        let again = NodeMetadata { node_id: NodeId(5), ..sample_metadata() }.write(&store);
+        assert!(matches!(again, Err(NodeMetadataError::AlreadyInitialised { .. })));
+        assert_eq!(NodeMetadata::read(&store).unwrap(), Some(sample_metadata()));
     }
 
     #[test]
     fn read_returns_the_updated_sealed_roots() {
         let store = MemStore::new();
-        format().write(&store).unwrap();
-        let later = SealedRoot { seal_id: "shares-1".into(), ..format().sealed_roots[0].clone() };
+        sample_metadata().write(&store).unwrap();
+        let later = WrappedRootKey {
+            seal_id: "shares-1".into(),
+            ..sample_metadata().wrapped_root_keys[0].clone()
+        };
         let mut batch = Batch::default();
         put_sealed_roots(&mut batch, std::slice::from_ref(&later));
         store.write(batch).unwrap();
-        let found = Format::read(&store).unwrap().unwrap();
-        assert_eq!(found, Format { sealed_roots: vec![later], ..format() });
+        let found = NodeMetadata::read(&store).unwrap().unwrap();
+        assert_eq!(found, NodeMetadata { wrapped_root_keys: vec![later], ..sample_metadata() });
     }
 
     #[test]
     fn newer_and_foreign_formats_are_rejected() {
         let store = MemStore::new();
-        put(&store, [&MAGIC[..], &2u32.to_be_bytes(), b"whatever comes"].concat());
-        assert!(matches!(Format::read(&store), Err(FormatError::TooNew { found: 2 })));
+        put_raw_metadata(&store, [&MAGIC[..], &2u32.to_be_bytes(), b"whatever comes"].concat());
+        assert!(matches!(NodeMetadata::read(&store), Err(NodeMetadataError::TooNew { found: 2 })));
         for bytes in [&b""[..], b"KST", b"KSTD", b"KSTD\0\0\0\x01\xff", b"OTHER\0\0\0\x01"] {
-            put(&store, bytes.to_vec());
-            assert!(matches!(Format::read(&store), Err(FormatError::Damaged(_))), "{bytes:?}");
+            put_raw_metadata(&store, bytes.to_vec());
+            assert!(
+                matches!(NodeMetadata::read(&store), Err(NodeMetadataError::Damaged(_))),
+                "{bytes:?}"
+            );
         }
     }
 }

@@ -10,11 +10,15 @@ use prost::Message;
 
 /// Applies an operation with a request id, authorised on the newest View.
 fn send_request(replica: &mut TestNode, id: u32, operation: Operation) -> OutcomeResult {
-    let authorised_at = replica.view.applied();
-    replica.send(&Command { request_id: request_id(id), authorised_at, ..command(0, operation) })
+    let authorised_at = replica.view.applied_index();
+    replica.apply_command(&Command {
+        request_id: request_id(id),
+        authorised_at,
+        ..command(0, operation)
+    })
 }
 
-fn with_key() -> TestNode {
+fn node_with_key() -> TestNode {
     let mut replica = TestNode::initialised();
     replica.run(create_key(1));
     replica
@@ -41,7 +45,7 @@ fn a_retry_returns_the_first_outcome_and_changes_nothing() {
 
 #[test]
 fn a_retry_is_deduplicated_after_a_restart() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     let first = send_request(&mut replica, 1, schedule_deletion(1, 7));
     replica.run(cancel_deletion(1));
     replica.reload();
@@ -51,25 +55,25 @@ fn a_retry_is_deduplicated_after_a_restart() {
 
 #[test]
 fn a_retry_still_advances_the_clock() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     send_request(&mut replica, 1, disable(1));
     let time = replica.view.clock().plus(5).0;
     let repeat = Command { request_id: request_id(1), ..command(time, disable(1)) };
-    assert_eq!(replica.send(&repeat), done());
+    assert_eq!(replica.apply_command(&repeat), done());
     assert_eq!(replica.view.clock().0, time);
 }
 
 #[test]
 fn a_stale_outcome_is_not_stored() {
-    let mut replica = with_key();
-    let before = replica.view.applied();
+    let mut replica = node_with_key();
+    let before = replica.view.applied_index();
     replica.run(disable(1));
     let late = Command {
         request_id: request_id(1),
         authorised_at: before,
         ..command(0, set_description(1, "late"))
     };
-    assert_eq!(replica.send(&late), stale());
+    assert_eq!(replica.apply_command(&late), stale());
     assert_eq!(replica.changes, []);
     // After a new authorisation, the same request is executed.
     assert_eq!(send_request(&mut replica, 1, set_description(1, "late")), done());
@@ -78,17 +82,17 @@ fn a_stale_outcome_is_not_stored() {
 
 #[test]
 fn requests_with_different_or_invalid_ids_are_not_deduplicated() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     for (id, refusal) in [(1, false), (2, true)] {
         let outcome = send_request(&mut replica, id, create_alias(ACCOUNTS[0], "alias/a", 1));
         assert_eq!(outcome == rejected(Reason::AliasExists), refusal);
     }
     let rows = replica.rows().len();
     for nameless in [vec![], vec![1; 31], vec![1; 33]] {
-        let authorised_at = replica.view.applied();
+        let authorised_at = replica.view.applied_index();
         let operation = delete_alias(ACCOUNTS[0], "alias/absent");
         let command = Command { request_id: nameless, authorised_at, ..command(0, operation) };
-        assert_eq!(replica.send(&command), rejected(Reason::AliasNotFound));
+        assert_eq!(replica.apply_command(&command), rejected(Reason::AliasNotFound));
         assert_eq!(replica.rows().len(), rows, "nothing is kept");
     }
 }
@@ -110,7 +114,7 @@ fn a_request_result_expires_after_ten_minutes_of_the_replicated_clock() {
 
 #[test]
 fn a_retry_after_expiry_is_executed_and_stored_again() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     send_request(&mut replica, 1, set_description(1, "first"));
     replica.advance_clock(9 * MINUTE);
     // This request shares a row with the first, and keeps the row for another nine minutes.
@@ -135,7 +139,7 @@ fn a_retry_after_expiry_is_executed_and_stored_again() {
 
 #[test]
 fn requests_of_64_log_entries_share_a_row() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     let mut written = Vec::new();
     for id in 0..200 {
         send_request(&mut replica, id, set_description(1, "x"));
@@ -175,7 +179,7 @@ fn expired_results_are_pruned_one_chunk_per_command() {
 
 #[test]
 fn the_number_of_stored_request_results_is_bounded() {
-    let mut replica = with_key();
+    let mut replica = node_with_key();
     let first = send_request(&mut replica, 0, set_description(1, "0"));
     let template = replica.changes.pop().expect("the row of the requests comes last");
     let outcome = proto::Outcome { result: Some(first) }.encode_to_vec();

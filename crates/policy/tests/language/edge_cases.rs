@@ -1,13 +1,13 @@
 //! Tests of edge cases that the documented policies do not cover: limits, characters and names.
 
 use keystead_policy::{
-    Attached, By, Caller, Context, Document, Grant, Kind, MAX_IDENTITY_POLICY_BYTES,
-    MAX_KEY_POLICY_BYTES, Mismatch, Missing, NamedPrincipal, Policies, Query, Reason, Rules,
-    Source, StatementRef, Verdict, decide, may_retire,
+    Caller, Context, DecidedBy, Document, Grant, Kind, MAX_IDENTITY_POLICY_BYTES,
+    MAX_KEY_POLICY_BYTES, Mismatch, MissingPermission, NamedDocument, NamedPrincipal, Policies,
+    PolicySource, Query, Reason, Rules, StatementRef, Verdict, decide, may_retire,
 };
 
-use crate::traps::allows_encrypt;
-use crate::{KEY, alice, key, statement};
+use crate::common_mistakes::allows_encrypt;
+use crate::{KEY, alice, parse_key_policy, policy_with_statement};
 
 const ALLOW: &str = r#""Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*""#;
 
@@ -58,9 +58,11 @@ fn principal_syntax_is_validated_strictly() {
         let rest = format!(
             r#""Effect": "Allow", "Principal": {{"{kind}": "{name}"}}, "Action": "*", "Resource": "*""#
         );
-        match Document::parse(Kind::Key, &statement(&rest)) {
+        match Document::parse(Kind::Key, &policy_with_statement(&rest)) {
             Ok(_) => assert!(is_one, "{name}"),
-            Err(error) => assert!(!is_one && error.reason != Reason::Unknown, "{name}: {error}"),
+            Err(error) => {
+                assert!(!is_one && error.reason != Reason::UnknownElement, "{name}: {error}")
+            }
         }
     }
 }
@@ -77,13 +79,14 @@ fn not_principal_exempts_a_role_by_arn_or_unique_id() {
         Caller::session("111122223333".parse().unwrap(), role, "s").with_unique_id(id)
     };
     let is_allowed = |document: &Document, caller: &Caller| {
-        let policies = Policies { key: Some(document), ..Policies::default() };
+        let policies = Policies { resource: Some(document), ..Policies::default() };
         decide(&query(caller, "kms:Encrypt", &context), &policies).is_allow()
     };
-    let by_name = key(&text);
+    let by_name = parse_key_policy(&text);
     assert!(is_allowed(&by_name, &session("app", "AROAEXAMPLE")));
     assert!(!is_allowed(&by_name, &session("path/app", "AROAEXAMPLE")));
-    let by_id = key(&text).bound(|arn| arn.contains(":role/").then(|| "AROAEXAMPLE".to_owned()));
+    let by_id = parse_key_policy(&text)
+        .bind_to_unique_ids(|arn| arn.contains(":role/").then(|| "AROAEXAMPLE".to_owned()));
     assert!(is_allowed(&by_id, &session("app", "AROAEXAMPLE")));
     assert!(!is_allowed(&by_id, &session("app", "AROAANOTHER")));
 }
@@ -95,13 +98,15 @@ fn policy_size_limits_are_exact() {
         text + &" ".repeat(missing)
     };
     let is_one = |kind, text: &str| Document::parse(kind, text).is_ok();
-    let of_key = |length| padded(statement(ALLOW), length);
+    let of_key = |length| padded(policy_with_statement(ALLOW), length);
     assert!(is_one(Kind::Key, &of_key(MAX_KEY_POLICY_BYTES)));
     assert!(!is_one(Kind::Key, &of_key(MAX_KEY_POLICY_BYTES + 1)));
     // White space counts only towards the overall limit on the text.
     let own = |sid: usize| {
         let sid = "a".repeat(sid);
-        statement(&format!(r#""Sid": "{sid}", "Effect": "Allow", "Action": "*", "Resource": "*""#))
+        policy_with_statement(&format!(
+            r#""Sid": "{sid}", "Effect": "Allow", "Action": "*", "Resource": "*""#
+        ))
     };
     let rest = own(0).bytes().filter(|b| !b.is_ascii_whitespace()).count();
     assert!(is_one(Kind::Identity, &own(MAX_IDENTITY_POLICY_BYTES - rest)));
@@ -116,7 +121,7 @@ fn policy_size_limits_are_exact() {
 fn action_and_resource_syntax_is_validated_strictly() {
     let is_one = |element: &str, text: &str| {
         let rest = format!(r#""Effect": "Allow", "Principal": "*", "{element}": "{text}""#);
-        Document::parse(Kind::Key, &statement(&rest)).is_ok()
+        Document::parse(Kind::Key, &policy_with_statement(&rest)).is_ok()
     };
     for (text, well_formed) in [
         ("k-ms:Encrypt", true),
@@ -146,23 +151,28 @@ fn action_and_resource_syntax_is_validated_strictly() {
 #[test]
 fn needs_context_detects_conditions_and_variables() {
     for (rest, needs) in [("", false), (r#", "Condition": {"Null": {"aws:userid": true}}"#, true)] {
-        assert_eq!(key(&statement(&format!("{ALLOW}{rest}"))).needs_context(), needs, "{rest}");
+        assert_eq!(
+            parse_key_policy(&policy_with_statement(&format!("{ALLOW}{rest}"))).needs_context(),
+            needs,
+            "{rest}"
+        );
     }
     let own_key = r#""Effect": "Allow", "Principal": "*", "Action": "*",
         "Resource": "arn:aws:kms:*:*:key/${aws:username}""#;
-    assert!(key(&statement(own_key)).needs_context());
+    assert!(parse_key_policy(&policy_with_statement(own_key)).needs_context());
 }
 
 #[test]
 fn deny_all_fallback_policy_denies_explicitly() {
-    let (caller, context, open) = (alice(), Context::new(), key(&statement(ALLOW)));
+    let (caller, context, open) =
+        (alice(), Context::new(), parse_key_policy(&policy_with_statement(ALLOW)));
     let query = query(&caller, "kms:Encrypt", &context);
     let denies = |policies| matches!(decide(&query, &policies), Verdict::ExplicitDeny(_));
     let of_key = Document::deny_all(Kind::Key);
-    assert!(denies(Policies { key: Some(&of_key), ..Policies::default() }));
+    assert!(denies(Policies { resource: Some(&of_key), ..Policies::default() }));
     let own = Document::deny_all(Kind::Identity);
-    let identity = [Attached { name: "lost", document: &own }];
-    assert!(denies(Policies { key: Some(&open), identity: &identity, ..Policies::default() }));
+    let identity = [NamedDocument { name: "lost", document: &own }];
+    assert!(denies(Policies { resource: Some(&open), identity: &identity, ..Policies::default() }));
 }
 
 #[test]
@@ -173,11 +183,11 @@ fn condition_key_syntax_and_default_values_are_handled() {
             "Action": "sts:AssumeRoleWithWebIdentity",
             "Condition": {{"StringEquals": {{"{name}": "x"}}}}"#
         );
-        Document::parse(Kind::Trust, &statement(&rest)).is_ok()
+        Document::parse(Kind::Trust, &policy_with_statement(&rest)).is_ok()
     };
     let of_key = |name: &str| {
         let rest = format!(r#"{ALLOW}, "Condition": {{"StringEquals": {{"{name}": "x"}}}}"#);
-        Document::parse(Kind::Key, &statement(&rest)).is_ok()
+        Document::parse(Kind::Key, &policy_with_statement(&rest)).is_ok()
     };
     for (name, in_trust, in_key) in [
         ("oidc.example.com/path:sub", true, true),
@@ -213,7 +223,11 @@ fn binary_conditions_require_canonical_base64() {
         ("AA-_", false),
     ] {
         let rest = format!(r#"{ALLOW}, "Condition": {{"BinaryEquals": {{"app:x": "{text}"}}}}"#);
-        assert_eq!(Document::parse(Kind::Key, &statement(&rest)).is_ok(), is_one, "{text}");
+        assert_eq!(
+            Document::parse(Kind::Key, &policy_with_statement(&rest)).is_ok(),
+            is_one,
+            "{text}"
+        );
     }
 }
 
@@ -233,8 +247,10 @@ fn grant_requires_a_matching_encryption_context() {
         let given = [(given, "x")];
         let query = Query { encryption_context: &given, ..query(&caller, "kms:Encrypt", &context) };
         // Grants belong to a key, and a key always has a policy.
-        let none = key(&statement(r#""Effect": "Allow", "Principal": {"AWS": "444455556666"}"#));
-        let policies = Policies { key: Some(&none), grants: &[grant], ..Policies::default() };
+        let none = parse_key_policy(&policy_with_statement(
+            r#""Effect": "Allow", "Principal": {"AWS": "444455556666"}"#,
+        ));
+        let policies = Policies { resource: Some(&none), grants: &[grant], ..Policies::default() };
         assert_eq!(decide(&query, &policies).is_allow(), fits, "{given:?}");
     }
     assert!(grant.includes(&grant));
@@ -247,7 +263,7 @@ fn invalid_calendar_dates_and_times_are_rejected() {
     let is_date = |date: &str| {
         let rest =
             format!(r#"{ALLOW}, "Condition": {{"DateLessThan": {{"aws:CurrentTime": "{date}"}}}}"#);
-        Document::parse(Kind::Key, &statement(&rest)).is_ok()
+        Document::parse(Kind::Key, &policy_with_statement(&rest)).is_ok()
     };
     for (date, is_one) in [
         ("2024-02-29", true),
@@ -266,10 +282,10 @@ fn invalid_calendar_dates_and_times_are_rejected() {
 }
 
 #[test]
-fn trust_policies_reject_resource_and_not_action() {
+fn trust_policies_reject_the_resource_and_notaction_elements() {
     let is_one = |rest: &str| {
         let rest = format!(r#""Effect": "Allow", "Principal": {{"AWS": "111122223333"}}, {rest}"#);
-        Document::parse(Kind::Trust, &statement(&rest)).is_ok()
+        Document::parse(Kind::Trust, &policy_with_statement(&rest)).is_ok()
     };
     assert!(is_one(r#""Action": "sts:AssumeRole""#));
     assert!(!is_one(r#""NotAction": "sts:AssumeRole""#));
@@ -280,7 +296,7 @@ fn trust_policies_reject_resource_and_not_action() {
 fn federated_caller_needs_no_identity_policy() {
     let trust = Document::parse(
         Kind::Trust,
-        &statement(
+        &policy_with_statement(
             r#""Effect": "Allow", "Principal": {"Federated": "oidc.example.com"},
             "Action": "sts:AssumeRoleWithWebIdentity""#,
         ),
@@ -288,7 +304,7 @@ fn federated_caller_needs_no_identity_policy() {
     let (trust, context) = (trust.unwrap(), Context::new());
     let caller = Caller::federated_provider("oidc.example.com");
     let query = query(&caller, "sts:AssumeRoleWithWebIdentity", &context);
-    assert!(decide(&query, &Policies { key: Some(&trust), ..Policies::default() }).is_allow());
+    assert!(decide(&query, &Policies { resource: Some(&trust), ..Policies::default() }).is_allow());
 }
 
 #[test]
@@ -305,14 +321,17 @@ fn retiring_a_grant_ignores_the_key_policy_and_other_grants() {
         source_arn: None,
     };
     let another = [Grant { id: "other", grantee: &itself, ..grant }];
-    let denied =
-        key(&statement(r#""Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*""#));
+    let denied = parse_key_policy(&policy_with_statement(
+        r#""Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*""#,
+    ));
     let own = Document::parse(
         Kind::Identity,
-        &statement(r#""Effect": "Allow", "Action": "kms:RetireGrant", "Resource": "*""#),
+        &policy_with_statement(
+            r#""Effect": "Allow", "Action": "kms:RetireGrant", "Resource": "*""#,
+        ),
     );
     let own = own.unwrap();
-    let identity = [Attached { name: "own", document: &own }];
+    let identity = [NamedDocument { name: "own", document: &own }];
     // The key belongs to another account, and the grantee is the caller's whole account.
     let query = Query {
         owner: "444455556666".parse().unwrap(),
@@ -320,28 +339,35 @@ fn retiring_a_grant_ignores_the_key_policy_and_other_grants() {
     };
     let issuer = "444455556666".parse().unwrap();
     let ask = |policies| may_retire(&query, &policies, &grant, None, issuer);
-    let allowed = Verdict::Allow { by: By::Grant("g"), also_by: None };
-    let policies = Policies { key: Some(&denied), identity: &identity, ..Policies::default() };
+    let allowed = Verdict::Allow { by: DecidedBy::Grant("g"), also_by: None };
+    let policies = Policies { resource: Some(&denied), identity: &identity, ..Policies::default() };
     assert_eq!(ask(policies), allowed);
     let policies = Policies { grants: &another, ..Policies::default() };
-    assert_eq!(ask(policies), Verdict::ImplicitDeny(Missing::Identity));
+    assert_eq!(ask(policies), Verdict::ImplicitDeny(MissingPermission::Identity));
 }
 
 #[test]
 fn verdicts_and_mismatches_display_as_text() {
-    let mine =
-        StatementRef { source: Source::Identity, document: "mine", index: 1, sid: Some("a") };
-    let of_key = StatementRef { source: Source::Key, document: "", index: 0, sid: None };
-    let by = By::Statement(of_key);
+    let mine = StatementRef {
+        source: PolicySource::Identity,
+        policy_name: "mine",
+        index: 1,
+        sid: Some("a"),
+    };
+    let of_key = StatementRef { source: PolicySource::Key, policy_name: "", index: 0, sid: None };
+    let by = DecidedBy::Statement(of_key);
     for (verdict, text) in [
         (Verdict::Allow { by, also_by: None }, "allowed by key policy, statement 1"),
         (
-            Verdict::Allow { by, also_by: Some(By::Statement(mine)) },
+            Verdict::Allow { by, also_by: Some(DecidedBy::Statement(mine)) },
             "allowed by key policy, statement 1 and identity-based policy mine, statement 2 (a)",
         ),
-        (Verdict::Allow { by: By::Grant("g"), also_by: None }, "allowed by grant g"),
+        (Verdict::Allow { by: DecidedBy::Grant("g"), also_by: None }, "allowed by grant g"),
         (Verdict::ExplicitDeny(mine), "denied by identity-based policy mine, statement 2 (a)"),
-        (Verdict::ImplicitDeny(Missing::Identity), "denied: no identity-based policy allows it"),
+        (
+            Verdict::ImplicitDeny(MissingPermission::Identity),
+            "denied: no identity-based policy allows it",
+        ),
     ] {
         assert_eq!(verdict.to_string(), text);
     }

@@ -30,18 +30,18 @@ const MAX_CONNECTIONS: usize = 512;
 const MAX_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Serves `/healthz`, `/readyz` and `/metrics`.
-pub struct OperationsPort {
+pub struct MonitoringPort {
     /// The current readiness. Resetting a development node replaces it.
     readiness: watch::Receiver<Arc<Readiness>>,
     metrics: Option<Metrics>,
     /// Held during a refresh, so that a hanging disk blocks only one thread.
-    refreshing: Arc<Mutex<()>>,
+    refresh_lock: Arc<Mutex<()>>,
 }
 
-impl OperationsPort {
+impl MonitoringPort {
     /// Creates the service. `metrics` is `None` if metrics are disabled.
     pub fn new(readiness: watch::Receiver<Arc<Readiness>>, metrics: Option<Metrics>) -> Self {
-        Self { readiness, metrics, refreshing: Arc::default() }
+        Self { readiness, metrics, refresh_lock: Arc::default() }
     }
 
     /// Serves until dropped.
@@ -75,7 +75,7 @@ impl OperationsPort {
     }
 
     async fn refresh(self: Arc<Self>) {
-        let turn = self.refreshing.clone().lock_owned().await;
+        let turn = self.refresh_lock.clone().lock_owned().await;
         let refreshing = tokio::task::spawn_blocking(move || {
             self.metrics.iter().for_each(Metrics::refresh);
             gauges::refresh(&self.readiness());

@@ -17,21 +17,21 @@ pub(crate) const FILE_PREFIX: &str = "diverged-";
 
 /// An archive that writes diverged states to the data directory.
 #[derive(Debug)]
-pub(crate) struct DivergedStates {
+pub(crate) struct DivergedStateArchive {
     /// The data directory. The mutex is held while a backup is written.
-    folder: Mutex<PathBuf>,
+    data_dir: Mutex<PathBuf>,
     keyring: Arc<Keyring>,
 }
 
-impl DivergedStates {
+impl DivergedStateArchive {
     pub(crate) fn new(folder: PathBuf, keyring: Arc<Keyring>) -> Self {
-        Self { folder: Mutex::new(folder), keyring }
+        Self { data_dir: Mutex::new(folder), keyring }
     }
 }
 
-impl Archive for DivergedStates {
+impl Archive for DivergedStateArchive {
     fn save(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf> {
-        let folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let folder = self.data_dir.lock().unwrap_or_else(PoisonError::into_inner);
         let path = folder.join(format!("{FILE_PREFIX}{name}.backup"));
         if path.exists() {
             return Ok(path);

@@ -14,7 +14,7 @@ use keystead_crypto::seal::Seal;
 use keystead_kms::operations::create_key::CreateKey;
 use keystead_kms::operations::decrypt::Decrypt;
 use keystead_kms::operations::encrypt::Encrypt;
-use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::quotas::Quotas;
 use keystead_region::region::RequestSettings;
@@ -37,7 +37,8 @@ struct Fixture {
 impl Fixture {
     async fn new(settings: RequestSettings, sinks: Vec<Arc<dyn Sink>>) -> Self {
         let (name, seals) = ("eu-west-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-        let server = Setup::alone(&name, &DataLocation::Memory, &seals).open_or_initialise();
+        let server =
+            NodeSetup::single_node(&name, &DataLocation::Memory, &seals).open_or_initialise();
         let server = server.await.unwrap().with_settings(settings);
         let events = Arc::<RecentEvents>::default();
         let audit = Arc::new(AuditTrail::new([sinks, vec![events.clone()]].concat()));
@@ -47,7 +48,7 @@ impl Fixture {
         for account in [&owner, &stranger] {
             accounts::ensure_account(&region.server, account).await.unwrap();
         }
-        let request = context(&owner);
+        let request = request_context(&owner);
         let created = region.kms.invoke::<CreateKey>(&request, CreateKeyRequest::default()).await;
         let key = created.result.unwrap().key_metadata.unwrap().arn.unwrap();
         events.clear();
@@ -69,7 +70,7 @@ impl Fixture {
     }
 }
 
-fn context(account: &NewAccount) -> RequestContext {
+fn request_context(account: &NewAccount) -> RequestContext {
     let client = ClientInfo {
         address: ADDRESS,
         is_secure: true,
@@ -87,7 +88,7 @@ fn context(account: &NewAccount) -> RequestContext {
 #[tokio::test]
 async fn encrypt_is_denied_without_permission_and_audited_both_times() {
     let fixture = Fixture::new(RequestSettings::default(), Vec::new()).await;
-    let (allowed, denied) = (context(&fixture.owner), context(&fixture.stranger));
+    let (allowed, denied) = (request_context(&fixture.owner), request_context(&fixture.stranger));
 
     let kms = &fixture.region.kms;
     let encrypted = kms.invoke::<Encrypt>(&allowed, fixture.encrypt_request(b"secret")).await;
@@ -108,17 +109,17 @@ async fn encrypt_is_denied_without_permission_and_audited_both_times() {
     }
     let ciphertext_blob = encrypted.result.unwrap().ciphertext_blob;
     let decrypt = DecryptRequest { ciphertext_blob, ..DecryptRequest::default() };
-    let decrypted = kms.invoke::<Decrypt>(&context(&fixture.owner), decrypt).await;
+    let decrypted = kms.invoke::<Decrypt>(&request_context(&fixture.owner), decrypt).await;
     assert_eq!(decrypted.result.unwrap().plaintext(), b"secret");
 }
 
 #[tokio::test]
 async fn credentials_and_input_are_checked() {
     let mut fixture = Fixture::new(RequestSettings::default(), Vec::new()).await;
-    let empty = fixture.encrypt_error(&context(&fixture.owner), b"").await;
+    let empty = fixture.encrypt_error(&request_context(&fixture.owner), b"").await;
     assert_eq!(empty, ErrorCode::ValidationException);
     fixture.owner.secret.push('x');
-    let wrong_secret = fixture.encrypt_error(&context(&fixture.owner), b"secret").await;
+    let wrong_secret = fixture.encrypt_error(&request_context(&fixture.owner), b"secret").await;
     assert_eq!(wrong_secret, ErrorCode::UnrecognizedClientException);
 
     let codes: Vec<_> = fixture.events().iter().map(|event| event["errorCode"].clone()).collect();
@@ -128,7 +129,7 @@ async fn credentials_and_input_are_checked() {
 #[tokio::test]
 async fn request_quotas_apply() {
     let mut rates = Rates::default();
-    let create_key = Class::by_name("CreateKey");
+    let create_key = Class::for_operation("CreateKey");
     Class::ALL
         .iter()
         .filter(|class| Some(**class) != create_key)
@@ -137,7 +138,7 @@ async fn request_quotas_apply() {
     let quotas = Quotas { requests, ..Quotas::default() };
     let fixture = Fixture::new(RequestSettings { quotas, ..Default::default() }, Vec::new()).await;
 
-    let error = fixture.encrypt_error(&context(&fixture.owner), b"secret").await;
+    let error = fixture.encrypt_error(&request_context(&fixture.owner), b"secret").await;
 
     assert_eq!(error, ErrorCode::ThrottlingException);
 }
@@ -158,7 +159,7 @@ async fn output_is_withheld_if_a_sink_fails() {
     }
     let fixture = Fixture::new(RequestSettings::default(), vec![Arc::new(FailsForEncrypt)]).await;
 
-    let error = fixture.encrypt_error(&context(&fixture.owner), b"secret").await;
+    let error = fixture.encrypt_error(&request_context(&fixture.owner), b"secret").await;
 
     assert_eq!(error, ErrorCode::KMSInternalException);
 }

@@ -2,7 +2,7 @@
 
 use keystead_policy::{Caller, Context, Policies, Query, Rules, Verdict, decide};
 
-use crate::{KEY, alice, key, statement};
+use crate::{KEY, alice, parse_key_policy, policy_with_statement};
 
 /// Whether the statement with body `rest` allows `kms:Encrypt`. A deny is added to an allow-all.
 pub(super) fn allows_encrypt(
@@ -17,7 +17,7 @@ pub(super) fn allows_encrypt(
             "Action": "kms:*", "Resource": "*"}}, {{{rest}}}]}}"#
         )
     } else {
-        statement(rest)
+        policy_with_statement(rest)
     };
     let query = Query {
         caller,
@@ -28,7 +28,8 @@ pub(super) fn allows_encrypt(
         encryption_context: &[],
         rules: Rules::Current,
     };
-    decide(&query, &Policies { key: Some(&key(&text)), ..Policies::default() }).is_allow()
+    decide(&query, &Policies { resource: Some(&parse_key_policy(&text)), ..Policies::default() })
+        .is_allow()
 }
 
 #[test]
@@ -48,9 +49,9 @@ fn federated_principals_do_not_match_by_prefix() {
             encryption_context: &[],
             rules: Rules::Current,
         };
-        let key = key(&statement(deny));
+        let key = parse_key_policy(&policy_with_statement(deny));
         matches!(
-            decide(&query, &Policies { key: Some(&key), ..Policies::default() }),
+            decide(&query, &Policies { resource: Some(&key), ..Policies::default() }),
             Verdict::ExplicitDeny(_)
         )
     };
@@ -119,7 +120,7 @@ fn version_defaults_to_2008_which_has_no_variables() {
             r#"{{{version} "Statement": {{"Effect": "Allow", "Principal": "*", "Action": "kms:*",
             "Resource": "arn:aws:kms:us-east-1:111122223333:key/${{aws:username}}"}}}}"#
         );
-        let document = key(&text);
+        let document = parse_key_policy(&text);
         let mut context = Context::new();
         context.add("aws:username", "alice");
         let caller = alice();
@@ -133,7 +134,8 @@ fn version_defaults_to_2008_which_has_no_variables() {
                 encryption_context: &[],
                 rules: Rules::Current,
             };
-            decide(&query, &Policies { key: Some(&document), ..Policies::default() }).is_allow()
+            decide(&query, &Policies { resource: Some(&document), ..Policies::default() })
+                .is_allow()
         };
         assert!(!ask("arn:aws:kms:us-east-1:111122223333:key/alice"));
         assert!(ask("arn:aws:kms:us-east-1:111122223333:key/${aws:username}"));
