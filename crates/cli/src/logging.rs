@@ -9,7 +9,7 @@ use tracing_subscriber::EnvFilter;
 
 /// The default filter. It mutes openraft's errors about its stopped core when a node shuts down.
 const DEFAULT_FILTER: &str =
-    "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
+    "info,openraft=error,openraft::raft=off,openraft::raft::api=error,openraft::raft_state=error";
 
 /// The guard of the log writer thread. Dropping the guard flushes the remaining lines.
 static WRITER_GUARD: Mutex<Option<WorkerGuard>> = Mutex::new(None);
