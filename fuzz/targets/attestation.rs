@@ -41,13 +41,13 @@ fuzz_target!(|data: &[u8]| {
     // Signing is slow, and changes nothing where an earlier check fails.
     match roots.verify(&unsigned, now) {
         Ok(_) => panic!("a wrong signature is accepted"),
-        Err(Rejection::Signature) => {}
+        Err(Rejection::BadSignature) => {}
         Err(_) => return,
     }
     let signature = KEY.sign(&SystemRandom::new(), &document.signed_bytes).unwrap();
     let Ok(attested) = roots.verify(&sign1(payload, signature.as_ref()), now) else { return };
 
-    assert!(document.timestamp.abs_diff(now.0) <= 5 * 60 * 1000);
+    assert!(document.timestamp_ms.abs_diff(now.0) <= 5 * 60 * 1000);
     assert!(!attested.module_id.is_empty() && !attested.pcrs.is_empty());
     assert!(attested.pcrs.iter().all(|(index, value)| *index < 32 && value.len() >= 32));
     for (name, _) in &attested.conditions {

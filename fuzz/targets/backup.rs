@@ -41,7 +41,7 @@ static KEYS: LazyLock<Keys> = LazyLock::new(|| {
 fuzz_target!(|data: &[u8]| {
     let Ok(backup) = Backup::open(data) else { return };
     let cluster = backup.info().cluster;
-    assert!(backup.read(slice::from_ref(&KEYS.seal)).is_err(), "it is not sealed");
+    assert!(backup.decrypt(slice::from_ref(&KEYS.seal)).is_err(), "it is not sealed");
 
     let (head, records) = split(data);
     let mut header = proto::Header::decode(&head[FIXED_LENGTH..]).unwrap();
@@ -65,7 +65,7 @@ fuzz_target!(|data: &[u8]| {
 });
 
 fn read(file: &[u8]) -> Option<View> {
-    let (_, view, _) = Backup::open(file).ok()?.read(slice::from_ref(&KEYS.seal)).ok()?;
+    let (_, view, _) = Backup::open(file).ok()?.decrypt(slice::from_ref(&KEYS.seal)).ok()?;
     Some(view)
 }
 

@@ -104,7 +104,7 @@ fn the_clock_decides(authorization: &Authorization<'_>) {
         let seconds = u64::try_from(seconds).expect("after 1970");
         authorization.check(UnixMillis(seconds * 1000), &expect)
     };
-    let signed = authorization.date.seconds;
+    let signed = authorization.date.unix_secs;
     if signed < 1000 {
         return;
     }
@@ -129,7 +129,7 @@ fn the_date_can_be_sent_again(message: &Message<'_>, authorization: &Authorizati
     headers.insert("x-amz-date", text);
     let request = Request { headers: &headers, ..message.request() };
     let again = parse(&request).expect("only the date has another form");
-    assert_eq!(again.date.seconds, authorization.date.seconds);
+    assert_eq!(again.date.unix_secs, authorization.date.unix_secs);
     assert_eq!(again.date.text, authorization.date.text);
 }
 

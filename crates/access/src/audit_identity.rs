@@ -60,7 +60,7 @@ fn session_context(principal: &Principal, session: &Session) -> SessionContext {
         federated_provider: AsText(provider.clone()),
         attributes: BTreeMap::from([(format!("{}:sub", provider.issuer), session.subject.clone())]),
     };
-    let creation_date = AsText(session.issued);
+    let creation_date = AsText(session.issued_at);
     SessionContext {
         session_issuer: issuer(),
         web_id_federation_data: session.direct_oidc_provider().map(federation),

@@ -9,7 +9,7 @@ use keystead_region::region::RegionServer;
 use keystead_sigv4::{
     self as sigv4, Authorization, ExpectedScope, PathRule, Rejection, SigningKey,
 };
-use keystead_state::{Credential, View};
+use keystead_state::{AccessKey, View};
 use keystead_types::{
     AccessKeyId, AccountId, IamArn, Principal, PrincipalArn, ServiceName, UnixMillis, UserId,
 };
@@ -57,7 +57,7 @@ fn identify_caller(
 ) -> Result<Caller, AuthenticationError> {
     match &request.credentials {
         Credentials::Signature(signed) => {
-            let signer = SignerLookup { region, view, time: request.time };
+            let signer = SignerLookup { region, view, time: request.arrived_at };
             verify_signature(&signed.as_request(), &signer, service, other_regions)
         }
         Credentials::AccessKey { id, secret } => verify_access_key(region, view, id, secret),
@@ -100,9 +100,6 @@ fn verify_signature(
 }
 
 /// Returns the signature of a request and its signing time.
-///
-/// # Errors
-/// The signature is missing or malformed.
 pub fn signature_and_time(request: &RequestContext) -> Result<(String, UnixMillis), Rejection> {
     let Credentials::Signature(signed) = &request.credentials else {
         return Err(Rejection::MissingAuthentication);
@@ -113,7 +110,7 @@ pub fn signature_and_time(request: &RequestContext) -> Result<(String, UnixMilli
 }
 
 fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
-    let seconds = u64::try_from(authorization.date.seconds).unwrap_or_default();
+    let seconds = u64::try_from(authorization.date.unix_secs).unwrap_or_default();
     UnixMillis(seconds.saturating_mul(1000))
 }
 
@@ -222,12 +219,14 @@ fn verify_session_token(
              token with its proof.",
             ))
         }
-        _ => session_caller(request.time, view, session).map_err(|rejection| match rejection {
-            Rejection::InvalidToken => {
-                AuthenticationError::unrecognised_client("The session of the token has been ended.")
-            }
-            rejection => rejection.into(),
-        }),
+        _ => {
+            session_caller(request.arrived_at, view, session).map_err(|rejection| match rejection {
+                Rejection::InvalidToken => AuthenticationError::unrecognised_client(
+                    "The session of the token has been ended.",
+                ),
+                rejection => rejection.into(),
+            })
+        }
     }
 }
 
@@ -253,7 +252,7 @@ fn verify_oidc_token(
         }
         _ => AuthenticationError::unrecognised_client(fault.message()),
     })?;
-    let caller = session_caller(request.time, view, session)?;
+    let caller = session_caller(request.arrived_at, view, session)?;
     // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })
 }
@@ -270,13 +269,13 @@ fn verify_certificate(
         CertIdentity::Principal(named) => return root_or_user_caller(view, &named),
         CertIdentity::Role(named) => named,
         CertIdentity::Workload { id, session } => {
-            let role = workloads::role_of(&region.settings.workloads, &id).cloned();
+            let role = workloads::find_role(&region.settings.workloads, &id).cloned();
             let role = role.ok_or(Rejection::InvalidToken)?;
             CertifiedRole { role, session, uri: id.to_string() }
         }
     };
     let session = certificate_session::start_session(request, region, view, &role);
-    let caller = session_caller(request.time, view, session.ok_or(Rejection::InvalidToken)?)?;
+    let caller = session_caller(request.arrived_at, view, session.ok_or(Rejection::InvalidToken)?)?;
     // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })
 }
@@ -307,15 +306,15 @@ fn session_caller(time: UnixMillis, view: &View, session: Session) -> Result<Cal
     Ok(Caller { principal, access_key_id, session: Some(session) })
 }
 
-fn active_credential<'a>(view: &'a View, id: &str) -> Result<&'a Credential, Rejection> {
+fn active_credential<'a>(view: &'a View, id: &str) -> Result<&'a AccessKey, Rejection> {
     let id: AccessKeyId = id.parse().map_err(|_| Rejection::InvalidToken)?;
-    match view.credential(&id) {
+    match view.access_key(&id) {
         Some(credential) if credential.active => Ok(credential),
         _ => Err(Rejection::InvalidToken),
     }
 }
 
-fn access_key_caller(view: &View, credential: &Credential) -> Result<Caller, Rejection> {
+fn access_key_caller(view: &View, credential: &AccessKey) -> Result<Caller, Rejection> {
     let principal = active_principal(view, credential.account, credential.user.as_ref())?;
     Ok(Caller { principal, access_key_id: Some(credential.id.clone()), session: None })
 }

@@ -44,7 +44,7 @@ impl Author<'_> {
         let operation = operation.into();
         let Caller { principal, session, .. } = self.caller;
         let via = self.caller.via_service();
-        let provider = session.as_ref().and_then(|session| session.provider.as_ref());
+        let provider = session.as_ref().and_then(|session| session.oidc_provider.as_ref());
         let managed_policies = session.iter().flat_map(|session| &session.managed_policies);
         Command {
             request_id: request_id.into(),
@@ -63,7 +63,7 @@ impl Author<'_> {
             via_access_key_id: via.map(|via| via.access_key.id.to_string()).unwrap_or_default(),
             session_issued_ms: session
                 .as_ref()
-                .map_or(0, |session| session.issued_by_replicated_clock.0),
+                .map_or(0, |session| session.replicated_issue_time.0),
             provider_id: provider.map(|provider| provider.id.to_string()).unwrap_or_default(),
             session_policy_ids: managed_policies.map(ToString::to_string).collect(),
             operation: Some(operation.0),
@@ -71,7 +71,6 @@ impl Author<'_> {
     }
 }
 
-/// Implements `From` for each message that can be the operation of a command.
 macro_rules! operations {
     ($($name:ident),+ $(,)?) => {
         $(impl From<proto::$name> for Operation {

@@ -68,25 +68,25 @@ impl<'a> Requester<'a> {
     ) -> Option<T> {
         let owner = resource.owner?;
         let identity: Vec<NamedDocument<'_>> =
-            self.principal_policies.identity.iter().map(NamedPolicy::as_attached).collect();
+            self.principal_policies.identity.iter().map(NamedPolicy::as_document).collect();
         let session: Vec<NamedDocument<'_>> =
-            self.session_policies.iter().map(SessionPolicy::as_attached_policy).collect();
+            self.session_policies.iter().map(SessionPolicy::as_document).collect();
         let key = resource.key();
         let grants = key.map(|key| self.grants(key, grant_operation(resource)));
         let prepared: Vec<_> =
             grants.iter().flatten().map(|grant| PreparedGrant::new(grant)).collect();
-        let grants: Vec<_> = prepared.iter().map(PreparedGrant::grant).collect();
+        let grants: Vec<_> = prepared.iter().map(PreparedGrant::as_policy_grant).collect();
         let policies = Policies {
             resource: resource.policy().map(|policy| &policy.document),
             identity: &identity,
-            boundary: self.principal_policies.boundary.as_ref().map(NamedPolicy::as_attached),
+            boundary: self.principal_policies.boundary.as_ref().map(NamedPolicy::as_document),
             session: &session,
             grants: &grants,
         };
         let context =
             needs_context(&policies).then(|| self.condition_context.context_for(resource));
         let query = Query {
-            caller: self.caller(owner),
+            caller: self.caller_for_owner(owner),
             action: resource.action,
             resource: &resource.arn_for_policies(self.condition_context.region),
             owner,
@@ -107,7 +107,7 @@ impl<'a> Requester<'a> {
 
     /// Returns the caller's identity for a resource of `owner`. A service acts as the root in its
     /// own account, and as a service principal without an account everywhere else.
-    fn caller(&self, owner: AccountId) -> &Caller {
+    fn caller_for_owner(&self, owner: AccountId) -> &Caller {
         self.service_as_root
             .as_ref()
             .filter(|root| root.account() == Some(owner))
@@ -117,7 +117,7 @@ impl<'a> Requester<'a> {
     fn grants(&self, key: &Key, operation: &str) -> Vec<&'a keystead_state::Grant> {
         let view = self.condition_context.view;
         match self.condition_context.principal {
-            Some(principal) => grants_to(view, key, principal, operation),
+            Some(principal) => grants_to_principal(view, key, principal, operation),
             None => grants_to_grantees(view, key, &[self.caller.name()], operation),
         }
     }
@@ -140,7 +140,13 @@ impl<'p> AuthorisationQuery<'_, 'p> {
         };
         let retiring = grant.retiring_principal.as_ref().map(|retiring| &retiring.resolved);
         let issuer = grant.issuing_account;
-        policy::may_retire(&self.query, &self.policies, &prepared.grant(), retiring, issuer)
+        policy::decide_retirement(
+            &self.query,
+            &self.policies,
+            &prepared.as_policy_grant(),
+            retiring,
+            issuer,
+        )
     }
 
     /// Like `decide` for a key, but also returns the effect of each statement and each grant.
@@ -158,13 +164,12 @@ impl<'p> AuthorisationQuery<'_, 'p> {
     }
 }
 
-/// Returns the name of the grant operation for the resource's action.
 fn grant_operation(resource: &Resource<'_>) -> &'static str {
     resource.action.strip_prefix("kms:").unwrap_or_default()
 }
 
 /// Returns the grants on a key that allow an operation to a principal or its account.
-pub fn grants_to<'v>(
+pub fn grants_to_principal<'v>(
     view: &'v View,
     key: &Key,
     principal: &Principal,
@@ -216,7 +221,7 @@ pub struct PreparedGrant<'a> {
 
 impl<'a> PreparedGrant<'a> {
     pub fn new(grant: &'a keystead_state::Grant) -> Self {
-        let GrantConstraints { equals, subset, .. } = &grant.constraints;
+        let GrantConstraints { context_equals, context_subset, .. } = &grant.constraints;
         let pairs = |map: &'a BTreeMap<String, String>| {
             map.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
         };
@@ -224,12 +229,12 @@ impl<'a> PreparedGrant<'a> {
             id: grant.id.to_string(),
             grant,
             operations: grant.operations.iter().map(|op| op.as_str()).collect(),
-            equals: equals.as_ref().map(pairs),
-            subset: subset.as_ref().map(pairs),
+            equals: context_equals.as_ref().map(pairs),
+            subset: context_subset.as_ref().map(pairs),
         }
     }
 
-    pub fn grant(&self) -> Grant<'_> {
+    pub fn as_policy_grant(&self) -> Grant<'_> {
         Grant {
             id: &self.id,
             grantee: &self.grant.grantee.resolved,

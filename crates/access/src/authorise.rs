@@ -69,7 +69,7 @@ impl<'a> Authoriser<'a> {
         auth_query: &AuthorisationQuery<'_, '_>,
         denied: &Verdict<'_>,
     ) -> Error {
-        let context = self.requester.condition_context.context_for(&resource.as_not_found());
+        let context = self.requester.condition_context.context_for(&resource.to_not_found());
         let name = resource.display_name().unwrap_or_default();
         let query = Query { resource: &name, context: &context, ..auth_query.query };
         let policies = Policies { resource: None, grants: &[], ..auth_query.policies };
@@ -82,7 +82,6 @@ impl<'a> Authoriser<'a> {
     }
 }
 
-/// Builds the `AccessDeniedException` for a verdict.
 fn denial_error(
     principal: &Principal,
     resource: &Resource<'_>,

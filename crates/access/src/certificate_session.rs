@@ -21,7 +21,6 @@ pub const SERVICE_PRINCIPAL: &str = "rolesanywhere.amazonaws.com";
 
 const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
-/// The condition key with the URI in the certificate.
 const URI_CONDITION_KEY: &str = "aws:PrincipalTag/x509SAN/URI";
 
 /// The nominal lifetime of a session. No token is issued for it.
@@ -74,16 +73,16 @@ fn new_session(
         account: role.account,
         holder: Holder::Role { id: role.id, session: named.session.clone() },
         source_access_key: None,
-        issued: now,
+        issued_at: now,
         // A session that starts after the role's last revocation must not count as revoked.
-        issued_by_replicated_clock: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
-        expires: now.plus(SESSION_SECONDS * 1000),
+        replicated_issue_time: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
+        expires_at: now.plus(SESSION_SECONDS * 1000),
         chained: false,
         source_identity: String::new(),
-        provider: None,
+        oidc_provider: None,
         via_service: None,
         subject: String::new(),
-        policy: String::new(),
+        inline_policy: String::new(),
         managed_policies: Vec::new(),
         tags: BTreeMap::from([(CERTIFICATE_URI_TAG.to_owned(), uri)]),
     }

@@ -11,15 +11,14 @@ pub struct ConditionValues<'a> {
     values: Vec<(&'static str, Cow<'a, str>, ValueOrigin)>,
     encryption_context: Option<&'a BTreeMap<String, String>>,
     tags: Vec<(&'a str, &'a str)>,
-    tag_keys: &'a [String],
+    removed_tag_keys: &'a [String],
     claims: &'a [(String, String)],
     /// Overrides `aws:RequestedRegion` if the action applies to another Region.
-    other_region: Option<&'a str>,
+    requested_region: Option<&'a str>,
     /// Overrides `kms:ResourceAliases` if the key is in another Region.
     aliases: Option<&'a [String]>,
 }
 
-/// Whether a request gave a value or left it to its default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ValueOrigin {
     Explicit,
@@ -48,9 +47,8 @@ impl<'a> ConditionValues<'a> {
         self.tags = tags.collect();
     }
 
-    /// Sets the keys of the tags that the request removes.
-    pub fn set_tag_keys(&mut self, keys: &'a [String]) {
-        self.tag_keys = keys;
+    pub fn set_removed_tag_keys(&mut self, keys: &'a [String]) {
+        self.removed_tag_keys = keys;
     }
 
     /// Sets the claims of an identity provider or an attestation document, as condition keys.
@@ -60,7 +58,7 @@ impl<'a> ConditionValues<'a> {
 
     /// Sets the other Region in which the request creates a resource.
     pub fn set_requested_region(&mut self, region: &'a str) {
-        self.other_region = Some(region);
+        self.requested_region = Some(region);
     }
 
     /// Sets the aliases of a key in another Region.
@@ -104,13 +102,13 @@ impl<'a> ConditionValues<'a> {
             context.add(&format!("aws:RequestTag/{key}"), *value);
             context.add("aws:TagKeys", *key);
         }
-        for key in self.tag_keys {
+        for key in self.removed_tag_keys {
             context.add("aws:TagKeys", key);
         }
         for (key, value) in self.claims {
             context.add(key, value);
         }
-        if let Some(region) = self.other_region {
+        if let Some(region) = self.requested_region {
             context.remove("aws:RequestedRegion");
             context.add("aws:RequestedRegion", region);
         }

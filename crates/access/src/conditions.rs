@@ -32,7 +32,6 @@ impl<'a> From<&'a Key> for KeyProperties<'a> {
     }
 }
 
-/// The properties of a simulated request.
 #[derive(Debug, Clone, Default)]
 pub struct Simulation {
     pub time: UnixMillis,
@@ -40,7 +39,6 @@ pub struct Simulation {
     pub overrides: Vec<(String, Vec<String>)>,
 }
 
-/// A real or a simulated request.
 #[derive(Clone, Copy)]
 pub enum RequestSource<'a> {
     Request(&'a RequestContext),
@@ -54,7 +52,6 @@ pub struct ConditionInputs<'a> {
     pub region: &'a Region,
     /// `None` for principals that policies name but that cannot call Keystead, such as services.
     pub principal: Option<&'a Principal>,
-    /// The session of the principal, if any.
     pub session: Option<&'a Session>,
     pub source: RequestSource<'a>,
 }
@@ -64,7 +61,7 @@ impl ConditionInputs<'_> {
     pub fn context_for(&self, resource: &Resource<'_>) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.add_principal_condition_keys(principal, &mut context);
+            self.add_principal_keys(principal, &mut context);
             // AWS KMS sets this key even for requests that name no KMS key.
             if resource.action.starts_with("kms:") {
                 context.add("kms:CallerAccount", principal.account().to_string());
@@ -73,7 +70,7 @@ impl ConditionInputs<'_> {
                 }
             }
         }
-        self.add_request_condition_keys(&mut context);
+        self.add_request_keys(&mut context);
         match &resource.resolved_target {
             ResolvedTarget::Key(key) => {
                 self.add_key_properties(&KeyProperties::from(&**key), &mut context)
@@ -119,7 +116,7 @@ impl ConditionInputs<'_> {
     pub fn caller_context(&self) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.add_principal_condition_keys(principal, &mut context);
+            self.add_principal_keys(principal, &mut context);
             context.add("kms:CallerAccount", principal.account().to_string());
         }
         context
@@ -130,22 +127,15 @@ impl ConditionInputs<'_> {
         Some(&self.session?.via_service.as_ref()?.service)
     }
 
-    fn add_principal_condition_keys(&self, principal: &Principal, context: &mut Context) {
+    fn add_principal_keys(&self, principal: &Principal, context: &mut Context) {
         match principal {
-            Principal::Service { account, name } => {
-                self.add_service_condition_keys(*account, name, context)
-            }
-            _ => self.add_account_principal_condition_keys(principal, context),
+            Principal::Service { account, name } => self.add_service_keys(*account, name, context),
+            _ => self.add_iam_principal_keys(principal, context),
         }
     }
 
     /// Adds the condition keys of a service principal, including the source resource that it names.
-    fn add_service_condition_keys(
-        &self,
-        account: AccountId,
-        name: &ServiceName,
-        context: &mut Context,
-    ) {
+    fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
         context.add("aws:PrincipalAccount", account.to_string());
@@ -161,7 +151,7 @@ impl ConditionInputs<'_> {
     }
 
     /// Adds the condition keys of a root, user or session, which may act through a service.
-    fn add_account_principal_condition_keys(&self, principal: &Principal, context: &mut Context) {
+    fn add_iam_principal_keys(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);
         context.add("aws:PrincipalAccount", principal.account().to_string());
@@ -186,7 +176,7 @@ impl ConditionInputs<'_> {
         }
         self.add_principal_tags(principal, context);
         if let Some(session) = self.session {
-            context.add("aws:TokenIssueTime", session.issued.to_string());
+            context.add("aws:TokenIssueTime", session.issued_at.to_string());
             // Keystead has no MFA devices.
             context.add("aws:MultiFactorAuthPresent", "false");
             if !session.source_identity.is_empty() {
@@ -210,9 +200,9 @@ impl ConditionInputs<'_> {
         }
     }
 
-    fn add_request_condition_keys(&self, context: &mut Context) {
+    fn add_request_keys(&self, context: &mut Context) {
         let time = match self.source {
-            RequestSource::Request(request) => request.time,
+            RequestSource::Request(request) => request.arrived_at,
             RequestSource::Simulation(simulation) => simulation.time,
         };
         // Use the later of the node's clock and the replicated clock, so that a node with a slow
@@ -236,7 +226,7 @@ impl ConditionInputs<'_> {
     /// the same source as this request and has only the required parameters.
     pub fn lockout_check_context(&self, key: &KeyProperties<'_>, owner: AccountId) -> Context {
         let mut context = self.caller_context();
-        self.add_request_condition_keys(&mut context);
+        self.add_request_keys(&mut context);
         self.add_key_properties(key, &mut context);
         context.add("aws:ResourceAccount", owner.to_string());
         context.add_default("kms:PolicyName", "default");
@@ -258,7 +248,7 @@ impl ConditionInputs<'_> {
         for name in ["kms:KeyUsage", "kms:CustomerMasterKeyUsage"] {
             context.add(name, key.usage.as_str());
         }
-        context.add("kms:MultiRegion", if key.id.multi_region() { "true" } else { "false" });
+        context.add("kms:MultiRegion", if key.id.is_multi_region() { "true" } else { "false" });
         if let Some(primary) = key.primary_region {
             let primary = *primary == *self.region;
             context.add("kms:MultiRegionKeyType", if primary { "PRIMARY" } else { "REPLICA" });
@@ -283,17 +273,17 @@ impl ConditionInputs<'_> {
 
 /// Adds the condition keys for the constraints of a grant that is being retired.
 fn add_grant_constraints(constraints: &GrantConstraints, context: &mut Context) {
-    let GrantConstraints { equals, subset, source_arn } = constraints;
+    let GrantConstraints { context_equals, context_subset, source_arn } = constraints;
     for (name, given) in [
-        ("EncryptionContextEquals", equals.is_some()),
-        ("EncryptionContextSubset", subset.is_some()),
+        ("EncryptionContextEquals", context_equals.is_some()),
+        ("EncryptionContextSubset", context_subset.is_some()),
         ("SourceArn", source_arn.is_some()),
     ] {
         if given {
             context.add("kms:GrantConstraintType", name);
         }
     }
-    for (key, value) in equals.iter().chain(subset).flatten() {
+    for (key, value) in context_equals.iter().chain(context_subset).flatten() {
         context.add(&format!("kms:EncryptionContext:{key}"), value);
         context.add("kms:EncryptionContextKeys", key);
     }

@@ -23,7 +23,7 @@ pub struct RequestContext {
     pub request_id: RequestId,
     pub event_id: RequestId,
     /// The node's time when the request arrived.
-    pub time: UnixMillis,
+    pub arrived_at: UnixMillis,
     pub started: Instant,
     pub credentials: Credentials,
     pub client: ClientInfo,
@@ -69,7 +69,7 @@ impl RequestContext {
         Ok(Self {
             request_id: id(0),
             event_id: id(16),
-            time: clock::now(),
+            arrived_at: clock::now(),
             started: Instant::now(),
             credentials: Credentials::Invalid(Rejection::MissingAuthentication.into()),
             client,
@@ -118,12 +118,12 @@ impl RequestContext {
             read_only: Some(true),
             resources: Some(Vec::new()),
             tls_details: self.client.tls.clone(),
-            ..Event::new(source, operation, self.event_id, self.time, address)
+            ..Event::new(source, operation, self.event_id, self.arrived_at, address)
         }
     }
 
     /// Returns the later of the node's clock and the replicated clock, for expiry checks.
     pub fn now(&self, view: &View) -> UnixMillis {
-        self.time.max(view.clock())
+        self.arrived_at.max(view.clock())
     }
 }

@@ -38,7 +38,6 @@ impl Credentials {
     }
 }
 
-/// The reason why authentication failed.
 #[derive(Debug, Clone)]
 pub enum AuthenticationError {
     /// The credentials or the signature were rejected.

@@ -25,7 +25,7 @@ pub struct GrantTokenIds {
 /// Creates a token for a grant. Each call returns a different token.
 pub fn create(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String, Error> {
     let mut ids = Vec::with_capacity(IDS_LEN);
-    ids.push(u8::from(key.multi_region()));
+    ids.push(u8::from(key.is_multi_region()));
     ids.extend_from_slice(key.bytes());
     ids.extend_from_slice(grant.bytes());
     let sealed = region

@@ -1,6 +1,5 @@
 //! Authentication, authorisation and the request pipeline.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod audit_identity;
 pub mod authenticate;

@@ -87,9 +87,6 @@ pub struct PendingManagedKey {
 
 impl PendingManagedKey {
     /// Prepares the key for an alias. Returns `None` if the alias belongs to no known service.
-    ///
-    /// # Errors
-    /// The random generator failed.
     pub fn for_alias(region: &RegionServer, alias: &AliasArn) -> Result<Option<Self>, Error> {
         let name = alias.name.as_str().strip_prefix(AliasName::RESERVED_PREFIX);
         let service = SERVICES.iter().find(|service| Some(service.name) == name);

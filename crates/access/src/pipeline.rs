@@ -35,7 +35,6 @@ const DENIAL_DELAY_STEP: Duration = Duration::from_millis(2);
 /// The steps of the pipeline that differ between services.
 pub trait RequestHandler: Sync {
     type Response: Send;
-    /// The error that a failed request returns.
     type Fault: ServiceError;
 
     /// Identifies the caller; `None` for an unsigned request.
@@ -72,10 +71,8 @@ impl<T, E> From<Result<T, E>> for Reply<T, E> {
     }
 }
 
-/// The reason why an attempt failed.
 #[derive(Debug)]
 pub enum Failure<E = Error> {
-    /// The request failed with this error.
     Error(E),
     /// A permission was removed since the View was taken: the request must be authorised again.
     Stale,
@@ -92,7 +89,6 @@ pub trait ServiceError: From<Error> + Send + Sync {
     /// Returns the error code, for metrics.
     fn code_name(&self) -> &'static str;
 
-    /// Returns whether this is an "access denied" error.
     fn is_denial(&self) -> bool;
 
     /// Returns the `errorCode` and `errorMessage` of the audit event.
@@ -222,7 +218,7 @@ async fn run_attempt<H: RequestHandler>(
 /// record shows the operator which client or policy must change before the setting is turned on.
 pub fn record_unsafe_use(kind: UnsafeUse, event: &mut Event) {
     metrics::count_unsafe_use(kind);
-    event.add_warning(kind.warning());
+    event.add_warning(kind.audit_warning());
 }
 
 /// Records the use of an access key or role, so that administrators can find unused ones.
@@ -237,7 +233,11 @@ fn record_identity_use(
         (_, None, Some(key)) => key.as_str().into(),
         _ => return,
     };
-    region.identity_uses.record(IdentityUse { id, at: request.time, service: service.into() });
+    region.identity_uses.record(IdentityUse {
+        id,
+        used_at: request.arrived_at,
+        service: service.into(),
+    });
 }
 
 /// Writes the audit event and reports metrics. Fails if the event cannot be written.

@@ -37,10 +37,6 @@ pub struct Resolver<'a> {
 }
 
 impl Resolver<'_> {
-    /// Resolves one target.
-    ///
-    /// # Errors
-    /// The name is malformed.
     pub fn resolve<'t>(&self, target: Target<'t>) -> Result<Resource<'t>, Error> {
         let (requested, owner, resolved) = match target.name {
             TargetName::Account => {
@@ -276,7 +272,6 @@ impl Resolver<'_> {
     }
 }
 
-/// Parses the alias name of an alias operation.
 fn parse_alias_name(name: &str) -> Result<AliasName, Error> {
     if !name.starts_with(AliasName::PREFIX) {
         return Err(messages::alias_prefix_missing());

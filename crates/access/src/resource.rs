@@ -60,8 +60,7 @@ impl Resource<'_> {
         }
     }
 
-    /// Returns a copy that treats the resource as missing.
-    pub fn as_not_found(&self) -> Self {
+    pub fn to_not_found(&self) -> Self {
         Self {
             action: self.action,
             condition_values: self.condition_values.clone(),

@@ -13,7 +13,6 @@ use crate::caller::Caller;
 use crate::condition_values::ConditionValues;
 use crate::sessions::{Holder, MAX_PACKED_POLICY_BYTES, Session, SessionTag, SourceAccessKey};
 
-/// The default duration of a session.
 pub const DEFAULT_DURATION_SECONDS: i32 = 3600;
 
 /// The maximum length of an inline session policy.
@@ -27,7 +26,6 @@ pub const TAG_SESSION_ACTION: &str = "sts:TagSession";
 /// The additional action that must be allowed if the session gets a source identity.
 pub const SET_SOURCE_IDENTITY_ACTION: &str = "sts:SetSourceIdentity";
 
-/// Returns the condition keys of the request.
 pub fn condition_values<'a>(
     request: &'a sts::AssumeRoleRequest,
     source_identity: &'a str,
@@ -43,7 +41,6 @@ pub fn condition_values<'a>(
     condition_values
 }
 
-/// Returns the `Holder` and the principal of the new role session.
 pub fn holder_and_principal(
     role: &Role,
     request: &sts::AssumeRoleRequest,
@@ -115,7 +112,7 @@ pub fn session_tags(
     };
     for tag in &request.tags {
         if has(&tags, tag.key()) {
-            return Err(messages::repeated_session_tag());
+            return Err(messages::duplicate_session_tags());
         }
         let value = tag.value().to_owned();
         tags.insert(tag.key().to_owned(), SessionTag { value, transitive: false });
@@ -135,7 +132,10 @@ pub fn session_tags(
 
 /// Returns `PackedPolicySize` in percent, rounded up; `None` without policies and tags.
 pub fn packed_policy_percent(session: &Session) -> Result<Option<i32>, Fault> {
-    if session.policy.is_empty() && session.managed_policies.is_empty() && session.tags.is_empty() {
+    if session.inline_policy.is_empty()
+        && session.managed_policies.is_empty()
+        && session.tags.is_empty()
+    {
         return Ok(None);
     }
     let bytes = session.packed_policy_len().unwrap_or(usize::MAX);
@@ -169,15 +169,15 @@ impl<'a> SessionBuilder<'a> {
             account: self.account,
             holder,
             source_access_key: self.source_access_key,
-            issued: self.now,
+            issued_at: self.now,
             // A session that starts after the last revocation must not count as revoked.
-            issued_by_replicated_clock: UnixMillis(self.view.clock().0.max(valid_after.0)),
-            expires: self.now.plus(seconds * 1000),
+            replicated_issue_time: UnixMillis(self.view.clock().0.max(valid_after.0)),
+            expires_at: self.now.plus(seconds * 1000),
             chained: false,
             source_identity: String::new(),
-            provider: None,
+            oidc_provider: None,
             subject: String::new(),
-            policy: String::new(),
+            inline_policy: String::new(),
             managed_policies: Vec::new(),
             tags: BTreeMap::new(),
             via_service: None,
@@ -191,6 +191,6 @@ pub fn source_access_key(caller: &Caller, view: &View) -> Option<SourceAccessKey
     if let Some(session) = session {
         return session.source_access_key.clone();
     }
-    let key = view.credential(access_key_id.as_ref()?)?;
+    let key = view.access_key(access_key_id.as_ref()?)?;
     Some(SourceAccessKey { id: key.id.clone(), version: key.version })
 }

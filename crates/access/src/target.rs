@@ -58,7 +58,7 @@ impl<'a> Target<'a> {
     }
 
     /// Targets a key by id or key ARN, but not by alias.
-    pub fn id_or_arn(reference: &'a str, action: &'static str) -> Self {
+    pub fn key_id_or_arn(reference: &'a str, action: &'static str) -> Self {
         Self::new(TargetName::Key { reference, allow_alias: false }, action)
     }
 
@@ -97,35 +97,34 @@ impl<'a> Target<'a> {
     }
 
     /// Sets `aws:RequestedRegion` to another Region.
-    pub fn in_region(mut self, region: &'a str) -> Self {
+    pub fn with_requested_region(mut self, region: &'a str) -> Self {
         self.condition_values.set_requested_region(region);
         self
     }
 
-    pub fn encryption_context(mut self, context: &'a BTreeMap<String, String>) -> Self {
+    pub fn with_encryption_context(mut self, context: &'a BTreeMap<String, String>) -> Self {
         self.condition_values.set_encryption_context(context);
         self
     }
 
-    /// Sets the encryption algorithm and the encryption context.
     pub fn with_encryption(
         self,
         algorithm: EncryptionAlgorithm,
         context: &'a BTreeMap<String, String>,
     ) -> Self {
-        self.encryption_context(context)
+        self.with_encryption_context(context)
             .with_condition("kms:EncryptionAlgorithm", algorithm.as_str())
     }
 
     /// Sets the tags that the request adds.
-    pub fn tags(mut self, tags: &'a [kms::Tag]) -> Self {
+    pub fn with_tags(mut self, tags: &'a [kms::Tag]) -> Self {
         self.condition_values.set_tags(tags.iter().map(|tag| (tag.tag_key(), tag.tag_value())));
         self
     }
 
     /// Sets the keys of the tags that the request removes.
-    pub fn tag_keys(mut self, keys: &'a [String]) -> Self {
-        self.condition_values.set_tag_keys(keys);
+    pub fn with_tag_keys(mut self, keys: &'a [String]) -> Self {
+        self.condition_values.set_removed_tag_keys(keys);
         self
     }
 

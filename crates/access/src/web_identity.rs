@@ -84,7 +84,7 @@ impl<'a> WebIdentity<'a> {
         let Some(keys) = issuers.keys(&issuer) else {
             return Err(messages::issuer_keys_missing());
         };
-        let now = context.request.time;
+        let now = context.request.arrived_at;
         let verified = token.verify(&keys, now, context.request.now(context.view));
         let claims = verified.map_err(|why| match why {
             // Clients retry after this error.
@@ -227,9 +227,9 @@ fn build_session(
     let seconds = session_seconds(request, role)?;
     let session = Session {
         source_identity: request.source_identity().to_owned(),
-        provider: Some(Provider { id: provider.id, arn: provider.arn() }),
+        oidc_provider: Some(Provider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),
-        policy: inline_policy(request)?,
+        inline_policy: inline_policy(request)?,
         managed_policies: managed_policies(context.view, request, role.account)?,
         tags,
         ..builder.build(holder, role.sessions_valid_after, seconds.into())?

@@ -25,14 +25,11 @@ use crate::first_byte::FirstByteNotifier;
 use crate::proto;
 use crate::proto::root_of_trust_client::RootOfTrustClient;
 
-/// The timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a response: slightly longer than a node waits for other nodes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum size of a response.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 
-/// The reason why an admin call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminClientError {
     /// No node listens on the socket.
@@ -43,7 +40,7 @@ pub enum AdminClientError {
     NoNode { path: PathBuf, cause: io::Error },
     /// The socket belongs to another user.
     #[error("permission denied for {0}: run this command as the node's user or as root")]
-    NotPermitted(PathBuf),
+    PermissionDenied(PathBuf),
     /// The connection failed before the first call.
     #[error("the node at {endpoint} closed the connection: {cause}")]
     Connection {
@@ -55,7 +52,7 @@ pub enum AdminClientError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error("invalid node address {0:?}: expected HOST:PORT, such as kms-0.example:9473")]
-    Address(String),
+    InvalidAddress(String),
     /// No node listens at the address, or its certificate is not the expected one.
     #[error("cannot connect to {address}: {cause}")]
     Unreachable { address: String, cause: io::Error },
@@ -76,7 +73,6 @@ pub enum AdminClientError {
     Refused(String),
 }
 
-/// A streaming response.
 pub type ResponseStream<T> = tonic::Streaming<T>;
 
 /// A node on another machine, and the operator's TLS files for connecting to it.
@@ -94,7 +90,7 @@ pub struct RemoteNode {
 
 impl RemoteNode {
     async fn connect(&self) -> Result<TlsStream<TcpStream>, AdminClientError> {
-        let address = || AdminClientError::Address(self.address.clone());
+        let address = || AdminClientError::InvalidAddress(self.address.clone());
         let (host, _) = self.address.rsplit_once(':').ok_or_else(address)?;
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host).map_err(|_| address())?;
@@ -132,18 +128,18 @@ pub struct AdminClient {
 }
 
 impl AdminClient {
-    /// Connects to the socket at this path.
     pub fn connect(path: &Path) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let stream = UnixStream::connect(path).await.map_err(|cause| match cause.kind() {
-                io::ErrorKind::PermissionDenied => AdminClientError::NotPermitted(path.to_owned()),
+                io::ErrorKind::PermissionDenied => {
+                    AdminClientError::PermissionDenied(path.to_owned())
+                }
                 _ => AdminClientError::NoNode { path: path.to_owned(), cause },
             })?;
             Self::from_stream(stream, path.display().to_string()).await
         })
     }
 
-    /// Connects to a node on another machine.
     pub fn connect_remote(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let (stream, first) = FirstByteNotifier::new(node.connect().await?);
@@ -194,32 +190,19 @@ impl AdminClient {
         &mut self.root_of_trust
     }
 
-    /// Returns the next message of a streaming response.
-    ///
-    /// # Errors
-    /// See [`IntoMessage::into_message`].
     pub async fn next_message<T>(
         answers: &mut ResponseStream<T>,
     ) -> Result<Option<T>, AdminClientError> {
         answers.message().await.map_err(|status| status_to_error(&status))
     }
 
-    /// Returns the status of the node and its Regions.
-    ///
-    /// # Errors
-    /// See [`IntoMessage::into_message`].
     pub async fn status(&mut self) -> Result<proto::StatusResponse, AdminClientError> {
         self.inner.status(proto::StatusRequest {}).await.into_message()
     }
 }
 
-/// The result of an admin call.
 pub trait IntoMessage<T> {
     /// Returns the message of the response, or converts its gRPC status to an error.
-    ///
-    /// # Errors
-    /// [`AdminClientError::Outdated`], [`AdminClientError::Refused`], or
-    /// [`AdminClientError::NoAnswer`].
     fn into_message(self) -> Result<T, AdminClientError>;
 }
 

@@ -1,13 +1,12 @@
 //! The messages of the admin API and its client.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod client;
 pub mod first_byte;
 mod secret;
 
 /// The messages, the server and the client, generated from `proto/keystead/admin/v1`.
-#[allow(missing_docs, unused_qualifications, clippy::all, clippy::pedantic)]
+#[allow(unused_qualifications, clippy::all, clippy::pedantic)]
 pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.admin.v1.rs"));
 }

@@ -113,7 +113,7 @@ impl std::fmt::Debug for {rust} {{
 fn render_member_shape(member: &Member, patterns: &mut Patterns) -> String {
     let Member { name, number, required, deprecated, emit_empty, .. } = member;
     format!(
-        "crate::shape::MemberShape {{ name: {name:?}, name_in_errors: {:?}, number: {number}, \
+        "crate::shape::MemberShape {{ name: {name:?}, name_in_errors: {:?}, field_number: {number}, \
          value: {}, required: {required}, deprecated: {deprecated}, emit_empty: {emit_empty} }}",
         lower_camel(name),
         render_value_shape(&member.shape, patterns),

@@ -38,9 +38,6 @@ pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
 }
 
 /// Validates a message that was built in memory, by the rules for protobuf messages.
-///
-/// # Errors
-/// `ValidationException` with every violated constraint.
 pub fn validate<M: Message>(mut message: M) -> Result<M, Error> {
     let mut violations = Violations::new(Wire::Proto);
     normalise(&mut message);
@@ -64,7 +61,7 @@ fn decode_error(error: &serde_json::Error, violations: Violations) -> Error {
         return too_many;
     }
     let text = if error.is_data() {
-        violations.into_decode_error()
+        violations.into_decode_message()
     } else {
         let (line, column) = (error.line(), error.column());
         format!("The request body is not valid JSON: line {line}, column {column}.")

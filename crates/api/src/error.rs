@@ -15,7 +15,6 @@ pub struct Error {
 }
 
 impl Error {
-    /// Creates an error with a message.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: Some(message.into()), cause: None }
     }
@@ -31,12 +30,10 @@ impl Error {
         Self { cause: Some(cause), ..self }
     }
 
-    /// Returns the error code.
     pub fn code(&self) -> ErrorCode {
         self.code
     }
 
-    /// Returns the message, if there is one.
     pub fn message(&self) -> Option<&str> {
         self.message.as_deref()
     }
@@ -47,12 +44,10 @@ impl Error {
         text.or(self.cause).unwrap_or_else(|| self.code.description())
     }
 
-    /// The HTTP status.
     pub fn http_status(&self) -> u16 {
         self.code.http_status()
     }
 
-    /// The gRPC status code.
     pub fn grpc_code(&self) -> i32 {
         self.code.grpc_code()
     }
@@ -117,7 +112,6 @@ macro_rules! error_codes {
         pub enum ErrorCode { $(#[doc = $doc] $name,)+ }
 
         impl ErrorCode {
-            /// Every code.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
             /// Returns the code as AWS spells it.
@@ -125,7 +119,6 @@ macro_rules! error_codes {
                 match self { $(Self::$name => stringify!($name),)+ }
             }
 
-            /// The HTTP status.
             pub fn http_status(self) -> u16 {
                 match self { $(Self::$name => $http,)+ }
             }
@@ -135,7 +128,6 @@ macro_rules! error_codes {
                 match self { $(Self::$name => $doc,)+ }
             }
 
-            /// The gRPC status code.
             pub fn grpc_code(self) -> i32 {
                 match self { $(Self::$name => grpc::$grpc,)+ }
             }

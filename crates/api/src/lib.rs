@@ -26,7 +26,7 @@ pub use violations::Violations;
 pub use wire::Wire;
 
 /// The generated messages and enumerations of AWS IAM, which uses only the query protocol.
-#[allow(missing_docs, clippy::all, reason = "generated; its comments are those of the protos")]
+#[allow(clippy::all, reason = "generated; its comments are those of the protos")]
 #[allow(unused_qualifications, reason = "generated code names everything in full")]
 pub mod iam {
     include!(concat!(env!("OUT_DIR"), "/keystead.iam.v1.rs"));
@@ -34,7 +34,7 @@ pub mod iam {
 }
 
 /// The generated messages and enumerations of AWS KMS.
-#[allow(missing_docs, clippy::all, reason = "generated; its comments are those of the protos")]
+#[allow(clippy::all, reason = "generated; its comments are those of the protos")]
 #[allow(unused_qualifications, reason = "generated code names everything in full")]
 pub mod kms {
     include!(concat!(env!("OUT_DIR"), "/keystead.kms.v1.rs"));
@@ -42,7 +42,7 @@ pub mod kms {
 }
 
 /// The generated messages of AWS STS.
-#[allow(missing_docs, clippy::all, reason = "generated; its comments are those of the protos")]
+#[allow(clippy::all, reason = "generated; its comments are those of the protos")]
 #[allow(unused_qualifications, reason = "generated code names everything in full")]
 pub mod sts {
     include!(concat!(env!("OUT_DIR"), "/keystead.sts.v1.rs"));
@@ -50,10 +50,10 @@ pub mod sts {
 }
 
 /// The encoded descriptors of the KMS protos and their imports, for gRPC reflection.
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kms.bin"));
+pub const KMS_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kms.bin"));
 
 /// The encoded descriptors of the STS protos and their imports, for gRPC reflection.
-pub const STS_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/sts.bin"));
+pub const STS_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/sts.bin"));
 
 /// A message of an API.
 pub trait Message:

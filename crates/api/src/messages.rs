@@ -7,12 +7,10 @@ use keystead_types::GrantId;
 
 use crate::error::{Error, ErrorCode};
 
-/// The key is disabled.
 pub fn key_disabled(arn: impl Display) -> Error {
     Error::new(ErrorCode::DisabledException, format!("{arn} is disabled."))
 }
 
-/// The key is scheduled for deletion.
 pub fn pending_deletion(arn: impl Display) -> Error {
     invalid_state(arn, "is pending deletion.")
 }
@@ -22,17 +20,14 @@ pub fn pending_replica_deletion(arn: impl Display) -> Error {
     invalid_state(arn, "is pending replica deletion.")
 }
 
-/// The key's deletion cannot be cancelled, because none is scheduled.
 pub fn not_pending_deletion(arn: impl Display) -> Error {
     invalid_state(arn, "is not pending deletion.")
 }
 
-/// The key is waiting for its key material to be imported.
 pub fn pending_import(arn: impl Display) -> Error {
     invalid_state(arn, "is pending import.")
 }
 
-/// New key material cannot be imported while other key material is pending rotation.
 pub fn material_pending_rotation(
     new: impl Display,
     key: impl Display,
@@ -51,26 +46,22 @@ pub fn incorrect_key_material() -> Error {
     Error::without_message(ErrorCode::IncorrectKeyMaterialException)
 }
 
-/// The key never had this key material.
 pub fn material_not_found(id: impl Display, arn: impl Display) -> Error {
     let text = format!("Key material '{id}' does not exist in key '{arn}'");
     Error::new(ErrorCode::NotFoundException, text)
 }
 
-/// Imported key material that expires has no `ValidTo` date.
 pub fn valid_to_required() -> Error {
     let text = "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The `ValidTo` date is in the past or too far ahead.
 pub fn valid_to_out_of_range() -> Error {
     let text = "The validTo date must be in the future and at most 365 days ahead.";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The request has a member that is valid only for symmetric encryption keys.
-pub fn field_requires_symmetric_key(member: &str, arn: impl Display) -> Error {
+pub fn symmetric_key_required(member: &str, arn: impl Display) -> Error {
     let text = format!("{member} is not valid for {arn}, which is no symmetric encryption key.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -88,7 +79,6 @@ pub fn wrapping_not_supported(
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// Key material of this spec cannot be imported.
 pub fn not_importable(spec: impl Display) -> Error {
     let text = format!("Key material of spec {spec} cannot be imported.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
@@ -99,7 +89,6 @@ pub fn key_unavailable(arn: impl Display) -> Error {
     invalid_state(arn, "is unavailable.")
 }
 
-/// The replica is still being created.
 pub fn key_creating(arn: impl Display) -> Error {
     invalid_state(arn, "is creating.")
 }
@@ -109,7 +98,6 @@ pub fn key_updating(arn: impl Display) -> Error {
     invalid_state(arn, "is updating.")
 }
 
-/// The key is not a multi-Region primary key.
 pub fn not_primary(arn: impl Display) -> Error {
     let text = format!("{arn} is not a multi-region primary key.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
@@ -121,12 +109,10 @@ pub fn replica_exists(arn: impl Display) -> Error {
     Error::new(ErrorCode::AlreadyExistsException, text)
 }
 
-/// The key has no replica in the requested Region.
 pub fn replica_not_found(arn: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("{arn} has no replica in that Region."))
 }
 
-/// The requested Region is not connected with this one.
 pub fn region_not_connected() -> Error {
     let text = "The Region is not connected with this one.";
     Error::new(ErrorCode::ValidationException, text)
@@ -138,7 +124,6 @@ pub fn region_unreachable(region: impl Display) -> Error {
     Error::new(ErrorCode::KMSInternalException, text)
 }
 
-/// The requested Region rejects the replica.
 pub fn replica_refused(region: impl Display, reason: impl Display) -> Error {
     let text = format!(
         "{region} does not take the replica: {reason}. The account and the principals that the key policy \
@@ -147,7 +132,6 @@ pub fn replica_refused(region: impl Display, reason: impl Display) -> Error {
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The key was rotated, and not all replicas have the new material yet.
 pub fn material_not_replicated(arn: impl Display) -> Error {
     let text = format!("{arn} has new key material that not all of its replicas have yet.");
     Error::new(ErrorCode::KMSInvalidStateException, text)
@@ -159,12 +143,10 @@ pub fn related_keys_not_synced(arn: impl Display) -> Error {
     Error::new(ErrorCode::KMSInternalException, text)
 }
 
-/// The key does not exist.
 pub fn key_not_found(arn: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Key '{arn}' does not exist"))
 }
 
-/// The key id is not in any valid format.
 pub fn invalid_key_id(id: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Invalid keyId '{id}'"))
 }
@@ -174,35 +156,29 @@ pub fn wrong_region(region: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Invalid arn {region}"))
 }
 
-/// The ARN is malformed.
 pub fn invalid_arn(arn: impl Display) -> Error {
     Error::new(ErrorCode::InvalidArnException, format!("Invalid arn '{arn}'"))
 }
 
-/// The alias does not exist.
 pub fn alias_not_found(arn: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Alias {arn} is not found."))
 }
 
-/// The alias already exists.
 pub fn alias_exists(arn: impl Display) -> Error {
     let text = format!("An alias with the name {arn} already exists");
     Error::new(ErrorCode::AlreadyExistsException, text)
 }
 
-/// The alias name lacks the prefix `alias/`.
 pub fn alias_prefix_missing() -> Error {
     let text = "Alias must start with the prefix \"alias/\". Please see \
                 https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The alias name is invalid.
 pub fn invalid_alias_name(name: impl Display) -> Error {
     Error::new(ErrorCode::InvalidAliasNameException, format!("Invalid alias name '{name}'"))
 }
 
-/// The alias name has the prefix that is reserved for AWS.
 pub fn alias_reserved() -> Error {
     let text = "The prefix \"alias/aws/\" is reserved.";
     Error::new(ErrorCode::NotAuthorizedException, text)
@@ -214,13 +190,11 @@ pub fn usage_not_valid(arn: impl Display, usage: impl Display, operation: &str) 
     Error::new(ErrorCode::InvalidKeyUsageException, text)
 }
 
-/// The key spec does not allow the operation.
 pub fn spec_not_valid(arn: impl Display, spec: impl Display, operation: &str) -> Error {
     let text = format!("{arn} key spec is {spec} which is not valid for {operation}.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// The key has reached the limit of on-demand rotations.
 pub fn rotation_limit_reached(arn: impl Display) -> Error {
     let text = format!(
         "The on-demand rotations limit has been reached for the given keyId. No more on-demand \
@@ -229,44 +203,37 @@ pub fn rotation_limit_reached(arn: impl Display) -> Error {
     Error::new(ErrorCode::LimitExceededException, text)
 }
 
-/// The key is about to be rotated automatically.
 pub fn rotation_imminent(arn: impl Display) -> Error {
     let text = format!("{arn} is about to be rotated automatically.");
     Error::new(ErrorCode::ConflictException, text)
 }
 
-/// The key has no imported key material that is pending rotation.
 pub fn no_pending_material(arn: impl Display) -> Error {
     let text = format!("No available key material pending rotation for the key: {arn}.");
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// The key spec does not allow the key usage.
 pub fn usage_incompatible(usage: impl Display, spec: impl Display) -> Error {
     let text = format!("KeyUsage {usage} is not compatible with KeySpec {spec}");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The request lacks the key usage, which only symmetric encryption keys may omit.
 pub fn usage_required() -> Error {
     let text = "You must specify a KeyUsage value for all KMS keys except for symmetric \
                 encryption keys.";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The key spec does not support the algorithm.
 pub fn algorithm_incompatible(algorithm: impl Display, spec: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} is incompatible with key spec {spec}.");
     Error::new(ErrorCode::InvalidKeyUsageException, text)
 }
 
-/// The signing algorithm does not accept the message type.
 pub fn message_type_not_supported(algorithm: impl Display, message_type: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take messages of type {message_type}.");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The digest has the wrong length for the algorithm.
 pub fn invalid_digest_length(algorithm: impl Display) -> Error {
     let text = format!("Digest is invalid length for algorithm {algorithm}.");
     Error::new(ErrorCode::ValidationException, text)
@@ -280,7 +247,6 @@ pub fn plaintext_too_long(algorithm: impl Display, spec: impl Display, max: usiz
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The algorithm does not support an encryption context.
 pub fn context_not_supported(algorithm: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take an encryption context.");
     Error::new(ErrorCode::ValidationException, text)
@@ -292,7 +258,6 @@ pub fn unsupported_spec(spec: impl Display) -> Error {
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// The key's origin does not allow the operation.
 pub fn origin_not_valid(arn: impl Display, origin: impl Display) -> Error {
     let text = format!("{arn} origin is {origin} which is not valid for this operation.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
@@ -314,12 +279,10 @@ pub fn grant_not_found(id: impl Display) -> Error {
     Error::new(code, format!("Grant ID {id} not found"))
 }
 
-/// This service did not issue the grant token.
 pub fn invalid_grant_token() -> Error {
     Error::new(ErrorCode::InvalidGrantTokenException, "The grant token is not valid.")
 }
 
-/// The policy document is malformed.
 pub fn malformed_policy(reason: impl Display) -> Error {
     let text = format!("Policy document is malformed: {reason}");
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
@@ -337,34 +300,28 @@ pub fn policy_too_large(max: usize) -> Error {
     Error::new(ErrorCode::LimitExceededException, text)
 }
 
-/// The dry run would have succeeded.
 pub fn dry_run_would_succeed() -> Error {
     let text = "The request would have succeeded, but the DryRun option is set.";
     Error::new(ErrorCode::DryRunOperationException, text)
 }
 
-/// A tag key occurs twice in the request.
-pub fn tags_duplicate() -> Error {
+pub fn duplicate_tags() -> Error {
     Error::new(ErrorCode::TagException, "Duplicate tag keys")
 }
 
-/// The key would have too many tags.
-pub fn tags_too_many() -> Error {
+pub fn too_many_tags() -> Error {
     Error::new(ErrorCode::TagException, "Too many tags")
 }
 
-/// A tag contains an invalid character.
 pub fn invalid_tag_characters() -> Error {
     let text = "Tag keys and values can have letters, numbers, spaces and + - = . _ : / @ only";
     Error::new(ErrorCode::TagException, text)
 }
 
-/// A tag key has the reserved prefix `aws:`.
-pub fn tags_reserved() -> Error {
+pub fn reserved_tag() -> Error {
     Error::new(ErrorCode::TagException, "Tags beginning with aws: are reserved")
 }
 
-/// The new key policy would prevent the caller from changing it again.
 pub fn policy_lockout() -> Error {
     let text = "The new key policy will not allow you to update the key policy in the future.";
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
@@ -379,20 +336,17 @@ pub fn missing_required_field(path: &str) -> Error {
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The node is sealed, so it cannot decrypt its data.
 pub fn node_sealed() -> Error {
     let text = "This node is sealed: its operator has to unseal it. Others may serve you.";
     Error::new(ErrorCode::ServiceUnavailableException, text)
 }
 
-/// A member of the cluster runs a version that does not understand the change.
 pub fn members_too_old() -> Error {
     let text = "Some nodes of this region run an older version, which does not know this change. \
                 Upgrade them first.";
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// The API has no such operation.
 pub fn unknown_operation() -> Error {
     Error::without_message(ErrorCode::UnknownOperationException)
 }
@@ -402,14 +356,12 @@ pub fn invalid_marker() -> Error {
     Error::new(ErrorCode::InvalidMarkerException, "The marker is not valid for this request.")
 }
 
-/// The caller exceeded its request rate.
 pub fn throttled() -> Error {
     let text = "You have exceeded the rate at which you may call KMS. Reduce the frequency of \
                 your calls.";
     Error::new(ErrorCode::ThrottlingException, text)
 }
 
-/// An internal failure that the caller did not cause.
 pub fn internal() -> Error {
     let text = "An internal error occurred. The request may be retried.";
     Error::new(ErrorCode::KMSInternalException, text)
@@ -430,7 +382,7 @@ pub fn access_denied(
 }
 
 /// A service that acts for a user may not perform the action, such as `kms:CreateGrant`.
-pub fn access_denied_through_service(principal: impl Display, action: &str) -> Error {
+pub fn access_denied_via_service(principal: impl Display, action: &str) -> Error {
     denied(principal, action, "because a service that acts for a user may only use keys")
 }
 

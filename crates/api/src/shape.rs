@@ -4,14 +4,11 @@ use std::sync::OnceLock;
 
 use regex::Regex;
 
-/// An operation of the API.
 #[derive(Debug, Clone, Copy)]
 pub struct OperationShape {
     /// AWS's name, such as `Encrypt`.
     pub name: &'static str,
-    /// The request.
     pub input: fn() -> &'static MessageShape,
-    /// The response.
     pub output: fn() -> &'static MessageShape,
 }
 
@@ -24,20 +21,16 @@ pub struct MessageShape {
     pub members: &'static [MemberShape],
 }
 
-/// A member of a message.
 #[derive(Debug)]
 pub struct MemberShape {
     /// AWS's name, such as `KeyId`.
     pub name: &'static str,
     /// The name in validation errors, such as `keyId`.
     pub name_in_errors: &'static str,
-    /// The number of the protobuf field.
-    pub number: u32,
-    /// The member's type and constraints.
+    pub field_number: u32,
     pub value: ValueShape,
     /// Whether the member is required. An empty list or map counts as absent.
     pub required: bool,
-    /// Whether AWS has deprecated the member.
     pub deprecated: bool,
     /// Whether a list or map is written even if it is empty.
     pub emit_empty: bool,
@@ -46,7 +39,6 @@ pub struct MemberShape {
 /// The type and constraints of a member or of a list's items.
 #[derive(Debug)]
 pub struct ValueShape {
-    /// The type.
     pub kind: Kind,
     /// The minimum length (characters, bytes or items) or value.
     pub min: Option<i64>,
@@ -70,13 +62,11 @@ impl ValueShape {
 /// The type of a value.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
-    /// A string.
     Text,
     /// Bytes; base64 in JSON.
     Blob,
     /// A 32-bit integer.
     Integer,
-    /// A boolean.
     Boolean,
     /// A point in time; seconds of the Unix epoch in JSON.
     Timestamp,
@@ -84,9 +74,7 @@ pub enum Kind {
     Map,
     /// An enum value: its name in JSON, its number in protobuf.
     Enum(fn() -> &'static EnumShape),
-    /// A nested message.
     Structure(fn() -> &'static MessageShape),
-    /// A list of values of the given shape.
     List(&'static ValueShape),
 }
 
@@ -106,7 +94,6 @@ impl EnumShape {
         self.value_names.get(index).copied()
     }
 
-    /// Returns the number of the value with this name.
     pub fn number_of(&self, text: &str) -> Option<i32> {
         let index = self.value_names.iter().position(|known| *known == text)?;
         i32::try_from(index + 1).ok()
@@ -144,7 +131,7 @@ mod tests {
     use crate::{iam_operations, kms_operations};
 
     /// Calls `found` for every value shape in `message`, recursively.
-    fn each_value(message: &'static MessageShape, found: &mut dyn FnMut(&'static ValueShape)) {
+    fn for_each_value(message: &'static MessageShape, found: &mut dyn FnMut(&'static ValueShape)) {
         for member in message.members {
             let mut value = &member.value;
             found(value);
@@ -153,7 +140,7 @@ mod tests {
                 value = item;
             }
             if let Kind::Structure(nested) = value.kind {
-                each_value(nested(), found);
+                for_each_value(nested(), found);
             }
         }
     }
@@ -163,7 +150,7 @@ mod tests {
         let mut seen = 0;
         for operation in kms_operations().iter().chain(iam_operations()) {
             for message in [(operation.input)(), (operation.output)()] {
-                each_value(message, &mut |value| {
+                for_each_value(message, &mut |value| {
                     if let Some(pattern) = value.pattern {
                         pattern.matches("");
                         seen += 1;

@@ -9,7 +9,6 @@ use crate::wire::Wire;
 
 /// The maximum number of violations that an error lists. The rest are only counted.
 const MAX_LISTED_VIOLATIONS: usize = 25;
-/// How many characters of an offending value are shown.
 const MAX_QUOTED_CHARS: usize = 256;
 
 /// The violations found so far, and the path of the value being checked.
@@ -25,7 +24,6 @@ pub struct Violations {
     oversized_member: Option<&'static str>,
 }
 
-/// One segment of the path to a value.
 #[derive(Debug, Clone, Copy)]
 enum Segment {
     Member(&'static str),
@@ -34,7 +32,6 @@ enum Segment {
 }
 
 impl Violations {
-    /// Creates an empty collection for a request in this wire format.
     pub fn new(wire: Wire) -> Self {
         Self {
             decoder_checks_enums: wire == Wire::AwsJson,
@@ -83,7 +80,6 @@ impl Violations {
         self.path.pop();
     }
 
-    /// Records that a required member is missing.
     pub(crate) fn record_missing(&mut self) {
         self.record("Value null", format_args!("not be null"));
     }
@@ -119,10 +115,9 @@ impl Violations {
         items > max
     }
 
-    /// Returns the error for a member with too many items, if there is one.
     pub(crate) fn item_limit_error(&self) -> Option<Error> {
         self.oversized_member.map(|member| match member {
-            "tags" => messages::tags_too_many(),
+            "tags" => messages::too_many_tags(),
             _ => {
                 let text =
                     format!("The member '{member}' has more items than any request may have.");
@@ -131,12 +126,10 @@ impl Violations {
         })
     }
 
-    /// Records a violation if the number is outside the shape's limits.
     pub(crate) fn check_range(&mut self, shape: &ValueShape, number: i32) {
         self.check_limits(shape, "value", number.into(), Some(&number.to_string()));
     }
 
-    /// Records a violation if the text does not match the shape's pattern.
     pub(crate) fn check_pattern(&mut self, shape: &ValueShape, text: &str) {
         if let Some(pattern) = shape.pattern.filter(|pattern| !pattern.matches(text)) {
             let subject = describe_value(shape, Some(text));
@@ -157,12 +150,12 @@ impl Violations {
     }
 
     /// Returns a message that says why and where decoding failed.
-    pub(crate) fn into_decode_error(self) -> String {
-        self.into_decode_error_or(None)
+    pub(crate) fn into_decode_message(self) -> String {
+        self.into_decode_message_or(None)
     }
 
-    /// Like `into_decode_error`, but uses the decoder's reason `other` if none was recorded.
-    pub(crate) fn into_decode_error_or(self, other: Option<&'static str>) -> String {
+    /// Like `into_decode_message`, but uses the decoder's reason `other` if none was recorded.
+    pub(crate) fn into_decode_message_or(self, other: Option<&'static str>) -> String {
         let decode_failure = self.decode_failure.or(other).unwrap_or("Unexpected type of value");
         if self.path.is_empty() {
             return "The request body must be one JSON object.".to_owned();

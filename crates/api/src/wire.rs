@@ -1,6 +1,5 @@
 //! The wire formats of messages.
 
-/// The wire format of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wire {
     /// AWS JSON 1.1.

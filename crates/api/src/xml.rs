@@ -5,7 +5,6 @@
 pub struct Xml(String);
 
 impl Xml {
-    /// Writes an element that contains text.
     pub fn text_element(&mut self, name: &'static str, text: &str) {
         self.element(name, |xml| xml.push_escaped(text));
     }

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use std::path::Path;
 use std::{env, fs};
 
-use keystead_api::FILE_DESCRIPTOR_SET;
+use keystead_api::KMS_DESCRIPTOR_SET;
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet};
@@ -43,7 +43,7 @@ fn every_field_has_an_explicit_json_name() {
 }
 
 fn descriptors() -> FileDescriptorSet {
-    FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap()
+    FileDescriptorSet::decode(KMS_DESCRIPTOR_SET).unwrap()
 }
 
 /// Returns the lock file: one line for each item whose change would break clients.

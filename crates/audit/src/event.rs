@@ -74,7 +74,6 @@ pub enum EventType {
     KeysteadAdminCall,
 }
 
-/// Where a request came from.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub enum SourceAddress {
     /// The admin socket.
@@ -99,7 +98,6 @@ pub struct AdditionalData {
     /// The URI in the client certificate, such as a SPIFFE id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_certificate_uri: Option<String>,
-    /// A warning for the reader of the audit trail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_warning: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -208,7 +206,6 @@ impl Event {
         self.additional_data().keystead_index = Some(index);
     }
 
-    /// Appends a warning for the reader of the audit trail.
     pub fn add_warning(&mut self, text: &str) {
         let warning = &mut self.additional_data().keystead_warning;
         let earlier = warning.take();

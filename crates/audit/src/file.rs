@@ -20,7 +20,6 @@ pub(crate) struct LineFile {
 struct OpenFile {
     file: File,
     id: FileId,
-    /// Whether the last line of the file is incomplete.
     ends_mid_line: bool,
 }
 

@@ -1,6 +1,5 @@
 //! The audit trail: one event in CloudTrail's format for each request, written before the response.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod as_text;
 mod event;

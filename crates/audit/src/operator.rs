@@ -15,7 +15,6 @@ use crate::{AsText, Event, EventType, Parameters, SourceAddress};
 pub enum Operator {
     /// A process on this machine, identified by the kernel.
     Local {
-        /// The user id.
         uid: u32,
         /// The process id, if the kernel reports it.
         pid: Option<i32>,

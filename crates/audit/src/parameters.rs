@@ -17,7 +17,7 @@ pub struct Parameters(Vec<(Cow<'static, str>, FieldValue)>);
 #[derive(Debug, Clone)]
 enum FieldValue {
     Text(Cow<'static, str>),
-    Value(Value),
+    Json(Value),
 }
 
 impl Parameters {
@@ -30,30 +30,27 @@ impl Parameters {
         match serde_json::to_value(message).map(to_cloudtrail_json) {
             Ok(Value::Object(members)) => {
                 let members = members.into_iter();
-                Self(members.map(|(name, value)| (name.into(), FieldValue::Value(value))).collect())
+                Self(members.map(|(name, value)| (name.into(), FieldValue::Json(value))).collect())
             }
             _ => Self::new(),
         }
     }
 
-    /// Adds a string, if present.
     pub fn text(self, name: &'static str, value: &Option<String>) -> Self {
-        self.item(name, value.clone().map(|text| FieldValue::Text(text.into())))
+        self.with_field(name, value.clone().map(|text| FieldValue::Text(text.into())))
     }
 
     /// Adds the name of an enum value, unless the name is empty.
     pub fn enum_name(self, name: &'static str, value: &'static str) -> Self {
-        self.item(name, (!value.is_empty()).then_some(FieldValue::Text(value.into())))
+        self.with_field(name, (!value.is_empty()).then_some(FieldValue::Text(value.into())))
     }
 
-    /// Adds a number, if present.
     pub fn number(self, name: &'static str, value: Option<i32>) -> Self {
-        self.value(name, value.map(Value::from))
+        self.with_json(name, value.map(Value::from))
     }
 
-    /// Adds a boolean, if present.
     pub fn flag(self, name: &'static str, value: Option<bool>) -> Self {
-        self.value(name, value.map(Value::Bool))
+        self.with_json(name, value.map(Value::Bool))
     }
 
     /// Adds a map of strings, unless it is empty.
@@ -62,36 +59,36 @@ impl Parameters {
             let pairs = value.iter().map(|(k, v)| (k.clone(), Value::String(v.clone())));
             Value::Object(pairs.collect())
         };
-        self.value(name, (!value.is_empty()).then(object))
+        self.with_json(name, (!value.is_empty()).then(object))
     }
 
     /// Adds a list, unless it is empty.
     pub fn list(self, name: &'static str, values: Vec<Value>) -> Self {
-        self.value(name, (!values.is_empty()).then_some(Value::Array(values)))
+        self.with_json(name, (!values.is_empty()).then_some(Value::Array(values)))
     }
 
     /// Adds a list of strings, unless it is empty.
-    pub fn texts(self, name: &'static str, values: &[String]) -> Self {
+    pub fn text_list(self, name: &'static str, values: &[String]) -> Self {
         self.list(name, values.iter().cloned().map(Value::String).collect())
     }
 
     /// Adds a timestamp in CloudTrail's format: `Apr 12, 2021, 6:58:30 PM`.
     pub fn time(self, name: &'static str, value: Option<Timestamp>) -> Self {
-        self.value(name, value.and_then(|time| cloudtrail_date(&time)).map(Value::String))
+        self.with_json(name, value.and_then(|time| cloudtrail_date(&time)).map(Value::String))
     }
 
     /// Adds a whole message, with field names in lower camel case and dates in CloudTrail's format.
     pub fn message(self, name: &'static str, value: Option<&impl Serialize>) -> Self {
         let object =
             value.and_then(|value| serde_json::to_value(value).ok()).map(to_cloudtrail_json);
-        self.value(name, object)
+        self.with_json(name, object)
     }
 
-    fn value(self, name: &'static str, value: Option<Value>) -> Self {
-        self.item(name, value.map(FieldValue::Value))
+    fn with_json(self, name: &'static str, value: Option<Value>) -> Self {
+        self.with_field(name, value.map(FieldValue::Json))
     }
 
-    fn item(mut self, name: &'static str, item: Option<FieldValue>) -> Self {
+    fn with_field(mut self, name: &'static str, item: Option<FieldValue>) -> Self {
         self.0.extend(item.map(|item| (name.into(), item)));
         self
     }
@@ -123,7 +120,7 @@ impl FieldValue {
         let mut counted = ByteCounter(0);
         let written = match self {
             Self::Text(text) => serde_json::to_writer(&mut counted, text),
-            Self::Value(value) => serde_json::to_writer(&mut counted, value),
+            Self::Json(value) => serde_json::to_writer(&mut counted, value),
         };
         written.map_or(0, |()| counted.0)
     }
@@ -131,7 +128,7 @@ impl FieldValue {
     fn truncated(&self) -> String {
         let text = match self {
             Self::Text(text) => text.to_string(),
-            Self::Value(value) => value.to_string(),
+            Self::Json(value) => value.to_string(),
         };
         let start: String = text.chars().take(PREFIX_CHARS).collect();
         let hash = keystead_types::lower_hex(&digest::sha256(text.as_bytes()));
@@ -139,7 +136,6 @@ impl FieldValue {
     }
 }
 
-/// A writer that only counts bytes.
 struct ByteCounter(usize);
 
 impl io::Write for ByteCounter {
@@ -162,7 +158,7 @@ impl Serialize for Parameters {
         for (name, item) in &self.0 {
             match item {
                 FieldValue::Text(text) => members.serialize_entry(name, text)?,
-                FieldValue::Value(value) => members.serialize_entry(name, value)?,
+                FieldValue::Json(value) => members.serialize_entry(name, value)?,
             }
         }
         members.end()

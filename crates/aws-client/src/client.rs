@@ -23,7 +23,6 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client with the endpoint, the Region and the credentials of the environment.
     pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
         let first = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok());
         let endpoint = endpoint
@@ -39,7 +38,7 @@ impl Client {
 
     /// Overrides the Region that requests are signed for, unless `region` is `None`.
     #[must_use]
-    pub fn in_region(self, region: Option<&str>) -> Self {
+    pub fn with_region(self, region: Option<&str>) -> Self {
         Self { region: region.map_or(self.region, str::to_owned), ..self }
     }
 
@@ -95,7 +94,6 @@ impl Client {
         &self.credentials
     }
 
-    /// Calls an STS operation.
     pub async fn call_sts(&self, action: &str, fields: &[(&str, &str)]) -> Result<Response<Bytes>> {
         let common = [("Action", action), ("Version", "2011-06-15")];
         let body = encode_form(common.into_iter().chain(fields.iter().copied()));
@@ -154,7 +152,6 @@ pub fn signed_post(
     Ok(request)
 }
 
-/// Returns the time of this machine.
 pub fn now() -> UnixMillis {
     let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default();
     UnixMillis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))

@@ -70,7 +70,6 @@ impl Credentials {
     }
 }
 
-/// Returns an environment variable, unless it is unset or empty.
 fn non_empty_env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }

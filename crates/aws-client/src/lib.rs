@@ -1,7 +1,6 @@
 //! A client of KMS and STS for the commands and the gateways. It finds its endpoint and credentials
 //! as AWS tools do.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod client;
 mod credentials;

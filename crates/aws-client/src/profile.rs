@@ -52,7 +52,6 @@ impl Profile {
         Ok(Self { name: name.to_owned(), path })
     }
 
-    /// Writes credentials into the profile.
     pub fn save_credentials(&self, credentials: &Value) -> Result<()> {
         let mut section = Zeroizing::new(format!("[{}]\n{LOGIN_MARKER}\n", self.name));
         for (member, named) in CREDENTIAL_FIELDS {
@@ -70,9 +69,6 @@ impl Profile {
 }
 
 /// Returns a profile's access key in the format of `credential_process`, if it has one.
-///
-/// # Errors
-/// The file cannot be read.
 pub fn read_profile(name: &str) -> Result<Option<Value>> {
     let file = read_or_empty(&credentials_path()?)?;
     let lines = file.lines().skip_while(|line| section_name(line) != Some(name)).skip(1);

@@ -12,7 +12,6 @@ use zeroize::Zeroizing;
 
 use crate::transport::{ServiceError, encode_form, send};
 
-/// The default role session name.
 pub const DEFAULT_SESSION_NAME: &str = "keystead";
 
 /// A role to assume, and the STS endpoint to ask.
@@ -20,8 +19,7 @@ pub struct Role {
     pub role_arn: String,
     pub endpoint: Uri,
     pub session_name: String,
-    /// The duration of the credentials in seconds.
-    pub duration: Option<u32>,
+    pub duration_seconds: Option<u32>,
 }
 
 impl Role {
@@ -34,11 +32,10 @@ impl Role {
             role_arn,
             endpoint: endpoint.context("read AWS_ENDPOINT_URL_STS")?,
             session_name: session_name.unwrap_or_else(|_| DEFAULT_SESSION_NAME.to_owned()),
-            duration: None,
+            duration_seconds: None,
         })
     }
 
-    /// Assumes the role with the token in a file.
     pub async fn assume_with_token_file(&self, path: &Path) -> Result<Value> {
         let token = std::fs::read_to_string(path).map(Zeroizing::new);
         let token = token.with_context(|| format!("read the token {}", path.display()))?;
@@ -55,7 +52,7 @@ impl Role {
     }
 
     fn encode_form(&self, token: &str) -> String {
-        let seconds = self.duration.map(|seconds| seconds.to_string());
+        let seconds = self.duration_seconds.map(|seconds| seconds.to_string());
         let parameters = [
             ("Action", "AssumeRoleWithWebIdentity"),
             ("Version", "2011-06-15"),

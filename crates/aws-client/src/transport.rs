@@ -77,7 +77,6 @@ pub fn is_https(endpoint: &Uri) -> bool {
     endpoint.scheme_str() == Some("https")
 }
 
-/// Encodes fields as a form body.
 pub fn encode_form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let encode = |(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED_CHARS));
     fields.map(encode).collect::<Vec<_>>().join("&")

@@ -87,7 +87,6 @@ impl AccountArguments {
     }
 }
 
-/// Runs `keystead account …`.
 pub async fn run(command: AccountCommand) -> Result<()> {
     let region = String::new();
     match command {

@@ -47,7 +47,6 @@ pub struct ApplyArguments {
 const MASS_DELETION_MIN: usize = 5;
 const MASS_DELETION_DIVISOR: usize = 4;
 
-/// Runs `keystead apply`.
 pub async fn run(arguments: ApplyArguments) -> Result<()> {
     let state = declared::read(&arguments.file)?;
     let mut client = arguments.node.connect().await?;
@@ -130,12 +129,12 @@ impl ApplyArguments {
                 "the node stopped after {taken} of {all} steps; run the command again to continue"
             );
         }
-        print_line(&format!("Done: {}.", format_steps(taken)))?;
+        print_line(&format!("Done: {}.", format_step_count(taken)))?;
         Ok(true)
     }
 }
 
-fn format_steps(steps: usize) -> String {
+fn format_step_count(steps: usize) -> String {
     if steps == 1 { "1 step".to_owned() } else { format!("{steps} steps") }
 }
 
@@ -155,7 +154,7 @@ fn show_plan(plan: &PlanDeclaredResponse) -> Result<()> {
     let of = |kind| plan.steps.iter().filter(|step| step.kind() == kind).count();
     let (create, change, delete) =
         (of(StepKind::Create), of(StepKind::Change), of(StepKind::Delete));
-    let steps = format_steps(plan.steps.len());
+    let steps = format_step_count(plan.steps.len());
     print_line(&format!("{steps}: {create} to create, {change} to change, {delete} to delete."))
 }
 
@@ -188,7 +187,6 @@ async fn confirm_deletions(deleted: usize, of: u32) -> Result<()> {
     bail!("nothing was changed")
 }
 
-/// Asks the operator at the terminal to confirm the plan.
 async fn confirm_plan() -> Result<bool> {
     if !std::io::stdin().is_terminal() {
         bail!(

@@ -9,7 +9,7 @@ use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
 use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 
-use crate::output::Output;
+use crate::output::OutputFormat;
 
 /// The default data directory of `keystead dev`.
 const DEFAULT_DATA_DIR: &str = "keystead-data";
@@ -44,15 +44,13 @@ pub struct NodeArguments {
 }
 
 impl NodeArguments {
-    /// Connects to the node's admin API.
     pub async fn connect(&self) -> Result<AdminClient> {
         if let Some(node) = self.remote_node() {
             return Ok(AdminClient::connect_remote(&node).await?);
         }
-        Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::NAME)).await?)
+        Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::FILE_NAME)).await?)
     }
 
-    /// Returns the remote node given by --address, --ca, --cert and --key, if any.
     fn remote_node(&self) -> Option<RemoteNode> {
         Some(RemoteNode {
             address: self.address.clone()?,
@@ -89,7 +87,6 @@ pub struct RegionArguments {
 }
 
 impl RegionArguments {
-    /// Connects to the node's admin API.
     pub async fn connect(&self) -> Result<AdminClient> {
         self.node.connect().await
     }
@@ -107,7 +104,7 @@ pub struct ShowNodeArguments {
     pub node: NodeArguments,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
-    pub output: Output,
+    pub output: OutputFormat,
 }
 
 /// Arguments of a command that shows something about a Region.
@@ -117,7 +114,7 @@ pub struct ShowRegionArguments {
     pub region: RegionArguments,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
-    pub output: Output,
+    pub output: OutputFormat,
 }
 
 /// Arguments of an operator's command for one key.

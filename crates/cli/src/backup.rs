@@ -24,10 +24,9 @@ use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::explain::{
-    REINTERPRETED_STATEMENTS_COLUMNS, REINTERPRETED_STATEMENTS_HEADING, print_section,
-    reinterpreted_statement_row,
+    REINTERPRETED_COLUMNS, REINTERPRETED_HEADING, print_section, reinterpreted_row,
 };
-use crate::output::{self, Output, print_line};
+use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{SecretArguments, confirm, eprint_line};
 use crate::server::ConfigArguments;
 
@@ -63,7 +62,7 @@ pub enum BackupCommand {
         second: PathBuf,
         /// Output format.
         #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
+        output: OutputFormat,
     },
     /// Read a whole backup, verify it and show its contents.
     Verify(ReadBackupArguments),
@@ -114,7 +113,7 @@ pub struct ReadBackupArguments {
     file: PathBuf,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
-    output: Output,
+    output: OutputFormat,
 }
 
 /// Arguments of `keystead cluster recover`.
@@ -127,7 +126,6 @@ pub struct RecoverArguments {
     yes: bool,
 }
 
-/// Runs `keystead backup …`.
 pub async fn run(command: BackupCommand) -> Result<()> {
     match command {
         BackupCommand::Create { region, file, local } => create(&region, &file, local).await,
@@ -253,7 +251,7 @@ fn open_with_seal(
 fn verify(arguments: &ReadBackupArguments) -> Result<()> {
     let (backup, seal) = open_with_seal(&arguments.root_key_args, &arguments.file)?;
     let opened_by = seal.id().to_string();
-    let (about, view, _) = backup.read(&[seal])?;
+    let (about, view, _) = backup.decrypt(&[seal])?;
     let facts = json!({
         "Region": about.region.as_str(),
         "ClusterId": about.cluster.to_string(),
@@ -267,7 +265,7 @@ fn verify(arguments: &ReadBackupArguments) -> Result<()> {
     output::print_object(arguments.output == Output::Json, &facts)
 }
 
-fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
+fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: OutputFormat) -> Result<()> {
     let second = open_backup(paths[1])?;
     let (first, seal) = open_with_seal(opening, paths[0])?;
     if first.info().cluster != second.info().cluster {
@@ -279,7 +277,7 @@ fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Resu
     }
     let seals = [seal];
     let read = |backup: Backup<_>, path: &Path| {
-        let found = backup.read(&seals).with_context(|| format!("read {}", path.display()));
+        let found = backup.decrypt(&seals).with_context(|| format!("read {}", path.display()));
         found.map(|(_, view, _)| view)
     };
     let (first, second) = (read(first, paths[0])?, read(second, paths[1])?);
@@ -307,13 +305,13 @@ fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: Output) -> Resu
 
 fn check_policies(arguments: &ReadBackupArguments) -> Result<()> {
     let (backup, seal) = open_with_seal(&arguments.root_key_args, &arguments.file)?;
-    let (_, view, _) = backup.read(&[seal])?;
+    let (_, view, _) = backup.decrypt(&[seal])?;
     let found = reinterpreted_statements(&view).into_iter();
-    let found: Vec<_> = found.map(|one| reinterpreted_statement_row(&one.into())).collect();
+    let found: Vec<_> = found.map(|one| reinterpreted_row(&one.into())).collect();
     if arguments.output == Output::Json {
         return output::print_object(true, &json!({ "CorrectedStatements": found }));
     }
-    print_section(REINTERPRETED_STATEMENTS_HEADING, &REINTERPRETED_STATEMENTS_COLUMNS, &found)
+    print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &found)
 }
 
 async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<()> {
@@ -364,7 +362,6 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     restore_data_dir(&config, source)
 }
 
-/// Fails if members of the old cluster are still running.
 async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Result<()> {
     let living = source.live_members(&config.cluster.seeds).await;
     if living.is_empty() {

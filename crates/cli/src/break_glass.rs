@@ -37,7 +37,6 @@ pub enum BreakGlassCommand {
     },
 }
 
-/// Runs `keystead break-glass …`.
 pub async fn run(command: BreakGlassCommand) -> Result<()> {
     let (region, secrets, what) = match &command {
         BreakGlassCommand::KeyPolicy { region, secrets, locked } => {

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::account::show_new_accounts;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
-use crate::output::{self, Output, print_line};
+use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
@@ -121,7 +121,6 @@ pub struct MemberArguments {
     member: String,
 }
 
-/// Runs `keystead cluster …`.
 pub async fn run(command: ClusterCommand) -> Result<()> {
     let region = String::new();
     match command {
@@ -204,7 +203,7 @@ async fn init(
     ensure_join_secret(&config)?;
     // Show the shares before creating the cluster, which could be lost without them.
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
-    seal::show_shares(texts.iter().map(|text| text.as_str()))?;
+    seal::print_shares(texts.iter().map(|text| text.as_str()))?;
     seal::confirm_shares(shares.map_or(0, |(needed, _)| needed), &divided)?;
     let setup = build_setup(
         &config,
@@ -216,7 +215,7 @@ async fn init(
     let server = setup.open_or_initialise().await?;
     let server = Arc::new(server);
     let founding = async {
-        create_identity_and_first_account(&config, &server, account).await?;
+        bootstrap_cluster(&config, &server, account).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
         show_new_accounts(&declared::apply(&server, audit, state, path).await?)?;
         print_line(&format!("Applied {}.", path.display()))
@@ -239,7 +238,7 @@ async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
     Ok(())
 }
 
-async fn create_identity_and_first_account(
+async fn bootstrap_cluster(
     config: &Config,
     server: &RegionServer,
     account: AccountId,
@@ -291,7 +290,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
     print_line(&format!("  keystead server --config {}", arguments.config.path().display()))
 }
 
-async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
+async fn status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
     let request = proto::MembersRequest::default();
     let mut client = node.connect().await?;
     let found = client.api().members(request).await.into_message()?;

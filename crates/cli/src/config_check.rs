@@ -24,7 +24,6 @@ pub enum ConfigCommand {
     Check(ConfigArguments),
 }
 
-/// Runs `keystead config …`.
 pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let config = Config::load(arguments.path())?;
     switch_to_service_user(&config.data_dir);
@@ -46,8 +45,8 @@ pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let secret = config.cluster.join_secret_file.as_deref().filter(|path| path.exists());
     secret.map(read_join_credential).transpose()?;
     Issuers::new(&config.oidc_issuers)?;
-    config.oidc_issuers.iter().try_for_each(IssuerConfig::check_file)?;
-    config.otlp.iter().try_for_each(OtlpSettings::check)?;
+    config.oidc_issuers.iter().try_for_each(IssuerConfig::check_key_file)?;
+    config.otlp.iter().try_for_each(OtlpSettings::check_files)?;
     config.external.key_store_backends(&config.region)?;
     config.external.load_attestation_cas()?;
     warn(config.warnings());

@@ -28,7 +28,7 @@ pub struct RoleArguments {
 
 impl From<RoleArguments> for Role {
     fn from(RoleArguments { role_arn, endpoint, session_name, duration }: RoleArguments) -> Self {
-        Self { role_arn, endpoint, session_name, duration }
+        Self { role_arn, endpoint, session_name, duration_seconds: duration }
     }
 }
 
@@ -42,7 +42,6 @@ pub struct CredentialsArguments {
     token_file: PathBuf,
 }
 
-/// Runs `keystead credentials`.
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
     output::print_object(
         true,

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::output;
 
 /// A key that was used within this time is probably still needed.
-const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY;
+const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY_MS;
 
 /// Schedules the deletion of a key. Asks for confirmation unless `agreed` is set.
 pub async fn schedule(
@@ -23,14 +23,14 @@ pub async fn schedule(
     let mut input = json!({ "KeyId": key_id });
     let mut notes = std::io::stderr();
     for note in last_usage_notes(client, &input).await? {
-        writeln!(notes, "{}", output::escaped(&note))?;
+        writeln!(notes, "{}", output::escape_controls(&note))?;
     }
     if !agreed {
         let days = window.unwrap_or(30);
         write!(
             notes,
             "Schedule the deletion of {} in {days} days? [y/N] ",
-            output::escaped(key_id)
+            output::escape_controls(key_id)
         )?;
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer)?;
@@ -51,7 +51,6 @@ pub async fn schedule(
     output::print_escaped(&format!("{key} cannot be used any more and will be deleted{when}"))
 }
 
-/// Returns messages about the key's last use.
 async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>> {
     let answer = match client.call("GetKeyLastUsage", input).await {
         Ok(answer) => answer,

@@ -53,7 +53,6 @@ pub struct DevArguments {
     config: Option<PathBuf>,
 }
 
-/// Runs `keystead dev`.
 pub async fn run(arguments: DevArguments) -> Result<()> {
     logging::install(false);
     let signals = Signals::watch()?;

@@ -9,12 +9,11 @@ use serde_json::{Value, json};
 use crate::arguments::AdminKeyArguments;
 use crate::output;
 
-/// Runs `keystead key erasure-status`.
 pub async fn status(json: bool, arguments: AdminKeyArguments) -> Result<()> {
     let AdminKeyArguments { node, region, key_id: key } = arguments;
     let request = proto::ErasureStatusRequest { region, key };
     let response = node.connect().await?.api().erasure_status(request).await.into_message()?;
-    if json { output::print_object(true, &as_json(&response)) } else { show(&response) }
+    if json { output::print_object(true, &as_json(&response)) } else { print_status(&response) }
 }
 
 fn as_json(response: &proto::ErasureStatusResponse) -> Value {
@@ -36,7 +35,7 @@ fn as_json(response: &proto::ErasureStatusResponse) -> Value {
     })
 }
 
-fn show(response: &proto::ErasureStatusResponse) -> Result<()> {
+fn print_status(response: &proto::ErasureStatusResponse) -> Result<()> {
     let Some(lost) = format_time(response.lost_ms) else {
         return output::print_escaped(&format!("{} has not lost any material", response.key));
     };

@@ -8,7 +8,7 @@ use keystead_types::{AccountId, UnixMillis};
 use serde_json::{Value, json};
 
 use crate::arguments::NodeArguments;
-use crate::output::{self, Output};
+use crate::output::{self, OutputFormat};
 
 /// Of which Region, and how the answer is printed.
 #[derive(Args)]
@@ -18,7 +18,7 @@ struct OutputArguments {
     region: String,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
-    output: Output,
+    output: OutputFormat,
     /// The same as --output json.
     #[arg(long)]
     json: bool,
@@ -116,7 +116,6 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
     Ok(decision.allowed)
 }
 
-/// Runs `keystead who-can`.
 pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
     let supposition = Some(arguments.request.into_proto());
     let region = arguments.output.region.clone();
@@ -159,7 +158,6 @@ fn principal_row(able: &proto::Able) -> Value {
     })
 }
 
-/// Runs `keystead report`.
 pub async fn report(arguments: ReportArguments) -> Result<()> {
     let region = arguments.output.region.clone();
     let request = proto::ReportRequest { region, older_than_ms: arguments.older_than };
@@ -171,8 +169,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
         .collect();
     let old: Vec<Value> = response.old_access_keys.iter().map(access_key_row).collect();
     let root: Vec<Value> = response.root_access_keys.iter().map(access_key_row).collect();
-    let corrected: Vec<Value> =
-        response.corrected.iter().map(reinterpreted_statement_row).collect();
+    let corrected: Vec<Value> = response.corrected.iter().map(reinterpreted_row).collect();
     let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
@@ -199,7 +196,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     output::print_escaped("")?;
     print_section("Access keys of roots", &access_keys, &root)?;
     output::print_escaped("")?;
-    print_section(REINTERPRETED_STATEMENTS_HEADING, &REINTERPRETED_STATEMENTS_COLUMNS, &corrected)?;
+    print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &corrected)?;
     // Omit these sections if empty: older nodes never report them, so "none" could be wrong.
     for (title, columns, rows) in [
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
@@ -219,14 +216,12 @@ fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
 }
 
 /// The heading for statements that this release evaluates differently from the first release.
-pub(crate) const REINTERPRETED_STATEMENTS_HEADING: &str =
-    "Statements that the first release read otherwise";
+pub(crate) const REINTERPRETED_HEADING: &str = "Statements that the first release read otherwise";
 
-pub(crate) const REINTERPRETED_STATEMENTS_COLUMNS: [&str; 5] =
+pub(crate) const REINTERPRETED_COLUMNS: [&str; 5] =
     ["Policy", "Statement", "Sid", "Change", "Principals"];
 
-/// Returns the row for a statement whose evaluation has changed.
-pub(crate) fn reinterpreted_statement_row(found: &proto::CorrectedStatement) -> Value {
+pub(crate) fn reinterpreted_row(found: &proto::CorrectedStatement) -> Value {
     json!({
         "Policy": found.policy,
         "Statement": found.statement,
@@ -256,7 +251,6 @@ impl RequestArguments {
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Parses a number of days, such as `90d`, and returns milliseconds.
 fn parse_days_as_ms(text: &str) -> Result<u64> {
     let number = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok());
     let millis = number.and_then(|days| days.checked_mul(DAY_MS));

@@ -58,17 +58,16 @@ pub struct ImportArguments {
     wrapping_key_spec: KeySpec,
 }
 
-/// Imports the material of a file into a key.
 pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Result<()> {
     let content = read_input(&arguments.file)?;
     let answer = client.call("DescribeKey", &json!({ "KeyId": arguments.key_id })).await?;
     let metadata = &answer["KeyMetadata"];
     let spec: KeySpec =
         json_string_field(metadata, "KeySpec").parse().context("read the key's spec")?;
-    let name = output::escaped(&arguments.file.to_string_lossy());
+    let name = output::escape_controls(&arguments.file.to_string_lossy());
     let material = parse_material(spec, content, &name)?;
     let algorithm =
-        arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::for_material(spec));
+        arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::default_for(spec));
 
     // This command accepts an alias, but the import operations do not.
     let key = json_string_field(metadata, "Arn");
@@ -128,7 +127,7 @@ fn read_input(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
 fn warn_if_others_can_read(path: &Path, file: &File) -> io::Result<()> {
     let about = file.metadata()?;
     if about.is_file() && about.permissions().mode() & 0o077 != 0 {
-        let name = output::escaped(&path.to_string_lossy());
+        let name = output::escape_controls(&path.to_string_lossy());
         writeln!(io::stderr(), "WARNING: {name} can be read by others; chmod 600 keeps it.")?;
     }
     Ok(())
@@ -141,7 +140,7 @@ fn parse_material(
     content: Zeroizing<Vec<u8>>,
     name: &str,
 ) -> Result<Zeroizing<Vec<u8>>> {
-    let has_der = !spec::of(spec).has_public_key || content.first() == Some(&ASN1_SEQUENCE_TAG);
+    let has_der = !spec::lookup(spec).has_public_key || content.first() == Some(&ASN1_SEQUENCE_TAG);
     let material = if has_der { content } else { pkcs8_from_pem(&content, name)? };
     match KeyMaterial::import(spec, &material) {
         Ok(_) => Ok(material),
@@ -168,7 +167,7 @@ fn pkcs8_from_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
 /// Describes the key material that a spec requires, for an error message.
 fn expected_format(spec: KeySpec, len: usize) -> String {
     let raw = |lengths| format!("it must be {lengths} raw bytes, not hex or base64, and has {len}");
-    match spec::of(spec).usages {
+    match spec::lookup(spec).usages {
         [Usage::GenerateVerifyMac([mac, ..])] => {
             raw(format!("{} to {MAX_HMAC_KEY_LEN}", mac.key_len))
         }

@@ -11,7 +11,7 @@ use keystead_aws_client::{Client, json_string_field};
 use serde_json::{Value, json};
 
 use crate::arguments::AdminKeyArguments;
-use crate::output::{self, Output};
+use crate::output::{self, OutputFormat};
 use crate::{deletion, erasure, import, withdraw};
 
 /// Arguments of `keystead key`.
@@ -22,7 +22,7 @@ pub struct KeyArguments {
     endpoint_url: Option<String>,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
-    output: Output,
+    output: OutputFormat,
     #[command(subcommand)]
     command: KeyCommand,
 }
@@ -97,7 +97,6 @@ enum KeyCommand {
     },
 }
 
-/// Runs `keystead key`.
 pub async fn run(arguments: KeyArguments) -> Result<()> {
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
     let json = arguments.output == Output::Json;

@@ -57,7 +57,6 @@ pub struct KmsArguments {
     timeout: Duration,
 }
 
-/// Runs `keystead kubernetes`.
 pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
     logging::install(true);
     let (mut signals, _ignored) = (Signals::watch()?, watch_sighup()?);
@@ -72,7 +71,7 @@ pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result
     // An early probe logs configuration mistakes before an API server depends on the plugin.
     let probed = plugin.clone();
     tokio::spawn(async move { probed.probe().await });
-    socket::serve(listener, plugin.into_service(), signals.received(), timeout).await
+    socket::serve(listener, plugin.into_service(), signals.recv(), timeout).await
 }
 
 fn client_credentials(arguments: &KmsArguments) -> Result<ClientCredentials> {

@@ -124,7 +124,6 @@ enum Command {
     ManPages(manual::ManPagesArguments),
 }
 
-/// The exit codes.
 mod exit {
     /// The command failed; the error is on standard error.
     pub const FAILED: u8 = 1;

@@ -23,7 +23,6 @@ pub struct ManPagesArguments {
     folder: PathBuf,
 }
 
-/// Runs `keystead completions`.
 pub fn print_completions(arguments: &CompletionsArguments, mut program: Command) -> Result<()> {
     // Generate into a buffer, because `clap_complete` panics on write errors such as a closed pipe.
     let mut script = Vec::new();
@@ -31,7 +30,6 @@ pub fn print_completions(arguments: &CompletionsArguments, mut program: Command)
     Ok(std::io::stdout().write_all(&script)?)
 }
 
-/// Runs `keystead man-pages`.
 pub fn write_man_pages(
     ManPagesArguments { folder }: &ManPagesArguments,
     program: Command,

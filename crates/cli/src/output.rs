@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// How results are shown.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Output {
+pub enum OutputFormat {
     /// A table.
     Table,
     /// The API's own JSON.
@@ -22,11 +22,11 @@ pub fn print_line(text: &str) -> Result<()> {
 
 /// Prints a line that may contain untrusted text, with control characters escaped.
 pub fn print_escaped(text: &str) -> Result<()> {
-    print_line(escaped(text).trim_end())
+    print_line(escape_controls(text).trim_end())
 }
 
 /// Escapes control characters, so that they never reach the terminal.
-pub fn escaped(text: &str) -> String {
+pub fn escape_controls(text: &str) -> String {
     text.chars().flat_map(escape_char).collect()
 }
 
@@ -74,7 +74,7 @@ pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
 fn format_cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
-        Value::String(text) => escaped(text),
+        Value::String(text) => escape_controls(text),
         Value::Array(items) => items.iter().map(format_cell).collect::<Vec<_>>().join(", "),
         other => other.to_string(),
     }
@@ -85,7 +85,12 @@ fn escape_char(character: char) -> Vec<char> {
 }
 
 /// Prints rows as a table, or as a JSON object with the rows under `name`.
-pub fn print_rows(shown: Output, name: &str, columns: &[&str], rows: Vec<Value>) -> Result<()> {
+pub fn print_rows(
+    shown: OutputFormat,
+    name: &str,
+    columns: &[&str],
+    rows: Vec<Value>,
+) -> Result<()> {
     match shown {
         Output::Table => print_table(columns, &rows),
         Output::Json => print_object(true, &json!({ name: rows })),

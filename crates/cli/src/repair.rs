@@ -6,7 +6,7 @@ use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
 
 use crate::arguments::NodeArguments;
-use crate::output::{escaped, print_line};
+use crate::output::{escape_controls, print_line};
 use crate::secret::confirm;
 
 /// Arguments of `keystead cluster repair`.
@@ -22,16 +22,18 @@ pub struct RepairArguments {
     yes: bool,
 }
 
-/// Runs `keystead cluster repair`.
 pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result<()> {
     let mut client = node.connect().await?;
     if let Some(source) = &from {
-        confirm(yes, &format!("Replace the state of this node by that of {}?", escaped(source)))?;
+        confirm(
+            yes,
+            &format!("Replace the state of this node by that of {}?", escape_controls(source)),
+        )?;
     }
     let request = proto::RepairRequest { region: String::new(), source: from.unwrap_or_default() };
     let mut answers = client.api().repair(request).await.into_message()?;
     let done = AdminClient::next_message(&mut answers).await?.context("the node did not answer")?;
-    let (source, index) = (escaped(&done.source), done.index);
+    let (source, index) = (escape_controls(&done.source), done.index);
     print_line(&format!("This node has the state of {source} since log index {index}."))?;
     if let Some(backup) = &done.backup {
         print_line(&format!("Its former state is in {backup}"))?;

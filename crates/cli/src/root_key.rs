@@ -9,8 +9,8 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, print_line};
-use crate::seal::{parse_shares, show_shares};
+use crate::output::{self, OutputFormat, print_line};
+use crate::seal::{parse_shares, print_shares};
 use crate::secret::{ask_new_passphrase, ask_yes_no, eprint_line, require_terminal};
 
 /// `keystead root`
@@ -39,7 +39,6 @@ pub enum RootKeyCommand {
     },
 }
 
-/// Runs `keystead root …`.
 pub async fn run(command: RootKeyCommand) -> Result<()> {
     match command {
         RootKeyCommand::Status(ShowRegionArguments { region, output }) => {
@@ -87,7 +86,7 @@ async fn rotate(
         passphrase: passphrase.map(|text| text.to_string()),
     };
     let next = client.root_of_trust().prepare_root(request).await.into_message()?;
-    show_shares(next.shares.iter().map(String::as_str))?;
+    print_shares(next.shares.iter().map(String::as_str))?;
     let members = next.members.join(", ");
     eprint_line(&format!(
         "The members get it: {members}. If one is not yours, say no, remove it and begin anew."

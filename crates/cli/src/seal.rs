@@ -14,7 +14,7 @@ use keystead_crypto::seal::shares::Share;
 use serde_json::{Value, json};
 
 use crate::arguments::{NodeArguments, RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, print_line};
+use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{
     SecretArguments, ask_new_passphrase, ask_optional_secret, ask_secret, ask_yes_no, eprint_line,
     warn,
@@ -120,7 +120,6 @@ pub struct UnsealArguments {
     automatic: bool,
 }
 
-/// Runs `keystead seal …`.
 pub async fn run(command: SealCommand) -> Result<()> {
     match command {
         SealCommand::Status(arguments) => status(arguments).await,
@@ -143,7 +142,6 @@ pub async fn run(command: SealCommand) -> Result<()> {
     }
 }
 
-/// Runs `keystead unseal`.
 pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     let UnsealArguments { node, secrets, automatic } = arguments;
     let mut client = node.connect().await?;
@@ -177,7 +175,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
         let answer = client.root_of_trust().unseal(proto::UnsealRequest { secret }).await;
         let Some(progress) = answer.into_message()?.progress else { continue };
         if progress.given >= progress.needed {
-            await_start(&mut client).await;
+            wait_for_start(&mut client).await;
             return print_line(&format!("The node is unsealed by {}.", progress.seal_id));
         }
         let proto::UnsealProgress { seal_id, given, needed } = progress;
@@ -187,7 +185,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
 }
 
 /// Waits until an unsealed node accepts commands, for at most `START_TIMEOUT`.
-async fn await_start(client: &mut AdminClient) {
+async fn wait_for_start(client: &mut AdminClient) {
     let deadline = Instant::now() + START_TIMEOUT;
     while client.status().await.is_ok_and(|status| status.regions.is_empty())
         && Instant::now() < deadline
@@ -238,7 +236,7 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     let shares = made.shares.iter().map(String::as_str);
     if !made.waits {
         print_line(&message)?;
-        show_shares(shares)?;
+        print_shares(shares)?;
         warn(&made.warnings);
         return Ok(());
     }
@@ -247,11 +245,11 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     if !is_interactive() {
         // The shares are printed first, so the seal is never activated if printing fails.
         print_line(&message)?;
-        show_shares(shares)?;
+        print_shares(shares)?;
         warn(&client.root_of_trust().confirm_seal(confirmation).await.into_message()?.warnings);
         return Ok(());
     }
-    show_shares(shares)?;
+    print_shares(shares)?;
     eprint_line(&format!("Enter {needed} of them to activate the seal."));
     loop {
         confirmation.shares = prompt_for_shares(needed, &made.shares)?;
@@ -339,8 +337,7 @@ fn prompt_for_shares(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     Ok(entered.into_values().collect())
 }
 
-/// Prints new shares, each on a line of its own.
-pub fn show_shares<'a>(shares: impl ExactSizeIterator<Item = &'a str>) -> Result<()> {
+pub fn print_shares<'a>(shares: impl ExactSizeIterator<Item = &'a str>) -> Result<()> {
     if shares.len() == 0 {
         return Ok(());
     }

@@ -21,11 +21,10 @@ pub struct SecretArguments {
 }
 
 impl SecretArguments {
-    fn is_given(&self) -> bool {
+    fn has_files(&self) -> bool {
         !self.files.is_empty()
     }
 
-    /// Reads the secrets from the files.
     pub fn read_files(&self) -> impl Iterator<Item = Result<Zeroizing<String>>> {
         self.files.iter().map(|path| read_file(path))
     }
@@ -33,7 +32,7 @@ impl SecretArguments {
     /// Reads the secrets from the files. Without files, prompts until an empty line is entered.
     pub fn read_or_ask(&self) -> Result<Vec<Zeroizing<String>>> {
         let mut given: Vec<_> = self.read_files().collect::<Result<_>>()?;
-        while !self.is_given()
+        while !self.has_files()
             && let Some(more) = ask_optional_secret("Passphrase or share (an empty line ends): ")?
         {
             if more.is_empty() {
@@ -56,7 +55,10 @@ impl SecretArguments {
         let mut offer = |secret: &str| {
             let (progress, opened) = secrets.submit(secret, roots, cluster)?;
             if opened.is_none() {
-                eprint_line(&format!("{} of {} shares", progress.given, progress.needed));
+                eprint_line(&format!(
+                    "{} of {} shares",
+                    progress.shares_given, progress.shares_needed
+                ));
             }
             Ok::<_, SecretError>(opened)
         };
@@ -66,7 +68,7 @@ impl SecretArguments {
             }
         }
         let ids: Vec<&str> = roots.iter().map(|root| root.seal_id.as_str()).collect();
-        if self.is_given() {
+        if self.has_files() {
             bail!("these secrets do not open the root key; its seals: {}", ids.join(", "));
         }
         let (known, failures) = automatic.open(roots);
@@ -143,7 +145,6 @@ pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
     Ok(passphrase)
 }
 
-/// Checks that there is a terminal for a confirmation prompt.
 pub fn require_terminal() -> Result<()> {
     ensure!(stdin().is_terminal(), "cannot ask for confirmation without a terminal; use --yes");
     Ok(())

@@ -36,7 +36,6 @@ impl ConfigArguments {
     }
 }
 
-/// Runs `keystead server`.
 pub async fn run(arguments: ConfigArguments) -> Result<()> {
     logging::install(true);
     // `late` catches signals that arrive during sealing, when `signals` is no longer awaited.
@@ -44,7 +43,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     harden_process();
     let config = Config::load(arguments.path())?;
     let sealed = keystead_node::server::run(&config, arguments.path(), signals, hangups).await?;
-    let signalled = late.received().now_or_never().is_some();
+    let signalled = late.recv().now_or_never().is_some();
     if sealed && !signalled { restart_sealed() } else { Ok(()) }
 }
 

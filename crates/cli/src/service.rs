@@ -43,7 +43,6 @@ pub struct ServiceArguments {
     service: ServiceName,
 }
 
-/// Runs `keystead service …`.
 pub async fn run(command: ServiceCommand) -> Result<()> {
     match command {
         ServiceCommand::Add(ServiceArguments { region: at, service }) => {

@@ -6,10 +6,9 @@ use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::arguments::ShowNodeArguments;
-use crate::output::{self, Output};
+use crate::output::{self, OutputFormat};
 use crate::secret::eprint_line;
 
-/// Runs `keystead status`.
 pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
     let status = arguments.node.connect().await?.status().await?;
     match arguments.output {
@@ -27,7 +26,6 @@ pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
     }
 }
 
-/// Prints a warning if the node serves no requests.
 pub fn warn_if_not_ready(StatusResponse { not_ready, .. }: &StatusResponse) {
     if !not_ready.is_empty() {
         eprint_line(&format!("warning: this node serves no requests: {not_ready}"));

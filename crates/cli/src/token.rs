@@ -28,7 +28,6 @@ pub struct TokenArguments {
     duration: u32,
 }
 
-/// Runs `keystead token`.
 pub async fn run(arguments: TokenArguments) -> Result<()> {
     let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();
     let endpoint = arguments.endpoint_url.or(named);

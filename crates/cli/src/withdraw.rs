@@ -8,7 +8,6 @@ use serde_json::json;
 use crate::arguments::AdminKeyArguments;
 use crate::output;
 
-/// Runs `keystead key withdraw`.
 pub async fn run(json: bool, arguments: AdminKeyArguments) -> Result<()> {
     let AdminKeyArguments { node, region, key_id } = arguments;
     let request = proto::WithdrawKeyRequest { region, key: key_id.clone() };

@@ -42,14 +42,13 @@ pub struct XksArguments {
     #[arg(long, conflicts_with = "tls_certificate")]
     allow_plain_http: bool,
     /// The key store's XksProxyUriPath.
-    #[arg(long, default_value = keystead_xks::PATH, value_parser = parse_uri_path, value_name = "PATH")]
+    #[arg(long, default_value = keystead_xks::BASE_PATH, value_parser = parse_uri_path, value_name = "PATH")]
     uri_path: String,
     /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
 }
 
-/// Runs `keystead xks`.
 pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     logging::install(true);
     let (mut signals, mut hangups) = (Signals::watch()?, watch_sighup()?);
@@ -71,7 +70,7 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     let stop = async {
         loop {
             tokio::select! {
-                () = signals.received() => return,
+                () = signals.recv() => return,
                 _ = hangups.recv() => front.credentials.reload(),
             }
         }
@@ -106,7 +105,9 @@ fn parse_uri_path(text: &str) -> Result<String> {
     let path = text.trim().trim_end_matches('/');
     let allowed = |letter: char| letter.is_ascii_alphanumeric() || "/_-".contains(letter);
     ensure!(
-        path.starts_with('/') && path.ends_with(keystead_xks::PATH) && path.chars().all(allowed),
+        path.starts_with('/')
+            && path.ends_with(keystead_xks::BASE_PATH)
+            && path.chars().all(allowed),
         "expected /kms/xks/v1 or /PREFIX/kms/xks/v1"
     );
     Ok(path.to_owned())

@@ -1,6 +1,7 @@
 //! A client for Keystead's gRPC services, with automatic renewal of credentials.
 //!
 //! A [`Connection`] connects to all nodes of a Region. Clones of a client share the connections.
+#![warn(missing_docs)]
 
 mod credentials;
 mod nodes;

@@ -6,9 +6,8 @@ use keystead_net::workloads::WorkloadMapping;
 use keystead_types::{AccountId, IamArn};
 use toml::{Table, Value};
 
-use super::read::{Reader, string_list};
+use super::read::{Reader, parse_string_list};
 
-/// Reads all `[[client_ca]]` tables.
 pub fn read_client_cas(read: &Reader) -> Result<Vec<ClientCaConfig>> {
     read.tables("client_ca").map(parse_client_ca).collect()
 }
@@ -17,7 +16,7 @@ fn parse_client_ca(table: &Table) -> Result<ClientCaConfig> {
     let file = table.get("file").and_then(Value::as_str);
     let file = file.context("client_ca.file is missing")?.into();
     let accounts = table.get("accounts").context("client_ca.accounts is missing")?;
-    let accounts = string_list(accounts, "client_ca.accounts")?;
+    let accounts = parse_string_list(accounts, "client_ca.accounts")?;
     let accounts = accounts
         .iter()
         .map(|account| account.parse().with_context(|| format!("client_ca.accounts: {account:?}")));

@@ -17,7 +17,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{Reader, Setting, env_var, expand_home, parse_duration, string_list};
+use super::read::{Reader, Setting, env_var, expand_home, parse_duration, parse_string_list};
 use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
@@ -167,7 +167,7 @@ impl NamedTable<'_> {
     fn accounts(&self) -> Result<AllowedAccounts> {
         let name = format!("{}.accounts", self.0);
         let missing = || format!("{name} is missing: list account ids, or write \"*\" for all");
-        let ids = string_list(self.1.get("accounts").with_context(missing)?, &name)?;
+        let ids = parse_string_list(self.1.get("accounts").with_context(missing)?, &name)?;
         if ids == ["*"] {
             return Ok(AllowedAccounts::All);
         }

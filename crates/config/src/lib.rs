@@ -3,7 +3,6 @@
 //! `[tls] certificate` is `KEYSTEAD_TLS_CERTIFICATE`. An unknown key is rejected, and the error
 //! suggests the nearest valid name. Durations and sizes need units.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod client_ca;
 pub mod declared;
@@ -49,11 +48,11 @@ pub const LOCAL_CONFIG: &str = "keystead.toml";
 pub const SYSTEM_CONFIG: &str = "/etc/keystead/keystead.toml";
 
 const DEFAULT_SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
-const DEFAULT_USAGE_REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const DEFAULT_USAGE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
 const DEFAULT_BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_BACKUPS_KEPT: usize = 7;
-const DEFAULT_READ_STALENESS_BOUND: Duration = Duration::from_millis(100);
+const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
 
 /// A validated configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -72,7 +71,6 @@ pub struct Config {
     /// The listen address for other Regions. `None` if no other Region connects.
     pub region_addr: Option<SocketAddr>,
     pub cluster: ClusterConfig,
-    /// The consistency of reads: strict or bounded.
     pub read_consistency: ReadConsistency,
     /// The trusted proxies in front of the node.
     pub proxies: ProxyOptions,
@@ -84,9 +82,7 @@ pub struct Config {
     pub admin: Option<AdminConfig>,
     /// The seals that the node opens automatically; empty if operators must unseal it.
     pub seals: AutomaticSeals,
-    /// The schedule of backups.
     pub backups: Option<BackupConfig>,
-    /// The file of the audit trail.
     pub audit_file: PathBuf,
     /// The interval at which the last use of keys is written to the replicated state.
     pub usage_report_interval: Duration,
@@ -108,14 +104,12 @@ pub struct Config {
     pub external: ExternalConfig,
 }
 
-/// The settings of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupConfig {
     pub dir: PathBuf,
     pub interval: Duration,
     /// The number of backups to keep.
     pub keep: usize,
-    /// The destinations of copies.
     pub copy_destinations: Vec<CopyDestination>,
 }
 
@@ -136,7 +130,6 @@ pub struct ClusterConfig {
     pub advertise: Option<String>,
     /// The hosts and ports to contact to find the cluster's members.
     pub seeds: Vec<String>,
-    /// The file with the join secret.
     pub join_secret_file: Option<PathBuf>,
     /// The number of new nodes to wait for before a cluster is bootstrapped automatically.
     pub bootstrap_expect: Option<usize>,
@@ -188,7 +181,7 @@ impl Config {
     fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
         let read = Reader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
         let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let tls = read_certificate_and_key_paths(&read, "tls")?;
+        let tls = read_cert_and_key_paths(&read, "tls")?;
         let clients = read.address("listen", "clients")?.unwrap_or_else(|| loopback(9470));
         refuse_plain_http(clients, tls.is_some(), read.flag("listen", "allow_plain_http")?)?;
         let client_authorities = client_ca::read_client_cas(&read)?;
@@ -217,18 +210,13 @@ impl Config {
             seals: seals::read_seals(&read)?,
             backups: read_backups(&read)?,
             audit_file: expand_home(&read.required_text("audit", "path")?)?,
-            usage_report_interval: read_keys_section_duration(
+            usage_report_interval: read_keys_duration(
                 &read,
                 "use_interval",
                 1,
-                DEFAULT_USAGE_REPORT_INTERVAL,
+                DEFAULT_USAGE_INTERVAL,
             )?,
-            erase_within: read_keys_section_duration(
-                &read,
-                "erase_within",
-                4,
-                DEFAULT_ERASE_WITHIN,
-            )?,
+            erase_within: read_keys_duration(&read, "erase_within", 4, DEFAULT_ERASE_WITHIN)?,
             min_free_bytes: read.parse_with("storage", "min_free", parse_size)?,
             quotas: quotas::read_quotas(&read)?,
             oidc_issuers: oidc::read_issuers(&read)?,
@@ -268,7 +256,7 @@ fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
             expand_home(&text)?.display().to_string()
         };
         let is_known = text.starts_with("s3://") || Path::new(&text).is_absolute();
-        let read = CopyDestination::new(text.clone(), region.clone(), endpoint.clone());
+        let read = CopyDestination::parse(text.clone(), region.clone(), endpoint.clone());
         read.filter(|_| is_known).with_context(|| {
             format!("backup.copy_to: {text:?} is neither s3://BUCKET/PREFIX nor an absolute path")
         })
@@ -312,15 +300,13 @@ fn read_consistency(read: &Reader) -> Result<ReadConsistency> {
     match read.text("reads", "mode")?.as_deref() {
         None | Some("strict") if bound.is_none() => Ok(ReadConsistency::Strict),
         None | Some("strict") => bail!("reads.bound requires reads.mode = \"bounded\""),
-        Some("bounded") => {
-            Ok(ReadConsistency::Bounded(bound.unwrap_or(DEFAULT_READ_STALENESS_BOUND)))
-        }
+        Some("bounded") => Ok(ReadConsistency::Bounded(bound.unwrap_or(DEFAULT_READ_BOUND))),
         Some(other) => bail!("invalid reads.mode {other:?}: must be strict or bounded"),
     }
 }
 
 /// Reads a duration in `[keys]`, which must be between `least` seconds and one day.
-fn read_keys_section_duration(
+fn read_keys_duration(
     read: &Reader,
     name: &str,
     least: u64,
@@ -333,11 +319,7 @@ fn read_keys_section_duration(
     Ok(given)
 }
 
-/// Reads the paths of a certificate chain and its private key.
-fn read_certificate_and_key_paths(
-    read: &Reader,
-    section: &str,
-) -> Result<Option<(PathBuf, PathBuf)>> {
+fn read_cert_and_key_paths(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
     match (read.path(section, "certificate")?, read.path(section, "key")?) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
@@ -347,7 +329,7 @@ fn read_certificate_and_key_paths(
 
 fn read_admin(read: &Reader, tls: Option<&(PathBuf, PathBuf)>) -> Result<Option<AdminConfig>> {
     let (client_ca, own) =
-        (read.path("admin", "client_ca")?, read_certificate_and_key_paths(read, "admin")?);
+        (read.path("admin", "client_ca")?, read_cert_and_key_paths(read, "admin")?);
     let Some(listen) = read.address("admin", "listen")? else {
         if client_ca.is_some() || own.is_some() {
             bail!("[admin] requires admin.listen, such as listen = \"0.0.0.0:9473\"");

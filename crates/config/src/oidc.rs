@@ -42,7 +42,7 @@ fn read_issuer(table: &Table) -> Result<IssuerConfig> {
     };
     let url = text("url")?.with_context(|| format!("{ISSUER_LIST}.url is missing"))?;
     let issuer = Issuer::from_url(url).with_context(|| format!("{ISSUER_LIST}.url = {url:?}"))?;
-    let keys = match (text("jwks_file")?, text("jwks_url")?) {
+    let key_source = match (text("jwks_file")?, text("jwks_url")?) {
         (None, None) => KeySource::Discovery,
         (Some(path), None) => KeySource::File(path.into()),
         (None, Some(url)) => KeySource::Url(url.to_owned()),
@@ -50,12 +50,12 @@ fn read_issuer(table: &Table) -> Result<IssuerConfig> {
     };
     let (ca_file, token_file) = (text("ca_file")?, text("token_file")?);
     let own = Path::new(SERVICE_ACCOUNT_DIR);
-    let is_usual = keys == KeySource::Discovery && ca_file.is_none() && token_file.is_none();
+    let is_usual = key_source == KeySource::Discovery && ca_file.is_none() && token_file.is_none();
     if is_usual && KUBERNETES_ISSUERS.contains(&url) && own.exists() {
-        let keys = KeySource::Url(KUBERNETES_JWKS_URL.to_owned());
+        let key_source = KeySource::Url(KUBERNETES_JWKS_URL.to_owned());
         let (ca_file, token_file) = (Some(own.join("ca.crt")), Some(own.join("token")));
-        return Ok(IssuerConfig { issuer, keys, ca_file, token_file });
+        return Ok(IssuerConfig { issuer, key_source, ca_file, token_file });
     }
     let (ca_file, token_file) = (ca_file.map(Into::into), token_file.map(Into::into));
-    Ok(IssuerConfig { issuer, keys, ca_file, token_file })
+    Ok(IssuerConfig { issuer, key_source, ca_file, token_file })
 }

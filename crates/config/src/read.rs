@@ -82,7 +82,6 @@ impl Reader {
         read.with_context(|| format!("{} = {text:?}", full_name(section, name))).map(Some)
     }
 
-    /// Returns an optional socket address.
     pub fn address(&self, section: &str, name: &str) -> Result<Option<SocketAddr>> {
         self.parse_with(section, name, |text| {
             text.parse().context("expected an address such as 127.0.0.1:9470")
@@ -99,7 +98,6 @@ impl Reader {
         }
     }
 
-    /// Returns an optional whole number.
     pub fn number(&self, section: &str, name: &str) -> Result<Option<usize>> {
         let wrong = || format!("{} must be a whole number", full_name(section, name));
         match self.get(section, name) {
@@ -114,7 +112,7 @@ impl Reader {
     pub fn string_list(&self, section: &str, name: &str) -> Result<Vec<String>> {
         match self.get(section, name) {
             None => Ok(Vec::new()),
-            Some(value) => string_list(value, &full_name(section, name)),
+            Some(value) => parse_string_list(value, &full_name(section, name)),
         }
     }
 
@@ -205,8 +203,7 @@ pub fn misspelt_variables(
     keys: &[Setting],
     names: impl Iterator<Item = String>,
 ) -> Vec<(String, String)> {
-    let known: Vec<_> =
-        keys.iter().map(|(section, name, _)| variable_name(section, name)).collect();
+    let known: Vec<_> = keys.iter().map(|(section, name, _)| env_var_name(section, name)).collect();
     let nearest = |name: &String| {
         let mut known = known.iter().map(|known| (edit_distance(known, name), known));
         known.find(|(edits, _)| (1..=2).contains(edits)).map(|(_, known)| known.clone())
@@ -215,13 +212,12 @@ pub fn misspelt_variables(
     own.filter_map(|name| nearest(&name).map(|known| (name, known))).collect()
 }
 
-/// Returns the name of a setting's environment variable.
-fn variable_name(section: &str, name: &str) -> String {
+fn env_var_name(section: &str, name: &str) -> String {
     format!("KEYSTEAD_{}", full_name(section, name).replace('.', "_")).to_uppercase()
 }
 
 /// Parses an array of strings, or one comma-separated string.
-pub fn string_list(value: &Value, name: &str) -> Result<Vec<String>> {
+pub fn parse_string_list(value: &Value, name: &str) -> Result<Vec<String>> {
     let wrong = || format!("{name} must be an array of texts");
     match value {
         Value::String(text) => Ok(text.split(',').map(|item| item.trim().to_owned()).collect()),
@@ -273,14 +269,13 @@ fn check_name(name: &str, known: &[String]) -> Result<()> {
     }
 }
 
-/// Overrides settings with the values of their environment variables.
 pub fn apply_env_overrides(
     table: &mut Table,
     keys: &[Setting],
     value: impl Fn(&str) -> Option<String>,
 ) {
     for (section, name, _) in keys {
-        let Some(value) = value(&variable_name(section, name)) else { continue };
+        let Some(value) = value(&env_var_name(section, name)) else { continue };
         let target = if section.is_empty() {
             Some(&mut *table)
         } else {
@@ -309,7 +304,6 @@ fn edit_distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
-/// Parses a duration with a unit.
 pub fn parse_duration(text: &str) -> Result<Duration> {
     let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
     parse_with_unit(text, &units).map(Duration::from_millis)

@@ -17,8 +17,7 @@ const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end 
 /// The shortest run of base64 that counts as a key. A 32-byte key has 43 characters.
 const MIN_KEY_LEN: usize = 40;
 
-/// The secret values that are redacted from errors and logs.
-static HIDDEN_SECRETS: RwLock<Vec<String>> = RwLock::new(Vec::new());
+static REGISTERED_SECRETS: RwLock<Vec<String>> = RwLock::new(Vec::new());
 
 /// Whether a text contains PEM, plain or in base64.
 pub fn has_pem(text: &str) -> bool {
@@ -49,7 +48,7 @@ fn is_base64(letter: char) -> bool {
 
 /// Removes a value from all later errors and log lines.
 pub fn register_secret(value: &str) {
-    let mut hidden = HIDDEN_SECRETS.write().unwrap_or_else(PoisonError::into_inner);
+    let mut hidden = REGISTERED_SECRETS.write().unwrap_or_else(PoisonError::into_inner);
     // Errors may quote a value plain or escaped, and a JSON log line escapes it once more.
     let escape = |text: &str| {
         let quoted = format!("{text:?}");
@@ -72,7 +71,7 @@ pub fn register_secret_arguments() {
 
 /// Removes PEM and the hidden values from a text. JSON stays valid.
 pub fn redact_text(text: &str) -> String {
-    let hidden = HIDDEN_SECRETS.read().unwrap_or_else(PoisonError::into_inner);
+    let hidden = REGISTERED_SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
     let text = redact_spans(&text, PEM_BEGIN, pem_length);
     let text = redact_spans(&text, ENCODED_PEM_BEGIN, |rest| {

@@ -146,11 +146,11 @@ fn oidc_issuer_key_sources_are_parsed_and_validated() {
         found.iter().map(|i| i.issuer.as_str()).collect::<Vec<_>>(),
         ["idp.example.com/a", "b"]
     );
-    assert!(found.iter().all(|i| i.keys == KeySource::Discovery && i.ca_file.is_none()));
+    assert!(found.iter().all(|i| i.key_source == KeySource::Discovery && i.ca_file.is_none()));
     let file = issuers(&format!("{one}\njwks_file = \"keys.json\"")).unwrap();
-    assert_eq!(file[0].keys, KeySource::File("keys.json".into()));
+    assert_eq!(file[0].key_source, KeySource::File("keys.json".into()));
     let url = issuers(&format!("{one}\njwks_url = \"https://c/keys\"\nca_file = \"ca\""));
-    assert_eq!(url.unwrap()[0].keys, KeySource::Url("https://c/keys".into()));
+    assert_eq!(url.unwrap()[0].key_source, KeySource::Url("https://c/keys".into()));
     for (odd, says) in [
         (format!("{one}\n{one}"), "twice"),
         (format!("{one}\njwks_file = \"a\"\njwks_url = \"https://b\""), "jwks_file or"),

@@ -16,14 +16,12 @@ pub struct ZeroingAllocator<A = System> {
 }
 
 impl ZeroingAllocator {
-    /// Wraps the system allocator.
     pub const fn new() -> Self {
         Self::with_inner(System)
     }
 }
 
 impl<A> ZeroingAllocator<A> {
-    /// Wraps another allocator.
     pub const fn with_inner(inner: A) -> Self {
         Self { inner }
     }

@@ -39,7 +39,7 @@ pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     if info.tag != SEQUENCE || private_key.tag & !CONSTRUCTED != OCTET_STRING {
         return None;
     }
-    let octets = private_key.octets()?;
+    let octets = private_key.octet_string()?;
     let private_key = encode_der(OCTET_STRING, &Element::parse_exact(&octets)?.to_der()?);
     let mut contents = vec![version.to_der()?, algorithm.to_der()?, private_key];
     for attribute in attributes {
@@ -48,7 +48,6 @@ pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     Some(encode_der(SEQUENCE, &concat_parts(&contents)))
 }
 
-/// A parsed BER element.
 struct Element<'a> {
     tag: u8,
     contents: Contents<'a>,
@@ -116,15 +115,14 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// Encodes the element in DER.
     fn to_der(&self) -> Option<Zeroizing<Vec<u8>>> {
         let parts = match &self.contents {
             Contents::Bytes(bytes) => return Some(encode_der(self.tag, bytes)),
             Contents::Elements(parts) => parts,
         };
         match self.tag & !CONSTRUCTED {
-            OCTET_STRING => Some(encode_der(OCTET_STRING, &self.octets()?)),
-            BIT_STRING => Some(encode_der(BIT_STRING, &self.bits()?)),
+            OCTET_STRING => Some(encode_der(OCTET_STRING, &self.octet_string()?)),
+            BIT_STRING => Some(encode_der(BIT_STRING, &self.bit_string()?)),
             _ => {
                 let parts: Option<Vec<_>> = parts.iter().map(Self::to_der).collect();
                 Some(encode_der(self.tag, &concat_parts(&parts?)))
@@ -133,15 +131,15 @@ impl<'a> Element<'a> {
     }
 
     /// Returns the contents of an OCTET STRING, whose pieces may be nested.
-    fn octets(&self) -> Option<Zeroizing<Vec<u8>>> {
-        Some(Zeroizing::new(self.pieces(OCTET_STRING)?.concat()))
+    fn octet_string(&self) -> Option<Zeroizing<Vec<u8>>> {
+        Some(Zeroizing::new(self.segments(OCTET_STRING)?.concat()))
     }
 
     /// Returns a BIT STRING's count of unused bits, then its bits. Only the last piece may have
     /// unused bits.
-    fn bits(&self) -> Option<Zeroizing<Vec<u8>>> {
+    fn bit_string(&self) -> Option<Zeroizing<Vec<u8>>> {
         let (mut unused, mut bits) = (0, vec![&[][..]]);
-        for piece in self.pieces(BIT_STRING)? {
+        for piece in self.segments(BIT_STRING)? {
             if unused != 0 {
                 return None;
             }
@@ -154,14 +152,14 @@ impl<'a> Element<'a> {
     }
 
     /// Returns the pieces, in order, of a string whose tag must be `string`.
-    fn pieces(&self, string: u8) -> Option<Vec<&'a [u8]>> {
+    fn segments(&self, string: u8) -> Option<Vec<&'a [u8]>> {
         if self.tag & !CONSTRUCTED != string {
             return None;
         }
         match &self.contents {
             Contents::Bytes(bytes) => Some(vec![bytes]),
             Contents::Elements(parts) => {
-                let pieces = parts.iter().map(|part| part.pieces(string));
+                let pieces = parts.iter().map(|part| part.segments(string));
                 Some(pieces.collect::<Option<Vec<_>>>()?.concat())
             }
         }
@@ -203,7 +201,6 @@ fn parse_length(bytes: &[u8]) -> Option<(Option<usize>, &[u8])> {
     }
 }
 
-/// Encodes an element in DER.
 fn encode_der(tag: u8, contents: &[u8]) -> Zeroizing<Vec<u8>> {
     let header = match contents.len().to_be_bytes() {
         [.., 0, len @ 0..=0x7f] => vec![tag, len],

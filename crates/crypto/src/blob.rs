@@ -36,16 +36,13 @@ const _: () = assert!(CIPHERTEXT_OVERHEAD == HEADER_LEN + committing_aead::OVERH
 const OUTER_LAYER_OVERHEAD: (usize, usize) = (78, 102);
 const ID_LEN: usize = 16;
 
-/// Why a plaintext was not encrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncryptError {
     /// The plaintext is empty or longer than [`MAX_PLAINTEXT_LEN`].
     #[error("a plaintext must have 1 to {MAX_PLAINTEXT_LEN} bytes")]
-    Length,
-    /// The key is not symmetric.
+    InvalidLength,
     #[error("the key material is not symmetric")]
     NotSymmetric,
-    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
@@ -82,7 +79,6 @@ impl<'a> ParsedBlob<'a> {
         Ok(Self { bytes, key_id, material_id_prefix })
     }
 
-    /// Returns the key id in the header.
     pub fn key_id(&self) -> KeyId {
         self.key_id
     }
@@ -102,7 +98,7 @@ pub fn encrypt(
     plaintext: &[u8],
 ) -> Result<Vec<u8>, EncryptError> {
     if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
-        return Err(EncryptError::Length);
+        return Err(EncryptError::InvalidLength);
     }
     let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
     let header = header(SUITE, key_id, material_id);
@@ -111,7 +107,7 @@ pub fn encrypt(
 
 pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8; HEADER_LEN] {
     let mut header = [0; HEADER_LEN];
-    header[..3].copy_from_slice(&[VERSION, suite, u8::from(key_id.multi_region())]);
+    header[..3].copy_from_slice(&[VERSION, suite, u8::from(key_id.is_multi_region())]);
     header[4..4 + ID_LEN].copy_from_slice(key_id.bytes());
     header[4 + ID_LEN..].copy_from_slice(&material_id.bytes()[..ID_LEN]);
     header

@@ -18,7 +18,6 @@ pub struct MaterialCache {
 }
 
 impl MaterialCache {
-    /// Creates a cache of at most `capacity` entries.
     pub fn new(capacity: usize) -> Self {
         Self { materials: Cache::new(capacity) }
     }
@@ -37,27 +36,22 @@ impl MaterialCache {
         self.materials.get_or_insert_with(&(key_id, material_id), || unwrap().map(Arc::new))
     }
 
-    /// Removes one entry, for example because the key material was deleted.
     pub fn remove(&self, key_id: KeyId, material_id: MaterialId) {
         self.materials.remove(&(key_id, material_id));
     }
 
-    /// Removes the entries for which `keep` returns false.
     pub fn retain(&self, keep: impl Fn(&KeyId, &MaterialId) -> bool) {
         self.materials.retain(|(key_id, material_id), _| keep(key_id, material_id));
     }
 
-    /// Removes all entries.
     pub fn clear(&self) {
         self.materials.clear();
     }
 
-    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.materials.len()
     }
 
-    /// Whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.materials.is_empty()
     }

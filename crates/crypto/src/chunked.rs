@@ -23,7 +23,6 @@ const CHUNK_HEADER_LEN: usize = 5;
 /// The keys and the associated data that all chunks of a stream share.
 #[derive(Debug, Clone, Copy)]
 pub struct StreamContext<'a> {
-    /// The keyring that holds the purpose key.
     pub keyring: &'a Keyring,
     /// Selects the purpose key.
     pub purpose: Purpose,
@@ -46,15 +45,11 @@ pub struct EncryptingWriter<'a, W> {
 }
 
 impl<'a, W: Write> EncryptingWriter<'a, W> {
-    /// Creates a writer that writes chunks to `inner`.
     pub fn new(stream: StreamContext<'a>, inner: W) -> Self {
         Self { stream, inner, chunk_index: 0, chunk: Zeroizing::new(Vec::with_capacity(CHUNK_LEN)) }
     }
 
     /// Writes the last chunk and returns the inner writer.
-    ///
-    /// # Errors
-    /// The inner writer or the cryptographic library failed.
     pub fn finish(mut self) -> io::Result<W> {
         self.write_chunk(true)?;
         Ok(self.inner)
@@ -103,7 +98,6 @@ pub struct DecryptingReader<'a, R> {
 }
 
 impl<'a, R: Read> DecryptingReader<'a, R> {
-    /// Creates a reader that reads chunks from `inner`.
     pub fn new(stream: StreamContext<'a>, inner: R) -> Self {
         Self {
             stream,

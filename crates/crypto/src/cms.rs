@@ -12,7 +12,7 @@ use crate::error::{CryptoError, OperationError};
 use crate::public::PublicKey;
 use crate::random;
 
-const OCTETS: u8 = 0x04;
+const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const KEY_IDENTIFIER: u8 = 0x80;
@@ -28,7 +28,6 @@ const ID_MGF1: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x08";
 const ID_SHA256: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x02\x01";
 const ID_AES256_CBC: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2a";
 
-/// The public key of a recipient.
 pub struct RecipientKey(PublicKey);
 
 impl RecipientKey {
@@ -38,44 +37,33 @@ impl RecipientKey {
         specs.into_iter().find_map(|spec| PublicKey::parse(spec, der).ok()).map(Self)
     }
 
-    /// Encrypts a secret for the recipient.
-    ///
-    /// # Errors
-    /// The library failed.
     pub fn encrypt(&self, secret: &[u8]) -> Result<Vec<u8>, OperationError> {
         let key = Zeroizing::new(random::bytes::<32>()?);
-        let recipients = encode_definite_length(SET, &[&self.recipient_info(&*key)?]);
-        let enveloped = encode_indefinite_length(
+        let recipients = encode_definite(SET, &[&self.recipient_info(&*key)?]);
+        let enveloped = encode_indefinite(
             SEQUENCE,
             &[VERSION_2, &recipients, &encrypted_content_info(&*key, secret)?],
         );
-        Ok(encode_indefinite_length(
+        Ok(encode_indefinite(
             SEQUENCE,
-            &[ID_ENVELOPED_DATA, &encode_indefinite_length(CONTEXT_0, &[&enveloped])],
+            &[ID_ENVELOPED_DATA, &encode_indefinite(CONTEXT_0, &[&enveloped])],
         ))
     }
 
     fn recipient_info(&self, key: &[u8]) -> Result<Vec<u8>, OperationError> {
-        let hash = encode_definite_length(SEQUENCE, &[ID_SHA256, NULL]);
-        let mask = encode_definite_length(
-            CONTEXT_1,
-            &[&encode_definite_length(SEQUENCE, &[ID_MGF1, &hash])],
-        );
-        let parameters = encode_definite_length(
-            SEQUENCE,
-            &[&encode_definite_length(CONTEXT_0, &[&hash]), &mask],
-        );
-        let algorithm = encode_definite_length(SEQUENCE, &[ID_RSAES_OAEP, &parameters]);
-        let id = encode_definite_length(KEY_IDENTIFIER, &[&sha256(self.0.der())]);
+        let hash = encode_definite(SEQUENCE, &[ID_SHA256, NULL]);
+        let mask = encode_definite(CONTEXT_1, &[&encode_definite(SEQUENCE, &[ID_MGF1, &hash])]);
+        let parameters = encode_definite(SEQUENCE, &[&encode_definite(CONTEXT_0, &[&hash]), &mask]);
+        let algorithm = encode_definite(SEQUENCE, &[ID_RSAES_OAEP, &parameters]);
+        let id = encode_definite(KEY_IDENTIFIER, &[&sha256(self.0.der())]);
         let wrapped = self.0.encrypt(EncryptionAlgorithm::RsaesOaepSha256, key)?;
-        Ok(encode_definite_length(
+        Ok(encode_definite(
             SEQUENCE,
-            &[VERSION_2, &id, &algorithm, &encode_definite_length(OCTETS, &[&wrapped])],
+            &[VERSION_2, &id, &algorithm, &encode_definite(OCTET_STRING, &[&wrapped])],
         ))
     }
 }
 
-/// Encrypts `secret` and returns the `EncryptedContentInfo`.
 fn encrypted_content_info(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoError> {
     let mut text = Zeroizing::new(secret.to_vec());
     let context = UnboundCipherKey::new(&AES_256, key)
@@ -84,13 +72,12 @@ fn encrypted_content_info(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoEr
         .or(Err(CryptoError::Library))?;
     let iv: &[u8] = (&context).try_into().or(Err(CryptoError::Library))?;
     let algorithm =
-        encode_definite_length(SEQUENCE, &[ID_AES256_CBC, &encode_definite_length(OCTETS, &[iv])]);
-    let encrypted =
-        encode_indefinite_length(CONTEXT_0, &[&encode_definite_length(OCTETS, &[&text])]);
-    Ok(encode_indefinite_length(SEQUENCE, &[ID_DATA, &algorithm, &encrypted]))
+        encode_definite(SEQUENCE, &[ID_AES256_CBC, &encode_definite(OCTET_STRING, &[iv])]);
+    let encrypted = encode_indefinite(CONTEXT_0, &[&encode_definite(OCTET_STRING, &[&text])]);
+    Ok(encode_indefinite(SEQUENCE, &[ID_DATA, &algorithm, &encrypted]))
 }
 
-fn encode_definite_length(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+fn encode_definite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let contents = parts.concat();
     let length = contents.len().to_be_bytes();
     let mut element = vec![tag];
@@ -103,6 +90,6 @@ fn encode_definite_length(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     element
 }
 
-fn encode_indefinite_length(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+fn encode_indefinite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     [&[tag, 0x80], &parts.concat()[..], &[0, 0]].concat()
 }

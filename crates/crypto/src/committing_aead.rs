@@ -22,9 +22,6 @@ const KEY_LEN: usize = 32;
 
 /// Encrypts `plaintext` under `key`. Authenticates `header`, which is part of the output, and the
 /// associated data `binding`, which is not.
-///
-/// # Errors
-/// The random generator or the library failed.
 pub(crate) fn encrypt(
     key: &[u8; KEY_LEN],
     label: &str,
@@ -50,7 +47,7 @@ pub(crate) fn encrypt(
     Ok(sealed)
 }
 
-/// Decrypts the output of [`seal`], given the same key, label, associated data and header length.
+/// Decrypts the output of [`encrypt`], given the same key, label, associated data and header length.
 pub(crate) fn decrypt(
     key: &[u8; KEY_LEN],
     label: &str,

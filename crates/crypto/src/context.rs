@@ -13,7 +13,6 @@ pub const MAX_CHARACTERS: usize = 8192;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CanonicalContext(Vec<u8>);
 
-/// A context that has more than [`MAX_CHARACTERS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the encryption context is too long: its keys and values may have {MAX_CHARACTERS} characters \
@@ -22,7 +21,6 @@ pub struct CanonicalContext(Vec<u8>);
 pub struct ContextTooLong;
 
 impl CanonicalContext {
-    /// Returns the canonical form of `pairs`.
     pub fn from_map(pairs: &BTreeMap<String, String>) -> Result<Self, ContextTooLong> {
         let characters: usize =
             pairs.iter().map(|(key, value)| key.chars().count() + value.chars().count()).sum();
@@ -40,7 +38,6 @@ impl CanonicalContext {
         Ok(Self(bytes))
     }
 
-    /// Returns the context of a request without an encryption context.
     pub fn empty() -> Self {
         Self(0u32.to_be_bytes().to_vec())
     }

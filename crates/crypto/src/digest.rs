@@ -2,12 +2,10 @@
 
 use aws_lc_rs::{digest, hmac};
 
-/// SHA-256 of `data`.
 pub fn sha256(data: &[u8]) -> [u8; 32] {
     to_array(digest::digest(&digest::SHA256, data).as_ref())
 }
 
-/// SHA-384 of `data`.
 pub fn sha384(data: &[u8]) -> [u8; 48] {
     to_array(digest::digest(&digest::SHA384, data).as_ref())
 }

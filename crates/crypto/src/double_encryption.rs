@@ -24,7 +24,6 @@ const MAC_LEN: usize = 32;
 
 /// The outer layer: the output of a key store's AES-GCM encryption.
 #[derive(Debug)]
-#[expect(missing_docs, reason = "the names say it")]
 pub struct OuterLayer {
     pub iv: Vec<u8>,
     pub metadata: Vec<u8>,
@@ -50,7 +49,7 @@ impl<'a> DoubleEncryption<'a> {
         plaintext: &[u8],
     ) -> Result<(Self, Vec<u8>), EncryptError> {
         if !(1..=MAX_PLAINTEXT_LEN).contains(&plaintext.len()) {
-            return Err(EncryptError::Length);
+            return Err(EncryptError::InvalidLength);
         }
         let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
         let mut header = blob::header(DOUBLE_ENCRYPTION_SUITE, key_id, material_id).to_vec();

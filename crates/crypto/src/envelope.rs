@@ -40,7 +40,7 @@ pub enum Label {
 }
 
 impl Label {
-    fn text(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Self::RootKey => "keystead.v1.root",
             Self::DomainKey => "keystead.v1.domain-key",
@@ -51,9 +51,6 @@ impl Label {
 }
 
 /// Encrypts `plaintext` under `key`, bound to `binding`. `epoch` is the epoch of `key`.
-///
-/// # Errors
-/// The random generator or the library failed.
 pub fn encrypt(
     label: Label,
     key: &Key32,
@@ -63,7 +60,7 @@ pub fn encrypt(
 ) -> Result<Vec<u8>, CryptoError> {
     let [a, b, c, d] = epoch.to_be_bytes();
     let header = [VERSION, SUITE, 0, 0, a, b, c, d];
-    committing_aead::encrypt(key.expose(), label.text(), &header, binding, plaintext)
+    committing_aead::encrypt(key.expose(), label.as_str(), &header, binding, plaintext)
 }
 
 /// Decrypts an envelope that was sealed with the same label, key and binding.
@@ -77,7 +74,7 @@ pub fn decrypt(
     envelope: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     epoch(envelope)?;
-    committing_aead::decrypt(key.expose(), label.text(), HEADER_LEN, binding, envelope)
+    committing_aead::decrypt(key.expose(), label.as_str(), HEADER_LEN, binding, envelope)
 }
 
 /// Returns the epoch in the header, which selects the key. The epoch is not authenticated until the

@@ -5,10 +5,8 @@ use keystead_types::KeySpec;
 /// An internal failure that the input did not cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CryptoError {
-    /// The system's random generator failed.
     #[error("the random generator failed")]
     Random,
-    /// An operation of the cryptographic library failed.
     #[error("the cryptographic library failed")]
     Library,
     /// There is no memory for a secret, or the secret is too large.
@@ -25,7 +23,6 @@ pub enum MaterialError {
     /// The input is not key material of this spec. The reason is deliberately omitted.
     #[error("this is no key material of this spec")]
     Malformed,
-    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
@@ -45,10 +42,8 @@ pub enum OperationError {
     /// The plaintext is too long, or the digest has the wrong length. See [`spec`](crate::spec).
     #[error("the input does not have the length that the algorithm requires")]
     InvalidLength,
-    /// The signature does not match the message and the key.
     #[error("the signature is invalid")]
     InvalidSignature,
-    /// The MAC does not match the message and the key.
     #[error("the MAC is invalid")]
     InvalidMac,
     /// The ciphertext does not decrypt. The reason is deliberately omitted.
@@ -57,7 +52,6 @@ pub enum OperationError {
     /// The public key is malformed or of the wrong kind.
     #[error("the public key is invalid")]
     InvalidPublicKey,
-    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }

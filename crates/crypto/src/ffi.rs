@@ -15,7 +15,6 @@ use zeroize::Zeroizing;
 
 use crate::error::CryptoError;
 
-/// Bytes of an Ed25519 signature.
 pub(crate) const ED25519_SIGNATURE_LEN: usize = 64;
 
 /// A key parsed by AWS-LC, which erases the key's memory when it is freed.
@@ -29,14 +28,12 @@ unsafe impl Send for Pkey {}
 unsafe impl Sync for Pkey {}
 
 impl Pkey {
-    /// Parses PKCS#8.
     pub(crate) fn from_pkcs8(der: &[u8]) -> Result<Self, CryptoError> {
         let mut input = cbs(der);
         // SAFETY: `input` describes `der`, which outlives the call and is only read.
         Self::from_owned_ptr(unsafe { EVP_parse_private_key(&raw mut input) })
     }
 
-    /// Parses a SubjectPublicKeyInfo.
     pub(crate) fn from_spki(der: &[u8]) -> Result<Self, CryptoError> {
         let mut input = cbs(der);
         // SAFETY: as in `from_pkcs8`.
@@ -106,7 +103,6 @@ impl Pkey {
         }
     }
 
-    /// Takes ownership of a key that AWS-LC returned.
     fn from_owned_ptr(key: *mut EVP_PKEY) -> Result<Self, CryptoError> {
         NonNull::new(key).map(Self).ok_or(CryptoError::Library)
     }

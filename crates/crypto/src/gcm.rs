@@ -19,10 +19,6 @@ pub fn encrypt(key: &[u8], aad: &[u8], text: &mut [u8]) -> Result<(Vec<u8>, Vec<
     Ok((iv.to_vec(), tag.or(Err(CryptoError::Library))?.as_ref().to_vec()))
 }
 
-/// Decrypts the output of [`encrypt`].
-///
-/// # Errors
-/// [`DecryptError`] for every failure.
 pub fn decrypt(
     key: &[u8],
     aad: &[u8],

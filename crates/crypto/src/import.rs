@@ -17,7 +17,6 @@ use crate::public::PublicKey;
 use crate::secret::Key32;
 use crate::{spec, wrap};
 
-/// How material is wrapped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WrappingAlgorithm {
     /// `RSAES_OAEP_SHA_1`
@@ -31,7 +30,6 @@ pub enum WrappingAlgorithm {
 }
 
 impl WrappingAlgorithm {
-    /// All wrapping algorithms.
     pub const ALL: [Self; 4] = [Self::OaepSha1, Self::OaepSha256, Self::AesSha1, Self::AesSha256];
 
     /// Returns AWS's name of the algorithm.
@@ -56,8 +54,8 @@ impl WrappingAlgorithm {
     }
 
     /// Returns the default algorithm for a key spec: OAEP alone if the key material is short.
-    pub fn for_material(material: KeySpec) -> Self {
-        if spec::of(material).has_public_key { Self::AesSha256 } else { Self::OaepSha256 }
+    pub fn default_for(material: KeySpec) -> Self {
+        if spec::lookup(material).has_public_key { Self::AesSha256 } else { Self::OaepSha256 }
     }
 
     fn oaep_algorithm(self) -> EncryptionAlgorithm {
@@ -67,7 +65,7 @@ impl WrappingAlgorithm {
         }
     }
 
-    fn has_aes_key(self) -> bool {
+    fn uses_aes_key_wrap(self) -> bool {
         matches!(self, Self::AesSha1 | Self::AesSha256)
     }
 }
@@ -83,7 +81,7 @@ impl FromStr for WrappingAlgorithm {
 /// Wraps key material with the public half of a wrapping key.
 ///
 /// # Errors
-/// [`OperationError::Length`] if the material is too long, [`OperationError::Unsupported`] if the
+/// [`OperationError::InvalidLength`] if the material is too long, [`OperationError::Unsupported`] if the
 /// key is not an RSA key, or [`OperationError::Crypto`].
 pub fn wrap(
     public: &PublicKey,
@@ -91,7 +89,7 @@ pub fn wrap(
     material: &[u8],
 ) -> Result<Vec<u8>, OperationError> {
     let oaep = algorithm.oaep_algorithm();
-    if !algorithm.has_aes_key() {
+    if !algorithm.uses_aes_key_wrap() {
         return public.encrypt(oaep, material);
     }
     let key = Key32::generate()?;
@@ -139,14 +137,14 @@ impl WrappingKey {
         wrapped: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
         let oaep = algorithm.oaep_algorithm();
-        let entry = spec::of(self.0.public().spec()).encryption(oaep).ok_or(DecryptError)?;
+        let entry = spec::lookup(self.0.public().spec()).encryption(oaep).ok_or(DecryptError)?;
         let (by_rsa, by_aes) =
             wrapped.split_at_checked(entry.max_ciphertext_len).ok_or(DecryptError)?;
-        if algorithm.has_aes_key() == by_aes.is_empty() {
+        if algorithm.uses_aes_key_wrap() == by_aes.is_empty() {
             return Err(DecryptError);
         }
         let opened = self.0.decrypt(oaep, by_rsa).map_err(|_| DecryptError)?;
-        if !algorithm.has_aes_key() {
+        if !algorithm.uses_aes_key_wrap() {
             return Ok(opened);
         }
         let key = opened.as_slice().try_into().map_err(|_| DecryptError)?;

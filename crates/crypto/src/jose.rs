@@ -11,12 +11,10 @@ use aws_lc_rs::signature::{
 const MODULUS_LEN: std::ops::RangeInclusive<usize> = 256..=1024;
 /// The maximum length of a public exponent, in bytes. A larger one would only slow verification.
 const MAX_EXPONENT_LEN: usize = 4;
-/// The first byte of an uncompressed point.
 const UNCOMPRESSED_POINT_TAG: u8 = 4;
 
 /// The signature algorithms that tokens may use. Algorithms with a shared secret are excluded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names say it")]
 pub enum JwsAlgorithm {
     Rs256,
     Rs384,
@@ -93,7 +91,6 @@ impl JwsKey {
         Some(Self(Kind::Ec { algorithm, key }))
     }
 
-    /// Whether this key can verify signatures of `algorithm`.
     pub fn supports(&self, algorithm: JwsAlgorithm) -> bool {
         match &self.0 {
             Kind::Rsa { .. } => algorithm.rsa_parameters().is_some(),
@@ -101,8 +98,12 @@ impl JwsKey {
         }
     }
 
-    /// Whether `signature` is valid for `message`, under this key and a supported algorithm.
-    pub fn verifies(&self, algorithm: JwsAlgorithm, message: &[u8], signature: &[u8]) -> bool {
+    pub fn is_valid_signature(
+        &self,
+        algorithm: JwsAlgorithm,
+        message: &[u8],
+        signature: &[u8],
+    ) -> bool {
         match &self.0 {
             Kind::Rsa { modulus, exponent } => {
                 algorithm.rsa_parameters().is_some_and(|parameters| {
@@ -164,11 +165,11 @@ mod tests {
             let signature = material.sign(algorithm, MessageType::Raw, b"message").unwrap();
             for (other, _) in all {
                 assert!(key.supports(other));
-                assert_eq!(key.verifies(other, b"message", &signature), other == name);
+                assert_eq!(key.is_valid_signature(other, b"message", &signature), other == name);
             }
-            assert!(!key.verifies(name, b"massage", &signature));
-            assert!(!key.verifies(name, b"message", &signature[1..]));
-            assert!(!key.verifies(JwsAlgorithm::Es256, b"message", &signature));
+            assert!(!key.is_valid_signature(name, b"massage", &signature));
+            assert!(!key.is_valid_signature(name, b"message", &signature[1..]));
+            assert!(!key.is_valid_signature(JwsAlgorithm::Es256, b"message", &signature));
         }
         assert!(!key.supports(JwsAlgorithm::Es256));
     }

@@ -48,12 +48,10 @@ pub enum Purpose {
     Token,
     /// Secret access keys.
     Credential,
-    /// Backups.
     Backup,
 }
 
 impl Purpose {
-    /// Every purpose.
     pub const ALL: [Self; 6] = [
         Self::LogPayload,
         Self::StateValue,
@@ -85,26 +83,19 @@ pub struct DomainKey {
 
 impl DomainKey {
     /// Generates a random key for `epoch`. The first epoch is 1.
-    ///
-    /// # Errors
-    /// [`CryptoError::Random`] or [`CryptoError::Memory`].
     pub fn generate(epoch: u32) -> Result<Self, CryptoError> {
         Ok(Self { epoch, key: Key32::generate()? })
     }
 
-    /// The epoch.
     pub fn epoch(&self) -> u32 {
         self.epoch
     }
 }
 
-/// Why material was not wrapped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WrapError {
-    /// No domain key has been added to the keyring.
     #[error("there is no domain key yet")]
     NoDomainKey,
-    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
@@ -112,13 +103,13 @@ pub enum WrapError {
 /// The keys of a running node. Share it by `Arc`.
 pub struct Keyring {
     /// The root keys, indexed by epoch. Never empty.
-    root_keys: RwLock<Vec<Arc<RootKeys>>>,
+    root_keys: RwLock<Vec<Arc<EpochKeys>>>,
     domain_keys: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
     rotation: Mutex<RootKeyRotation>,
 }
 
 /// A root key and the keys derived from it.
-struct RootKeys {
+struct EpochKeys {
     root_key: Key32,
     purpose_keys: [Key32; Purpose::ALL.len()],
     domain_kek: Key32,
@@ -136,11 +127,8 @@ struct RootKeyRotation {
 
 impl Keyring {
     /// Derives the purpose keys, and keeps a copy of the root key for new seals.
-    ///
-    /// # Errors
-    /// [`CryptoError::Library`] or [`CryptoError::Memory`].
     pub fn new(root: &RootKey) -> Result<Self, CryptoError> {
-        let roots = root.keys.iter().map(RootKeys::derive).collect::<Result<_, _>>()?;
+        let roots = root.keys.iter().map(EpochKeys::derive).collect::<Result<_, _>>()?;
         Ok(Self {
             root_keys: RwLock::new(roots),
             domain_keys: RwLock::default(),
@@ -149,9 +137,6 @@ impl Keyring {
     }
 
     /// Adds seals with which the keyring can unwrap later root keys.
-    ///
-    /// # Errors
-    /// [`CryptoError::Memory`].
     pub fn with_seals(mut self, seals: &[Seal]) -> Result<Self, CryptoError> {
         let rotation = self.rotation.get_mut().unwrap_or_else(PoisonError::into_inner);
         rotation.seals = seals.iter().map(Seal::duplicate).collect::<Result<_, _>>()?;
@@ -168,7 +153,6 @@ impl Keyring {
         }
     }
 
-    /// Wraps the root key with `seal`.
     pub fn wrap_root_key(
         &self,
         seal: &Seal,
@@ -262,7 +246,7 @@ impl Keyring {
         if !root.encode().get(..own.len()).is_some_and(|known| constant_time_eq(known, &own)) {
             return Err(DecryptError);
         }
-        let new = root.keys[own.len() / 32..].iter().map(RootKeys::derive);
+        let new = root.keys[own.len() / 32..].iter().map(EpochKeys::derive);
         let new: Vec<_> = new.collect::<Result<_, _>>().map_err(|_| DecryptError)?;
         self.root_keys.write().unwrap_or_else(PoisonError::into_inner).extend(new);
         let epoch = self.root_epoch();
@@ -277,9 +261,6 @@ impl Keyring {
     }
 
     /// Encrypts a value under the key of `purpose`. `binding` identifies where it will be stored.
-    ///
-    /// # Errors
-    /// The random generator or the library failed.
     pub fn encrypt_value(
         &self,
         purpose: Purpose,
@@ -292,9 +273,6 @@ impl Keyring {
 
     /// Decrypts a value that was sealed with this purpose and binding. Tokens of earlier root keys
     /// are rejected, because anyone who knows such a key could forge them.
-    ///
-    /// # Errors
-    /// [`DecryptError`] for every failure.
     pub fn decrypt_value(
         &self,
         purpose: Purpose,
@@ -313,9 +291,6 @@ impl Keyring {
     }
 
     /// Derives the secret access key of a sealed session token. The secret is never stored.
-    ///
-    /// # Errors
-    /// [`CryptoError::Library`].
     pub fn session_secret(
         &self,
         token: &[u8],
@@ -328,9 +303,6 @@ impl Keyring {
     }
 
     /// Derives a join token's secret, which is never stored, from its public part `header`.
-    ///
-    /// # Errors
-    /// [`CryptoError::Library`].
     pub fn join_secret(&self, header: &[u8]) -> Result<Zeroizing<[u8; 32]>, CryptoError> {
         let mut secret = Zeroizing::new([0; 32]);
         let (_, keys) = self.current_root_keys();
@@ -340,9 +312,6 @@ impl Keyring {
     }
 
     /// Wraps a domain key for storage and replication.
-    ///
-    /// # Errors
-    /// The random generator or the library failed.
     pub fn wrap_domain_key(&self, key: &DomainKey) -> Result<Vec<u8>, CryptoError> {
         let (_, keys) = self.current_root_keys();
         envelope::encrypt(Label::DomainKey, &keys.domain_kek, key.epoch, &[], key.key.expose())
@@ -370,9 +339,6 @@ impl Keyring {
     }
 
     /// Returns all domain keys in wrapped form, ordered by epoch.
-    ///
-    /// # Errors
-    /// The random generator or the library failed.
     pub fn wrapped_domain_keys(&self) -> Result<Vec<(u32, Vec<u8>)>, CryptoError> {
         let domain = self.domain_keys.read().unwrap_or_else(PoisonError::into_inner);
         let wrap = |(epoch, key): (&u32, &Arc<DomainKey>)| Ok((*epoch, self.wrap_domain_key(key)?));
@@ -415,7 +381,6 @@ impl Keyring {
         KeyMaterial::decode(binding.spec, &plaintext)
     }
 
-    /// Returns a copy of the root key.
     fn root_key(&self) -> Result<RootKey, CryptoError> {
         let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
         let keys = roots.iter().map(|keys| Key32::from_bytes(keys.root_key.expose()));
@@ -423,7 +388,7 @@ impl Keyring {
     }
 
     /// Returns the epoch and the keys of the current root key.
-    fn current_root_keys(&self) -> (u32, Arc<RootKeys>) {
+    fn current_root_keys(&self) -> (u32, Arc<EpochKeys>) {
         let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
         let newest = roots.last().expect("invariant: a keyring has a root key");
         (u32::try_from(roots.len() - 1).unwrap_or(u32::MAX), Arc::clone(newest))
@@ -443,7 +408,7 @@ impl Keyring {
     }
 }
 
-impl RootKeys {
+impl EpochKeys {
     fn derive(root: &Key32) -> Result<Arc<Self>, CryptoError> {
         let derive = |name: &str| root.derive(PURPOSE_LABEL, &[name.as_bytes()]);
         let [log, state, snapshot, token, credential, backup] =

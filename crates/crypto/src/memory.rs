@@ -17,8 +17,7 @@ use zeroize::Zeroize;
 
 use crate::error::CryptoError;
 
-/// The size of one chunk, in bytes.
-const CHUNK_LEN: usize = 64 * 1024;
+const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The slot sizes in bytes. The last one is the maximum size of a secret.
 const SLOT_SIZES: [usize; 4] = [64, 256, 1024, 4096];
@@ -50,9 +49,6 @@ impl LockedBytes {
     }
 
     /// Copies `bytes` into locked memory. The caller must erase the original.
-    ///
-    /// # Errors
-    /// As [`zeroed`](Self::zeroed).
     pub fn copy_of(bytes: &[u8]) -> Result<Self, CryptoError> {
         let mut copy = Self::zeroed(bytes.len())?;
         copy.expose_mut().copy_from_slice(bytes);
@@ -85,7 +81,6 @@ impl fmt::Debug for LockedBytes {
     }
 }
 
-/// The amount of memory that is allocated for secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryUsage {
     /// Bytes set aside for secrets.
@@ -192,20 +187,20 @@ impl Arena {
 
     /// Splits a chunk into free slots. Returns the error if the chunk could not be locked.
     fn add_chunk(&mut self, class: usize, chunk: Chunk) -> Option<io::Error> {
-        self.mapped_bytes += CHUNK_LEN;
+        self.mapped_bytes += CHUNK_BYTES;
         if chunk.lock_failure.is_none() {
-            self.locked_bytes += CHUNK_LEN;
+            self.locked_bytes += CHUNK_BYTES;
         }
         // Slots are popped from the end, so this order uses the lowest address first.
-        for offset in (0..CHUNK_LEN).step_by(SLOT_SIZES[class]).rev() {
-            // SAFETY: `offset` is below `CHUNK_LEN`, the length of the mapping.
+        for offset in (0..CHUNK_BYTES).step_by(SLOT_SIZES[class]).rev() {
+            // SAFETY: `offset` is below `CHUNK_BYTES`, the length of the mapping.
             self.free[class].push(Slot(unsafe { chunk.start.add(offset) }));
         }
         chunk.lock_failure
     }
 }
 
-/// A fresh mapping of `CHUNK_LEN` zero bytes, which is never unmapped.
+/// A fresh mapping of `CHUNK_BYTES` zero bytes, which is never unmapped.
 struct Chunk {
     start: NonNull<u8>,
     lock_failure: Option<io::Error>,
@@ -217,12 +212,12 @@ impl Chunk {
         // SAFETY: an anonymous private mapping at an address of the kernel's choice overlaps
         // nothing that exists.
         let start =
-            unsafe { mmap_anonymous(ptr::null_mut(), CHUNK_LEN, protection, MapFlags::PRIVATE)? };
+            unsafe { mmap_anonymous(ptr::null_mut(), CHUNK_BYTES, protection, MapFlags::PRIVATE)? };
         // SAFETY: the range is the mapping just made. The advice changes what a core dump holds
         // and nothing else; without it the dump is still forbidden by `harden_process`.
-        let _ = unsafe { madvise(start, CHUNK_LEN, Advice::LinuxDontDump) };
+        let _ = unsafe { madvise(start, CHUNK_BYTES, Advice::LinuxDontDump) };
         // SAFETY: the range is the mapping just made.
-        let lock_failure = unsafe { mlock(start, CHUNK_LEN) }.err().map(io::Error::from);
+        let lock_failure = unsafe { mlock(start, CHUNK_BYTES) }.err().map(io::Error::from);
         let start = NonNull::new(start.cast()).ok_or_else(|| io::Error::other("null mapping"))?;
         Ok(Self { start, lock_failure })
     }
@@ -251,7 +246,7 @@ mod tests {
             }
         }
         let usage = usage();
-        assert!(usage.mapped_bytes >= 4 * CHUNK_LEN && usage.locked_bytes <= usage.mapped_bytes);
+        assert!(usage.mapped_bytes >= 4 * CHUNK_BYTES && usage.locked_bytes <= usage.mapped_bytes);
     }
 
     #[test]

@@ -18,7 +18,6 @@ use crate::error::{CryptoError, OperationError};
 use crate::ffi::{self, Pkey};
 use crate::{ml_kem, spec};
 
-/// The public key of an asymmetric key.
 pub struct PublicKey {
     spec: KeySpec,
     der: Vec<u8>,
@@ -27,9 +26,7 @@ pub struct PublicKey {
 
 /// A shared secret, and the ciphertext from which the private key recovers it.
 pub struct EncapsulatedSecret {
-    /// The ciphertext.
     pub ciphertext: Vec<u8>,
-    /// The shared secret.
     pub shared_secret: Zeroizing<Vec<u8>>,
 }
 
@@ -43,9 +40,6 @@ enum ParsedKey {
 impl PublicKey {
     /// Parses a DER SubjectPublicKeyInfo (RFC 5280) of this spec. Accepts only the form that
     /// [`der`](Self::der) returns: a named curve and an uncompressed point.
-    ///
-    /// # Errors
-    /// [`OperationError::InvalidPublicKey`].
     pub fn parse(spec: KeySpec, der: &[u8]) -> Result<Self, OperationError> {
         let parsed = match spec {
             KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096 => parse_rsa(spec, der),
@@ -58,7 +52,6 @@ impl PublicKey {
         Ok(Self { spec, der: der.to_vec(), parsed })
     }
 
-    /// Returns the key spec.
     pub fn spec(&self) -> KeySpec {
         self.spec
     }
@@ -72,7 +65,7 @@ impl PublicKey {
     ///
     /// # Errors
     /// [`OperationError::InvalidSignature`]; [`Unsupported`](OperationError::Unsupported) and
-    /// [`Length`](OperationError::Length) as [`spec`] says.
+    /// [`InvalidLength`](OperationError::InvalidLength) as [`spec`] says.
     pub fn verify(
         &self,
         algorithm: SigningAlgorithm,
@@ -80,7 +73,7 @@ impl PublicKey {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), OperationError> {
-        spec::of(self.spec).check_signing_input(algorithm, message_type, message.len())?;
+        spec::lookup(self.spec).check_signing_input(algorithm, message_type, message.len())?;
         let valid = match (&self.parsed, message_type) {
             (ParsedKey::Rsa(_), _) => {
                 self.verify_rsa(algorithm, message_type, message, signature)?
@@ -106,14 +99,15 @@ impl PublicKey {
     /// Encrypts to the holder of the private key (RSA only).
     ///
     /// # Errors
-    /// [`OperationError::Length`] if the plaintext is longer than [`spec`] says,
+    /// [`OperationError::InvalidLength`] if the plaintext is longer than [`spec`] says,
     /// [`OperationError::Unsupported`].
     pub fn encrypt(
         &self,
         algorithm: EncryptionAlgorithm,
         plaintext: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        let entry = spec::of(self.spec).encryption(algorithm).ok_or(OperationError::Unsupported)?;
+        let entry =
+            spec::lookup(self.spec).encryption(algorithm).ok_or(OperationError::Unsupported)?;
         if plaintext.len() > entry.max_plaintext_len {
             return Err(OperationError::InvalidLength);
         }
@@ -134,7 +128,7 @@ impl PublicKey {
         &self,
         algorithm: EncapsulationAlgorithm,
     ) -> Result<EncapsulatedSecret, OperationError> {
-        spec::of(self.spec).encapsulation(algorithm).ok_or(OperationError::Unsupported)?;
+        spec::lookup(self.spec).encapsulation(algorithm).ok_or(OperationError::Unsupported)?;
         let ParsedKey::MlKem(key) = &self.parsed else { return Err(OperationError::Unsupported) };
         let (ciphertext, shared_secret) =
             key.encapsulate().map_err(|_| OperationError::InvalidPublicKey)?;
@@ -170,11 +164,10 @@ impl fmt::Debug for PublicKey {
 
 impl fmt::Debug for EncapsulatedSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Encapsulated(..)")
+        f.write_str("EncapsulatedSecret(..)")
     }
 }
 
-/// Returns the library's OAEP variant for an encryption algorithm.
 pub(crate) fn oaep_algorithm(algorithm: EncryptionAlgorithm) -> Option<&'static OaepAlgorithm> {
     match algorithm {
         EncryptionAlgorithm::RsaesOaepSha1 => Some(&rsa::OAEP_SHA1_MGF1SHA1),
@@ -193,7 +186,7 @@ fn parse_rsa(spec: KeySpec, der: &[u8]) -> Option<ParsedKey> {
 }
 
 fn rsa_bits(spec: KeySpec) -> Option<usize> {
-    let oaep = spec::of(spec).encryption(EncryptionAlgorithm::RsaesOaepSha256)?;
+    let oaep = spec::lookup(spec).encryption(EncryptionAlgorithm::RsaesOaepSha256)?;
     Some(8 * oaep.max_ciphertext_len)
 }
 

@@ -11,9 +11,6 @@ pub fn fill(bytes: &mut [u8]) -> Result<(), CryptoError> {
 }
 
 /// Returns `N` random bytes. For keys, use [`Key32::generate`](crate::Key32::generate) instead.
-///
-/// # Errors
-/// [`CryptoError::Random`].
 pub fn bytes<const N: usize>() -> Result<[u8; N], CryptoError> {
     let mut bytes = [0; N];
     fill(&mut bytes)?;

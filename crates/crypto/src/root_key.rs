@@ -14,10 +14,6 @@ pub struct RootKey {
 }
 
 impl RootKey {
-    /// Generates a random root key.
-    ///
-    /// # Errors
-    /// [`CryptoError::Random`] or [`CryptoError::Memory`].
     pub fn generate() -> Result<Self, CryptoError> {
         Ok(Self { keys: vec![Key32::generate()?] })
     }
@@ -35,10 +31,6 @@ impl RootKey {
         bytes
     }
 
-    /// Decodes the output of [`encode`](Self::encode).
-    ///
-    /// # Errors
-    /// [`DecryptError`] if `bytes` is not an encoded root key.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecryptError> {
         let (keys, []) = bytes.as_chunks::<32>() else { return Err(DecryptError) };
         if keys.is_empty() {

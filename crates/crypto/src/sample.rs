@@ -15,14 +15,11 @@ const MESSAGE: [u8; 32] = *b"a sample of keystead, 32 bytes..";
 
 impl KeyMaterial {
     /// Returns a sample of this key material: a ciphertext, a MAC, or the public key in DER.
-    ///
-    /// # Errors
-    /// [`OperationError`] if the library failed.
     pub fn sample(&self, key: &KeyId, id: &MaterialId) -> Result<Vec<u8>, OperationError> {
         if let Some(public) = self.public_key() {
             return Ok(public.der().to_vec());
         }
-        match spec::of(self.spec()).usages {
+        match spec::lookup(self.spec()).usages {
             [Usage::GenerateVerifyMac([mac, ..]), ..] => self.mac(mac.algorithm, &MESSAGE),
             _ => {
                 let sealed = blob::encrypt(self, key, id, &CanonicalContext::empty(), &MESSAGE);
@@ -37,7 +34,7 @@ impl KeyMaterial {
     /// # Errors
     /// [`OperationError`] if the sample or the key material cannot be used at all.
     pub fn matches_sample(&self, sample: &[u8]) -> Result<bool, OperationError> {
-        let spec = spec::of(self.spec());
+        let spec = spec::lookup(self.spec());
         let public = || PublicKey::parse(self.spec(), sample);
         Ok(match spec.usages {
             [Usage::GenerateVerifyMac([mac, ..]), ..] => {
@@ -78,7 +75,7 @@ mod tests {
     #[test]
     fn key_material_matches_only_its_own_sample() {
         let (key, id) = (KeyId::new([1; 16], false), MaterialId::new([2; 32]));
-        for spec in KeySpec::ALL.iter().copied().filter(|spec| spec::of(*spec).is_supported()) {
+        for spec in KeySpec::ALL.iter().copied().filter(|spec| spec::lookup(*spec).is_supported()) {
             let [own, other] = [(); 2].map(|()| KeyMaterial::generate(spec).unwrap());
             let sample = own.sample(&key, &id).unwrap();
             assert!(own.matches_sample(&sample).unwrap(), "{spec}");

@@ -10,18 +10,11 @@ use crate::{kbkdf, random};
 pub struct Key32(LockedBytes);
 
 impl Key32 {
-    /// Generates a random key.
-    ///
-    /// # Errors
-    /// [`CryptoError::Random`] or [`CryptoError::Memory`].
     pub fn generate() -> Result<Self, CryptoError> {
         Self::fill_with(random::fill)
     }
 
     /// Copies `bytes` into locked memory. The caller must erase the original.
-    ///
-    /// # Errors
-    /// [`CryptoError::Memory`].
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, CryptoError> {
         Self::fill_with(|key| {
             key.copy_from_slice(bytes);
@@ -30,9 +23,6 @@ impl Key32 {
     }
 
     /// Derives a key from this one for the purpose that `label` names.
-    ///
-    /// # Errors
-    /// [`CryptoError::Library`] or [`CryptoError::Memory`].
     pub(crate) fn derive(&self, label: &str, context: &[&[u8]]) -> Result<Self, CryptoError> {
         Self::fill_with(|key| kbkdf::derive(self.expose(), label, context, key))
     }

@@ -15,17 +15,15 @@ pub const MAX_PLAINTEXT_LEN: usize = 4096;
 /// The number of bytes that a `SYMMETRIC_DEFAULT` ciphertext adds to its plaintext.
 pub const CIPHERTEXT_OVERHEAD: usize = 120;
 
-/// The properties of a key spec.
 #[derive(Debug)]
 pub struct Spec {
-    /// The spec.
     pub key_spec: KeySpec,
     /// The possible key usages. Empty for an unsupported spec. A key keeps one usage for life.
     pub usages: &'static [Usage],
     /// Whether keys have a public key that `GetPublicKey` can return.
     pub has_public_key: bool,
     /// Whether `GenerateDataKeyPair` makes pairs of this spec.
-    pub has_data_key_pair: bool,
+    pub allows_data_key_pair: bool,
     /// Whether generating and using private keys takes milliseconds or more, which is too long for
     /// a thread that serves other requests.
     pub is_slow: bool,
@@ -34,24 +32,17 @@ pub struct Spec {
 /// One usage of a key, with its algorithms in the order in which AWS lists them.
 #[derive(Debug)]
 pub enum Usage {
-    /// `ENCRYPT_DECRYPT`.
     EncryptDecrypt(&'static [Encryption]),
-    /// `SIGN_VERIFY`.
     SignVerify(&'static [Signing]),
-    /// `GENERATE_VERIFY_MAC`.
     GenerateVerifyMac(&'static [Mac]),
-    /// `KEY_AGREEMENT`.
     KeyAgreement(&'static [Agreement]),
-    /// `ENCAPSULATE_DECAPSULATE`.
     EncapsulateDecapsulate(&'static [Encapsulation]),
 }
 
 /// An encryption algorithm with keys of one spec.
 #[derive(Debug)]
 pub struct Encryption {
-    /// The algorithm.
     pub algorithm: EncryptionAlgorithm,
-    /// The longest plaintext.
     pub max_plaintext_len: usize,
     /// The ciphertext length, or its maximum if it depends on the plaintext.
     pub max_ciphertext_len: usize,
@@ -60,7 +51,6 @@ pub struct Encryption {
 /// A signing algorithm with keys of one spec.
 #[derive(Debug)]
 pub struct Signing {
-    /// The algorithm.
     pub algorithm: SigningAlgorithm,
     /// The message types that the algorithm accepts.
     pub message_rules: &'static [MessageRule],
@@ -77,42 +67,33 @@ pub struct MessageRule {
     pub length: Option<usize>,
 }
 
-/// A MAC algorithm.
 #[derive(Debug)]
 pub struct Mac {
-    /// The algorithm.
     pub algorithm: MacAlgorithm,
     /// The length of a generated key, and the minimum length of an imported one.
     pub key_len: usize,
-    /// The length of the MAC.
     pub mac_len: usize,
 }
 
 /// A key agreement algorithm with keys of one spec.
 #[derive(Debug)]
 pub struct Agreement {
-    /// The algorithm.
     pub algorithm: KeyAgreementAlgorithm,
-    /// The length of the shared secret.
     pub shared_secret_len: usize,
 }
 
 /// An encapsulation algorithm with keys of one spec.
 #[derive(Debug)]
 pub struct Encapsulation {
-    /// The algorithm.
     pub algorithm: EncapsulationAlgorithm,
-    /// The length of the ciphertext.
     pub ciphertext_len: usize,
-    /// The length of the shared secret.
     pub shared_secret_len: usize,
 }
 
 /// The longest HMAC key that can be imported.
 pub const MAX_HMAC_KEY_LEN: usize = 128;
 
-/// Returns the table entry of a key spec.
-pub fn of(key_spec: KeySpec) -> &'static Spec {
+pub fn lookup(key_spec: KeySpec) -> &'static Spec {
     match key_spec {
         KeySpec::SymmetricDefault => &SYMMETRIC_DEFAULT,
         KeySpec::Rsa2048 => &RSA_2048,
@@ -138,17 +119,15 @@ pub fn of(key_spec: KeySpec) -> &'static Spec {
 }
 
 impl Spec {
-    /// Whether keys of this spec can be created.
     pub fn is_supported(&self) -> bool {
         !self.usages.is_empty()
     }
 
     /// Returns the algorithms of a key usage, or `None` if this spec does not allow the usage.
     pub fn usage(&self, usage: KeyUsage) -> Option<&'static Usage> {
-        self.usages.iter().find(|one| one.usage() == usage)
+        self.usages.iter().find(|one| one.key_usage() == usage)
     }
 
-    /// The encryption algorithm, if keys of this spec have it.
     pub fn encryption(&self, algorithm: EncryptionAlgorithm) -> Option<&'static Encryption> {
         self.usages.iter().find_map(|one| match one {
             Usage::EncryptDecrypt(all) => all.iter().find(|entry| entry.algorithm == algorithm),
@@ -156,7 +135,6 @@ impl Spec {
         })
     }
 
-    /// The signing algorithm, if keys of this spec have it.
     pub fn signing(&self, algorithm: SigningAlgorithm) -> Option<&'static Signing> {
         self.usages.iter().find_map(|one| match one {
             Usage::SignVerify(all) => all.iter().find(|entry| entry.algorithm == algorithm),
@@ -167,7 +145,7 @@ impl Spec {
     /// Checks that this spec can sign a message of this type and length with `algorithm`.
     ///
     /// # Errors
-    /// [`OperationError::Unsupported`], or [`OperationError::Length`] if `len` is not the length
+    /// [`OperationError::Unsupported`], or [`OperationError::InvalidLength`] if `len` is not the length
     /// that the message type has.
     pub fn check_signing_input(
         &self,
@@ -182,7 +160,6 @@ impl Spec {
         }
     }
 
-    /// The MAC algorithm, if keys of this spec have it.
     pub fn mac(&self, algorithm: MacAlgorithm) -> Option<&'static Mac> {
         self.usages.iter().find_map(|one| match one {
             Usage::GenerateVerifyMac(all) => all.iter().find(|entry| entry.algorithm == algorithm),
@@ -190,7 +167,6 @@ impl Spec {
         })
     }
 
-    /// The key agreement algorithm, if keys of this spec have it.
     pub fn agreement(&self, algorithm: KeyAgreementAlgorithm) -> Option<&'static Agreement> {
         self.usages.iter().find_map(|one| match one {
             Usage::KeyAgreement(all) => all.iter().find(|entry| entry.algorithm == algorithm),
@@ -198,7 +174,6 @@ impl Spec {
         })
     }
 
-    /// The encapsulation algorithm, if keys of this spec have it.
     pub fn encapsulation(
         &self,
         algorithm: EncapsulationAlgorithm,
@@ -213,8 +188,7 @@ impl Spec {
 }
 
 impl Usage {
-    /// The usage.
-    pub fn usage(&self) -> KeyUsage {
+    pub fn key_usage(&self) -> KeyUsage {
         match self {
             Self::EncryptDecrypt(_) => KeyUsage::EncryptDecrypt,
             Self::SignVerify(_) => KeyUsage::SignVerify,
@@ -225,7 +199,7 @@ impl Usage {
     }
 
     /// Returns AWS's names of the algorithms, in the order in which AWS lists them.
-    pub fn algorithms(&self) -> Vec<&'static str> {
+    pub fn algorithm_names(&self) -> Vec<&'static str> {
         match self {
             Self::EncryptDecrypt(all) => all.iter().map(|one| one.algorithm.as_str()).collect(),
             Self::SignVerify(all) => all.iter().map(|one| one.algorithm.as_str()).collect(),
@@ -258,7 +232,7 @@ static SYMMETRIC_DEFAULT: Spec = Spec {
         max_ciphertext_len: MAX_PLAINTEXT_LEN + CIPHERTEXT_OVERHEAD,
     }])],
     has_public_key: false,
-    has_data_key_pair: false,
+    allows_data_key_pair: false,
     is_slow: false,
 };
 
@@ -292,7 +266,7 @@ macro_rules! rsa {
                 ]),
             ],
             has_public_key: true,
-            has_data_key_pair: true,
+            allows_data_key_pair: true,
             is_slow: true,
         }
     };
@@ -331,7 +305,7 @@ macro_rules! nist_curve {
                 }]),
             ],
             has_public_key: true,
-            has_data_key_pair: true,
+            allows_data_key_pair: true,
             is_slow: false,
         }
     };
@@ -347,7 +321,7 @@ static ECC_SECG_P256K1: Spec = Spec {
     key_spec: KeySpec::EccSecgP256k1,
     usages: &[Usage::SignVerify(&[signing(SigningAlgorithm::EcdsaSha256, SHA_256_MESSAGES, 72)])],
     has_public_key: true,
-    has_data_key_pair: true,
+    allows_data_key_pair: true,
     is_slow: false,
 };
 
@@ -358,7 +332,7 @@ static ECC_NIST_EDWARDS25519: Spec = Spec {
         signing(SigningAlgorithm::Ed25519PhSha512, &[digest_message(64)], 64),
     ])],
     has_public_key: true,
-    has_data_key_pair: true,
+    allows_data_key_pair: true,
     is_slow: false,
 };
 
@@ -373,7 +347,7 @@ macro_rules! hmac {
                 mac_len: $hash,
             }])],
             has_public_key: false,
-            has_data_key_pair: false,
+            allows_data_key_pair: false,
             is_slow: false,
         }
     };
@@ -401,7 +375,7 @@ macro_rules! ml_dsa {
                 $signature,
             )])],
             has_public_key: true,
-            has_data_key_pair: false,
+            allows_data_key_pair: false,
             is_slow: false,
         }
     };
@@ -424,7 +398,7 @@ macro_rules! ml_kem {
                 shared_secret_len: 32,
             }])],
             has_public_key: true,
-            has_data_key_pair: true,
+            allows_data_key_pair: true,
             is_slow: false,
         }
     };
@@ -441,7 +415,7 @@ static SM2: Spec = Spec {
     key_spec: KeySpec::Sm2,
     usages: &[],
     has_public_key: false,
-    has_data_key_pair: false,
+    allows_data_key_pair: false,
     is_slow: false,
 };
 
@@ -452,19 +426,22 @@ mod tests {
     #[test]
     fn every_key_spec_has_a_consistent_table_entry() {
         for &key_spec in KeySpec::ALL {
-            let spec = of(key_spec);
+            let spec = lookup(key_spec);
             assert_eq!(spec.key_spec, key_spec);
             assert_eq!(spec.is_supported(), key_spec != KeySpec::Sm2);
             for one in spec.usages {
-                assert!(!one.algorithms().is_empty());
-                assert_eq!(spec.usage(one.usage()).unwrap().algorithms(), one.algorithms());
+                assert!(!one.algorithm_names().is_empty());
+                assert_eq!(
+                    spec.usage(one.key_usage()).unwrap().algorithm_names(),
+                    one.algorithm_names()
+                );
             }
         }
     }
 
     #[test]
     fn plaintext_limits_match_the_aws_documentation() {
-        let max = |spec, algorithm| of(spec).encryption(algorithm).unwrap().max_plaintext_len;
+        let max = |spec, algorithm| lookup(spec).encryption(algorithm).unwrap().max_plaintext_len;
         let (sha1, sha256) =
             (EncryptionAlgorithm::RsaesOaepSha1, EncryptionAlgorithm::RsaesOaepSha256);
         assert_eq!([max(KeySpec::Rsa2048, sha1), max(KeySpec::Rsa2048, sha256)], [214, 190]);
@@ -475,14 +452,14 @@ mod tests {
 
     #[test]
     fn lookups_find_only_the_algorithms_of_the_key_spec() {
-        let ecdsa = of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha384).unwrap();
+        let ecdsa = lookup(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha384).unwrap();
         assert_eq!(ecdsa.digest_len(), Some(48));
         assert_eq!(ecdsa.message_rule(MessageType::ExternalMu), None);
-        assert!(of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha256).is_none());
-        assert!(of(KeySpec::EccSecgP256k1).agreement(KeyAgreementAlgorithm::Ecdh).is_none());
-        assert!(of(KeySpec::Hmac256).mac(MacAlgorithm::HmacSha384).is_none());
-        let ml_dsa = of(KeySpec::MlDsa44).signing(SigningAlgorithm::MlDsaShake256).unwrap();
+        assert!(lookup(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha256).is_none());
+        assert!(lookup(KeySpec::EccSecgP256k1).agreement(KeyAgreementAlgorithm::Ecdh).is_none());
+        assert!(lookup(KeySpec::Hmac256).mac(MacAlgorithm::HmacSha384).is_none());
+        let ml_dsa = lookup(KeySpec::MlDsa44).signing(SigningAlgorithm::MlDsaShake256).unwrap();
         assert_eq!(ml_dsa.digest_len(), None);
-        assert!(of(KeySpec::Rsa2048).usage(KeyUsage::KeyAgreement).is_none());
+        assert!(lookup(KeySpec::Rsa2048).usage(KeyUsage::KeyAgreement).is_none());
     }
 }

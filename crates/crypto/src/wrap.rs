@@ -28,9 +28,6 @@ pub fn unwrap_padded(
 }
 
 /// Wraps a key of at least one byte. The inverse of [`unwrap_padded`].
-///
-/// # Errors
-/// [`CryptoError::Library`].
 pub(crate) fn wrap_padded(wrapping_key: &[u8; 32], key: &[u8]) -> Result<Vec<u8>, CryptoError> {
     let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| CryptoError::Library)?;
     // The output is the key, padded to whole blocks, plus one block.

@@ -16,8 +16,7 @@ use tokio::net::TcpStream;
 
 use crate::tls::ClientTls;
 
-/// The default timeout for a response.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 /// The signing Region of IAM, which is global. STS also accepts it.
@@ -30,24 +29,17 @@ pub struct Target {
     pub address: SocketAddr,
     /// The Region that requests are signed for.
     pub region: String,
-    /// The access key id.
     pub access_key_id: String,
-    /// The secret access key.
     pub secret_access_key: String,
-    /// The session token of temporary credentials.
     pub session_token: Option<String>,
     /// The TLS configuration, or `None` for plain HTTP.
     pub tls: Option<ClientTls>,
 }
 
-/// An HTTP response.
 #[derive(Debug)]
 pub struct Reply {
-    /// The HTTP status.
     pub status: u16,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body.
     pub body: Bytes,
 }
 
@@ -81,9 +73,6 @@ impl Target {
     }
 
     /// Builds a signed KMS request. The signature also covers `extra_headers`.
-    ///
-    /// # Errors
-    /// A field of the target is not a valid header value.
     pub fn signed_kms_request(
         &self,
         operation: &str,
@@ -99,9 +88,6 @@ impl Target {
     }
 
     /// Builds a signed, form-encoded request for IAM or STS.
-    ///
-    /// # Errors
-    /// The errors of [`Target::signed`].
     pub(crate) fn signed_form_request(
         &self,
         service: &str,
@@ -134,15 +120,13 @@ impl Target {
 impl Client {
     /// Creates a client that connects on its first request.
     pub fn new(target: Target) -> Self {
-        Self { target, request_timeout: TIMEOUT, sender: None }
+        Self { target, request_timeout: DEFAULT_TIMEOUT, sender: None }
     }
 
-    /// Sets the timeout for each response.
     pub fn with_timeout(self, request_timeout: Duration) -> Self {
         Self { request_timeout, ..self }
     }
 
-    /// Returns the target that the client calls.
     pub fn target(&self) -> &Target {
         &self.target
     }
@@ -153,9 +137,6 @@ impl Client {
     }
 
     /// Calls an operation that must succeed, and returns its output.
-    ///
-    /// # Errors
-    /// There was no response, or the response is an error.
     pub async fn call_ok(&mut self, operation: &str, input: &Value) -> Result<Value> {
         self.call(operation, input).await?.output().with_context(|| operation.to_owned())
     }
@@ -208,9 +189,6 @@ impl Client {
 }
 
 /// Opens an HTTP/1.1 connection without TLS.
-///
-/// # Errors
-/// The connection cannot be established.
 pub async fn connect(address: SocketAddr) -> Result<SendRequest<Full<Bytes>>> {
     handshake(TokioIo::new(open_tcp(address).await?)).await
 }
@@ -230,9 +208,6 @@ async fn handshake<S: Stream + 'static>(stream: TokioIo<S>) -> Result<SendReques
 
 impl Reply {
     /// Returns the output of a successful response.
-    ///
-    /// # Errors
-    /// The response is an error, or is not JSON.
     pub fn output(&self) -> Result<Value> {
         if self.status != 200 {
             bail!("{} {}", self.status, String::from_utf8_lossy(&self.body));
@@ -255,7 +230,6 @@ impl Reply {
         }
     }
 
-    /// Returns the request id that the service assigned.
     pub fn request_id(&self) -> Option<&str> {
         self.header("x-amzn-requestid")
     }
@@ -270,13 +244,11 @@ impl Reply {
     }
 }
 
-/// An access key.
 #[derive(Clone)]
 pub(crate) struct AccessKey {
     pub(crate) id: String,
     pub(crate) secret: String,
-    /// The session token, if the credentials are temporary.
-    pub(crate) token: Option<String>,
+    pub(crate) session_token: Option<String>,
 }
 
 impl AccessKey {
@@ -290,7 +262,7 @@ impl AccessKey {
         Ok(Self {
             id: export("AWS_ACCESS_KEY_ID").context("no access key printed")?,
             secret: export("AWS_SECRET_ACCESS_KEY").context("no secret printed")?,
-            token: None,
+            session_token: None,
         })
     }
 
@@ -298,6 +270,6 @@ impl AccessKey {
     pub(crate) fn apply_to(self, target: &mut Target) {
         target.access_key_id = self.id;
         target.secret_access_key = self.secret;
-        target.session_token = self.token;
+        target.session_token = self.session_token;
     }
 }

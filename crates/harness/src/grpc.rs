@@ -12,7 +12,7 @@ use hyper_util::rt::TokioExecutor;
 use keystead_api::ErrorCode;
 use tonic::{Code, Status};
 
-use crate::client::{TIMEOUT, Target};
+use crate::client::{DEFAULT_TIMEOUT, Target};
 use crate::mutate::proto;
 
 /// The path prefix of all KMS operations.
@@ -21,9 +21,6 @@ pub const SERVICE_PATH: &str = "/keystead.kms.v1.KeyManagementService/";
 const FRAME_HEADER_LEN: usize = 5;
 
 /// Builds a gRPC request from a body that is already framed.
-///
-/// # Errors
-/// The path is invalid.
 pub fn request(target: &Target, path: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {
     let scheme = if target.tls.is_some() { "https" } else { "http" };
     let request = Request::post(format!("{scheme}://{}{path}", target.address))
@@ -32,10 +29,8 @@ pub fn request(target: &Target, path: &str, body: Vec<u8>) -> Result<Request<Ful
     Ok(request.body(Full::new(Bytes::from(body)))?)
 }
 
-/// The response to a gRPC call.
 #[derive(Debug, Default)]
 pub struct GrpcResponse {
-    /// The HTTP status.
     pub http_status: u16,
     /// The gRPC status. It may be missing if the response is not from a gRPC server.
     pub status: Option<Status>,
@@ -57,10 +52,9 @@ pub struct Client {
 impl Client {
     /// Creates a client that connects on its first call.
     pub fn new(target: Target) -> Self {
-        Self { target, request_timeout: TIMEOUT, sender: None }
+        Self { target, request_timeout: DEFAULT_TIMEOUT, sender: None }
     }
 
-    /// Sets the timeout for each response.
     pub fn with_timeout(self, request_timeout: Duration) -> Self {
         Self { request_timeout, ..self }
     }
@@ -130,8 +124,7 @@ impl GrpcResponse {
         }
     }
 
-    /// Returns the error message.
-    pub fn message(&self) -> &str {
+    pub fn error_message(&self) -> &str {
         self.status.as_ref().map(Status::message).unwrap_or_default()
     }
 

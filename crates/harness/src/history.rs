@@ -11,35 +11,25 @@ use serde_json::{Value, json};
 /// The key states that the checkers distinguish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KeyState {
-    /// There is no such key.
     Absent,
-    /// The key may be used.
     Enabled,
-    /// The key may not be used.
     Disabled,
 }
 
 /// The KMS operation that a client called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OperationKind {
-    /// CreateKey.
     Create,
-    /// EnableKey.
     Enable,
-    /// DisableKey.
     Disable,
-    /// Encrypt.
     Encrypt,
-    /// Decrypt.
     Decrypt,
-    /// DescribeKey.
     Describe,
 }
 
 /// The result of an operation, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObservedResult {
-    /// The operation succeeded.
     Success,
     /// The key's state, reported by DescribeKey or by an error that the state caused.
     State(KeyState),
@@ -54,7 +44,6 @@ pub struct Operation {
     pub client: usize,
     /// The node that received the last attempt.
     pub node: usize,
-    /// The KMS operation.
     pub kind: OperationKind,
     /// The key id or, if CreateKey returned none, the unique description of the key.
     pub key: Arc<str>,
@@ -62,10 +51,9 @@ pub struct Operation {
     pub invoked_at: u64,
     /// When the response arrived, or the client gave up.
     pub returned_at: u64,
-    /// The result that the client observed.
     pub observed: ObservedResult,
     /// The log index in the response.
-    pub index: Option<u64>,
+    pub log_index: Option<u64>,
     /// The number of times the request was sent.
     pub attempts: u32,
 }
@@ -80,7 +68,6 @@ impl OperationKind {
         }
     }
 
-    /// Returns whether the operation uses the key material.
     pub fn uses_key_material(self) -> bool {
         matches!(self, Self::Encrypt | Self::Decrypt)
     }
@@ -111,7 +98,7 @@ impl Operation {
             "invoked": self.invoked_at,
             "returned": self.returned_at,
             "told": format!("{:?}", self.observed),
-            "index": self.index,
+            "index": self.log_index,
             "attempts": self.attempts,
         })
     }
@@ -131,7 +118,7 @@ impl fmt::Display for Operation {
             milliseconds(self.returned_at),
             self.observed,
         )?;
-        match self.index {
+        match self.log_index {
             Some(index) => write!(f, " at index {index}"),
             None => Ok(()),
         }
@@ -139,9 +126,6 @@ impl fmt::Display for Operation {
 }
 
 /// Writes a history as one JSON object per line.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn write(path: &Path, history: &[Operation]) -> Result<()> {
     let mut file = BufWriter::new(std::fs::File::create(path)?);
     for operation in history {

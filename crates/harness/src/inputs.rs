@@ -27,16 +27,11 @@ pub struct KnownResources {
 }
 
 impl OperationCatalogue {
-    /// Loads the descriptions of all operations.
-    ///
-    /// # Errors
-    /// The description file is not a JSON object.
     pub fn new() -> Result<Self> {
         let operations = serde_json::from_str(OPERATIONS_JSON).context("operations.json")?;
         Ok(Self { operations })
     }
 
-    /// Returns the names of the operations.
     pub fn names(&self) -> Vec<&str> {
         self.operations.keys().map(String::as_str).collect()
     }
@@ -147,7 +142,6 @@ impl InputGenerator<'_> {
     }
 }
 
-/// Returns the minimum and maximum length that a description allows.
 fn length_bounds(shape: &Value) -> (usize, usize) {
     let bound = |name: &str| shape[name].as_u64().and_then(|bound| usize::try_from(bound).ok());
     let min = bound("min").unwrap_or(0);

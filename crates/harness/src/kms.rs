@@ -10,12 +10,12 @@ use keystead_api::{ErrorCode, Message, Wire};
 use crate::client::{self, AccessKey, Target};
 use crate::grpc;
 
-/// The header that all attempts of one SDK call share. `REQUEST_ID` is its gRPC equivalent.
-pub(crate) const INVOCATION_ID: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
-const REQUEST_ID: HeaderName = HeaderName::from_static("keystead-request-id");
+/// The header that all attempts of one SDK call share. `REQUEST_ID_HEADER` is its gRPC equivalent.
+pub(crate) const INVOCATION_ID_HEADER: HeaderName =
+    HeaderName::from_static("amz-sdk-invocation-id");
+const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("keystead-request-id");
 const INDEX_HEADER: &str = "x-keystead-index";
 
-/// A KMS client that uses AWS JSON or gRPC.
 pub struct KmsClient(WireClient);
 
 enum WireClient {
@@ -23,16 +23,13 @@ enum WireClient {
     Grpc(grpc::Client),
 }
 
-/// A decoded response.
 #[derive(Debug)]
 pub struct ApiResponse<O> {
-    /// The output, or the error that the service returned.
     pub result: Result<O, ServiceError>,
     /// The log index at which the request was evaluated, if the response reports it.
-    pub index: Option<u64>,
+    pub log_index: Option<u64>,
 }
 
-/// An error that the service returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceError {
     /// The AWS error code or, for other failures such as an undecodable body, a description.
@@ -89,14 +86,17 @@ async fn call_json<I: Message, O: Message>(
     invocation: HeaderValue,
 ) -> Result<ApiResponse<O>> {
     let body = keystead_api::encode(Wire::AwsJson, input);
-    let request =
-        client.target().signed_kms_request(operation, body, &[(INVOCATION_ID, invocation)])?;
+    let request = client.target().signed_kms_request(
+        operation,
+        body,
+        &[(INVOCATION_ID_HEADER, invocation)],
+    )?;
     let reply = client.send(request).await?;
     let result = match reply.status {
         200 => decode(Wire::AwsJson, &reply.body),
         status => Err(ServiceError::new(reply.code(), status >= 500)),
     };
-    Ok(ApiResponse { result, index: parse_log_index(&reply.headers) })
+    Ok(ApiResponse { result, log_index: parse_log_index(&reply.headers) })
 }
 
 async fn call_grpc<I: Message, O: Message>(
@@ -106,12 +106,12 @@ async fn call_grpc<I: Message, O: Message>(
     invocation: HeaderValue,
 ) -> Result<ApiResponse<O>> {
     let message = keystead_api::encode(Wire::Proto, input);
-    let answer = client.call(operation, &message, &[(REQUEST_ID, invocation)]).await?;
+    let answer = client.call(operation, &message, &[(REQUEST_ID_HEADER, invocation)]).await?;
     let result = match answer.code() {
         code if code == "OK" => decode(Wire::Proto, &answer.payload()),
         code => Err(ServiceError::new(code, answer.is_server_error())),
     };
-    Ok(ApiResponse { result, index: parse_log_index(&answer.headers) })
+    Ok(ApiResponse { result, log_index: parse_log_index(&answer.headers) })
 }
 
 fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, ServiceError> {
@@ -129,8 +129,7 @@ impl ServiceError {
         Self { code, transient }
     }
 
-    /// Returns whether the error has this code.
-    pub fn is(&self, code: ErrorCode) -> bool {
+    pub fn has_code(&self, code: ErrorCode) -> bool {
         self.code == code.as_str()
     }
 }

@@ -151,7 +151,7 @@ fn swap_case(name: &str) -> String {
 fn corrupt_text(rng: &mut Rng, body: &mut Vec<u8>) {
     let at = rng.usize(..=body.len());
     match rng.u8(..10) {
-        0 => repeat_member(rng, body),
+        0 => duplicate_first_member(rng, body),
         1 => body.insert(at, *rng.choice(b"\xff\xc0\xed\x80\0\x1f\"{}[]:,\\").unwrap_or(&0)),
         2 => body.truncate(at),
         3 => body.extend_from_slice(
@@ -185,7 +185,7 @@ fn corrupt_text(rng: &mut Rng, body: &mut Vec<u8>) {
 }
 
 /// Duplicates the first member, with the same or another value.
-fn repeat_member(rng: &mut Rng, body: &mut Vec<u8>) {
+fn duplicate_first_member(rng: &mut Rng, body: &mut Vec<u8>) {
     let Some(Value::Object(members)) = serde_json::from_slice(body).ok() else { return };
     let Some((name, value)) = members.into_iter().next() else { return };
     let value = if rng.bool() { value } else { random_value(rng) };

@@ -50,25 +50,16 @@ pub struct Node {
 
 impl Node {
     /// Starts a node and waits until it is ready.
-    ///
-    /// # Errors
-    /// The node does not become ready. The error includes its log.
     pub async fn start(binary: &Path, mode: Mode) -> Result<Self> {
         Self::start_with_wrapper(binary, mode, |_| Vec::new()).await
     }
 
     /// Starts a server with extra sections appended to its configuration.
-    ///
-    /// # Errors
-    /// The node does not become ready. The error includes its log.
     pub async fn start_with_config(binary: &Path, extra_config: &str) -> Result<Self> {
         Self::launch(binary, Mode::Server, |_| Vec::new(), extra_config).await
     }
 
     /// Creates another account on a server and returns a target that calls as its root.
-    ///
-    /// # Errors
-    /// `keystead account create` fails. The error includes its message.
     pub fn create_account(&self, account: &str) -> Result<Target> {
         let arguments = ["account", "create", account, "--config"];
         let printed = run_cli(&self.binary, &arguments, &self.path("keystead.toml"))?;
@@ -78,9 +69,6 @@ impl Node {
     }
 
     /// Starts a node under another program. `wrapper` builds its command from the node's folder.
-    ///
-    /// # Errors
-    /// The node does not become ready. The error includes its log.
     pub async fn start_with_wrapper(
         binary: &Path,
         mode: Mode,
@@ -157,17 +145,11 @@ impl Node {
     }
 
     /// Kills the node with SIGKILL and waits until it has exited.
-    ///
-    /// # Errors
-    /// The process cannot be killed or waited for.
     pub fn kill(&mut self) -> Result<()> {
         self.process.kill()
     }
 
     /// Restarts the node at the same address and waits until it is ready.
-    ///
-    /// # Errors
-    /// The node does not become ready. The error includes its log.
     pub async fn restart(&mut self) -> Result<()> {
         self.kill()?;
         let deadline = Instant::now() + START_TIMEOUT;
@@ -181,36 +163,24 @@ impl Node {
         Ok(())
     }
 
-    /// Returns whether the process is running.
     pub fn is_alive(&mut self) -> bool {
         self.process.is_alive()
     }
 
-    /// Returns the resident memory in bytes.
-    ///
-    /// # Errors
-    /// The process is not running.
     pub fn resident_bytes(&self) -> Result<u64> {
         self.process.resident_bytes()
     }
 
     /// Returns the CPU time that the node has used since its start, in seconds.
-    ///
-    /// # Errors
-    /// The process is not running.
     pub fn cpu_seconds(&self) -> Result<f64> {
         self.process.cpu_seconds()
     }
 
     /// Returns the log lines that report a panic.
-    ///
-    /// # Errors
-    /// The log cannot be read.
     pub fn panics(&self) -> Result<Vec<String>> {
         self.process.panics()
     }
 
-    /// Returns the last lines of the log.
     pub fn log_tail(&self) -> String {
         self.process.log_tail()
     }
@@ -243,9 +213,6 @@ impl Node {
 
 /// Runs `keystead cluster init`, so that a node with this configuration can start as the first of
 /// its cluster. Returns the account's access key.
-///
-/// # Errors
-/// The command fails. The error includes its message.
 pub(crate) fn init_cluster(binary: &Path, config: &Path) -> Result<AccessKey> {
     let arguments = ["cluster", "init", "--account", ACCOUNT, "--config"];
     AccessKey::from_exports(&run_cli(binary, &arguments, config)?)

@@ -26,9 +26,6 @@ impl Process {
 
     /// Starts the program. Standard error is appended to the log; standard output replaces that of
     /// the previous start.
-    ///
-    /// # Errors
-    /// The program does not exist, or its output files cannot be created.
     pub fn start(&mut self) -> Result<()> {
         let (program, arguments) = self.argv.split_first().context("no program")?;
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
@@ -41,9 +38,6 @@ impl Process {
     }
 
     /// Kills the process with SIGKILL and waits until it has exited.
-    ///
-    /// # Errors
-    /// The process cannot be killed or waited for.
     pub fn kill(&mut self) -> Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill()?;
@@ -53,9 +47,6 @@ impl Process {
     }
 
     /// Sends the process a signal. `name` has no `SIG` prefix.
-    ///
-    /// # Errors
-    /// The process is not running.
     pub fn signal(&self, name: &str) -> Result<()> {
         // Use the shell's built-in `kill`, because not every system has the program.
         let mut shell = Command::new("sh");
@@ -69,15 +60,10 @@ impl Process {
         self.child.is_some()
     }
 
-    /// Returns whether the process is running.
     pub fn is_alive(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// Returns the resident memory in bytes.
-    ///
-    /// # Errors
-    /// The process is not running.
     pub fn resident_bytes(&self) -> Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child()?.id()))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -86,9 +72,6 @@ impl Process {
     }
 
     /// Returns the CPU time that the process has used since its start, in seconds.
-    ///
-    /// # Errors
-    /// The process is not running.
     pub fn cpu_seconds(&self) -> Result<f64> {
         cpu_seconds(&self.child()?.id().to_string())
     }
@@ -104,24 +87,16 @@ impl Process {
     }
 
     /// Returns the log lines that report a panic.
-    ///
-    /// # Errors
-    /// The log cannot be read.
     pub fn panics(&self) -> Result<Vec<String>> {
         self.grep_log("panicked at")
     }
 
-    /// Returns the log lines that contain `text`.
-    ///
-    /// # Errors
-    /// The log cannot be read.
     pub fn grep_log(&self, text: &str) -> Result<Vec<String>> {
         let log = fs::read(self.log_path())?;
         let log = String::from_utf8_lossy(&log);
         Ok(log.lines().filter(|line| line.contains(text)).map(str::to_owned).collect())
     }
 
-    /// Returns the last lines of the log.
     pub fn log_tail(&self) -> String {
         let log = fs::read(self.log_path()).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
@@ -145,18 +120,11 @@ impl Drop for Process {
     }
 }
 
-/// Returns the CPU time that the current process has used, in seconds.
-///
-/// # Errors
-/// `/proc` cannot be read.
 pub fn own_cpu_seconds() -> Result<f64> {
     cpu_seconds("self")
 }
 
 /// Returns the machine's idle CPU time, including I/O wait, in seconds.
-///
-/// # Errors
-/// `/proc` cannot be read.
 pub fn idle_cpu_seconds() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
     // The totals over all CPUs: user, nice, system, idle, I/O wait.

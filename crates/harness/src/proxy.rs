@@ -33,9 +33,6 @@ struct Shared {
 
 impl ReplyDroppingProxy {
     /// Listens on a free loopback port until the runtime shuts down.
-    ///
-    /// # Errors
-    /// There is no free port.
     pub async fn start(upstream: SocketAddr, operation: &str) -> Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let address = listener.local_addr()?;
@@ -45,12 +42,10 @@ impl ReplyDroppingProxy {
         Ok(Self { address, shared })
     }
 
-    /// Returns the listening address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Returns the number of responses dropped.
     pub fn dropped_count(&self) -> usize {
         self.shared.seen_ids.lock().unwrap_or_else(PoisonError::into_inner).len()
     }

@@ -9,9 +9,8 @@ use http::HeaderValue;
 use keystead_api::query::encode_document;
 
 use crate::client::{AccessKey, Client, Reply, Target};
-use crate::kms::{ApiResponse, INVOCATION_ID, ServiceError};
+use crate::kms::{ApiResponse, INVOCATION_ID_HEADER, ServiceError};
 
-/// A service that uses the query protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Service {
     Iam,
@@ -19,15 +18,14 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// Returns the service name that requests are signed for.
-    pub(crate) fn name(self) -> &'static str {
+    pub(crate) fn signing_name(self) -> &'static str {
         match self {
             Self::Iam => "iam",
             Self::Sts => "sts",
         }
     }
 
-    fn version(self) -> &'static str {
+    fn api_version(self) -> &'static str {
         match self {
             Self::Iam => "2010-05-08",
             Self::Sts => "2011-06-15",
@@ -42,12 +40,10 @@ pub(crate) struct QueryClient {
 }
 
 impl QueryClient {
-    /// Creates a client that waits `request_timeout` for each response.
     pub(crate) fn new(target: Target, service: Service, request_timeout: Duration) -> Self {
         Self { client: Client::new(target).with_timeout(request_timeout), service }
     }
 
-    /// Signs later requests with `access_key`.
     pub(crate) fn set_access_key(&mut self, access_key: &AccessKey) {
         self.client.set_access_key(access_key);
     }
@@ -63,12 +59,15 @@ impl QueryClient {
         parameters: &[(&str, &str)],
         invocation: &str,
     ) -> Result<ApiResponse<String>> {
-        let extra_headers = [(INVOCATION_ID, HeaderValue::from_str(invocation)?)];
+        let extra_headers = [(INVOCATION_ID_HEADER, HeaderValue::from_str(invocation)?)];
         let form = encode_form(self.service, action, parameters);
-        let request =
-            self.client.target().signed_form_request(self.service.name(), form, &extra_headers)?;
+        let request = self.client.target().signed_form_request(
+            self.service.signing_name(),
+            form,
+            &extra_headers,
+        )?;
         let reply = self.client.send(request).await?;
-        Ok(ApiResponse { result: parse_reply(&reply), index: reply.log_index() })
+        Ok(ApiResponse { result: parse_reply(&reply), log_index: reply.log_index() })
     }
 }
 
@@ -89,7 +88,7 @@ fn parse_reply(reply: &Reply) -> Result<String, ServiceError> {
 }
 
 fn encode_form(service: Service, action: &str, parameters: &[(&str, &str)]) -> Bytes {
-    let mut form = format!("Action={action}&Version={}", service.version());
+    let mut form = format!("Action={action}&Version={}", service.api_version());
     for (name, value) in parameters {
         let _ = write!(form, "&{name}={}", encode_document(value));
     }

@@ -15,13 +15,13 @@ const PREFIX_LEN: usize = 12;
 #[derive(Debug, Default)]
 pub struct SecretScanner {
     prefixes: HashSet<[u8; PREFIX_LEN]>,
-    count: usize,
+    secret_count: usize,
 }
 
 impl SecretScanner {
     /// Adds a secret of at least 14 bytes. Shorter ones could match by chance.
     pub fn add(&mut self, secret: &[u8]) {
-        self.count += 1;
+        self.secret_count += 1;
         self.add_encoding(secret);
         self.add_encoding(hex::encode(secret).as_bytes());
         self.add_encoding(hex::encode_upper(secret).as_bytes());
@@ -32,9 +32,8 @@ impl SecretScanner {
         }
     }
 
-    /// Returns the number of secrets added.
-    pub fn count(&self) -> usize {
-        self.count
+    pub fn secret_count(&self) -> usize {
+        self.secret_count
     }
 
     /// Returns the offset of the first secret in `text`.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 /// One system call on a file descriptor.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Call {
+pub struct Syscall {
     /// The name of the system call, such as `fdatasync`.
     pub name: String,
     /// The target of the file descriptor: a path, or `socket:[…]`.
@@ -20,8 +20,8 @@ pub struct Call {
 }
 
 /// Returns all calls of a trace, in the order in which they began.
-pub fn parse(trace: &str) -> Vec<Call> {
-    let mut calls: Vec<Call> = Vec::new();
+pub fn parse(trace: &str) -> Vec<Syscall> {
+    let mut calls: Vec<Syscall> = Vec::new();
     let mut pending: HashMap<&str, usize> = HashMap::new();
     for (number, line) in trace.lines().enumerate() {
         let Some((thread, rest)) = line.split_once(' ') else { continue };
@@ -46,7 +46,7 @@ pub fn parse(trace: &str) -> Vec<Call> {
 }
 
 /// Parses the start of a call, which has the form `name(fd<file>, …`.
-fn parse_call_start(line: &str) -> Option<Call> {
+fn parse_call_start(line: &str) -> Option<Syscall> {
     let (name, rest) = line.split_once('(')?;
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
         return None;
@@ -55,7 +55,7 @@ fn parse_call_start(line: &str) -> Option<Call> {
     let (file, arguments) = rest.split_once('>')?;
     let data = unescape_strings(arguments);
     let (name, file) = (name.to_owned(), file.to_owned());
-    Some(Call { name, file, data, result: None, start_line: 0, end_line: 0 })
+    Some(Syscall { name, file, data, result: None, start_line: 0, end_line: 0 })
 }
 
 fn parse_result(line: &str) -> Option<i64> {

@@ -21,10 +21,8 @@ pub struct TestCa(CertifiedIssuer<'static, KeyPair>);
 /// A certificate and its key.
 pub struct Identity {
     certificate: CertificateDer<'static>,
-    /// The certificate in PEM.
     pub certificate_pem: String,
     key: PrivatePkcs8KeyDer<'static>,
-    /// The private key in PEM.
     pub key_pem: String,
 }
 
@@ -34,9 +32,6 @@ pub struct ClientTls(Arc<ClientConfig>);
 
 impl TestCa {
     /// Creates an authority with this common name.
-    ///
-    /// # Errors
-    /// The key or the certificate cannot be generated.
     pub fn new(name: &str) -> Result<Self> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -45,33 +40,21 @@ impl TestCa {
         Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::generate()?)?))
     }
 
-    /// Returns the authority's certificate in PEM.
     pub fn pem(&self) -> String {
         self.0.pem()
     }
 
-    /// Issues a server certificate for these addresses.
-    ///
-    /// # Errors
-    /// The key or the certificate cannot be generated.
     pub fn issue_server(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Result<Identity> {
         let names = addresses.into_iter().map(SanType::IpAddress).collect();
         self.issue(names, &[ExtendedKeyUsagePurpose::ServerAuth])
     }
 
     /// Issues a certificate for a peer at this address, valid as a server and as a client.
-    ///
-    /// # Errors
-    /// The key or the certificate cannot be generated.
     pub fn issue_server_and_client(&self, address: IpAddr) -> Result<Identity> {
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(vec![SanType::IpAddress(address)], &usages)
     }
 
-    /// Issues a client certificate for this principal.
-    ///
-    /// # Errors
-    /// The key or the certificate cannot be generated.
     pub fn issue_client(&self, principal: &str) -> Result<Identity> {
         let name = SanType::URI(principal.try_into()?);
         self.issue(vec![name], &[ExtendedKeyUsagePurpose::ClientAuth])
@@ -97,9 +80,6 @@ impl TestCa {
 impl ClientTls {
     /// Creates a configuration that trusts only `authority`, offers `protocol` by ALPN, and
     /// presents `identity` if there is one.
-    ///
-    /// # Errors
-    /// rustls rejects a certificate or the key.
     pub fn new(authority: &TestCa, protocol: &str, identity: Option<&Identity>) -> Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add(authority.0.der().clone())?;

@@ -5,34 +5,20 @@ use std::path::{Path, PathBuf};
 
 use cryptoki::error::Error;
 
-/// An error of a PKCS#11 module or token.
 #[derive(Debug, thiserror::Error)]
 pub enum Pkcs11Error {
     /// The PIN file cannot be read.
     #[error("PIN file {}: {cause}", redacted_path(path))]
-    PinFile {
-        /// The path of the PIN file.
-        path: PathBuf,
-        /// The I/O error.
-        cause: io::Error,
-    },
+    PinFile { path: PathBuf, cause: io::Error },
     /// The module is missing, or is not a PKCS#11 library.
     #[error("{} cannot be loaded as a PKCS#11 module: {}", path.display(), short_message(cause))]
-    ModuleLoad {
-        /// The path of the module.
-        path: PathBuf,
-        /// The error from loading the module.
-        cause: Error,
-    },
-    /// No token has the label.
+    ModuleLoad { path: PathBuf, cause: Error },
     #[error("token {token:?} not found among {present_labels:?}: connect it, or correct the label")]
     NoToken {
         /// The requested label.
         token: String,
-        /// The labels of the tokens that are present.
         present_labels: Vec<String>,
     },
-    /// Several tokens have the label.
     #[error("several tokens have the label {0:?}: give them different labels")]
     SeveralTokens(String),
     /// The token rejected the PIN, in this login attempt or an earlier one.
@@ -43,19 +29,15 @@ pub enum Pkcs11Error {
     WrongPin {
         /// The token's label.
         token: String,
-        /// The file that contains the PIN.
         pin_file: PathBuf,
     },
-    /// One more wrong PIN would lock the token.
     #[error(
         "one more wrong PIN would lock token {0:?}: log in to it once by hand with the right one, \
          such as by `pkcs11-tool --login --list-objects`"
     )]
     FinalPinAttempt(String),
-    /// The token is locked after too many wrong PINs.
     #[error("token {0:?} is locked after too many wrong PINs: its security officer can unlock it")]
     Locked(String),
-    /// The token does not have the key.
     #[error("token {token:?} has no AES key {key:?}: create it, or correct the label")]
     NoKey {
         /// The token's label.
@@ -63,7 +45,6 @@ pub enum Pkcs11Error {
         /// The requested key label.
         key: String,
     },
-    /// Several keys have the label.
     #[error("token {token:?} has several AES keys {key:?}: give the others another label")]
     SeveralKeys {
         /// The token's label.
@@ -80,10 +61,8 @@ pub enum Pkcs11Error {
     /// The token's AES-GCM does not behave as the standard says.
     #[error("token {0:?} cannot be used: it cannot decrypt its own AES-GCM ciphertext")]
     BrokenAesGcm(String),
-    /// The ciphertext has an unknown format.
     #[error("this is no ciphertext of a PKCS#11 token, or one of a later version of Keystead")]
     UnknownFormat,
-    /// The key does not decrypt the ciphertext.
     #[error(
         "key {key:?} does not decrypt this ({}): it was encrypted by another key or for another \
          cluster, or it is damaged",
@@ -92,10 +71,8 @@ pub enum Pkcs11Error {
     DecryptionFailed {
         /// The label of the key.
         key: String,
-        /// The error that the token reported.
         cause: Error,
     },
-    /// Something else went wrong in the module or the token.
     #[error("the PKCS#11 module reports an error: {}", short_message(.0))]
     Other(#[from] Error),
 }

@@ -67,7 +67,6 @@ impl Pool {
             .is_ok_and(|failed| matches!(*failed, Some((_, Failure::WrongPin))))
     }
 
-    /// Sends a request to the token.
     pub async fn call(&self, request: &Request) -> Result<Vec<u8>, Failure> {
         let _permit =
             timeout(self.call_timeout, self.permits.acquire()).await.or(Err(Failure::TimedOut))?;
@@ -91,7 +90,7 @@ impl Pool {
         // this worker has only just started.
         let (kept, response) = match idle.zip(first) {
             Some((worker, response))
-                if response.is_ok() || worker.started.elapsed() < MIN_RESTART_INTERVAL =>
+                if response.is_ok() || worker.started_at.elapsed() < MIN_RESTART_INTERVAL =>
             {
                 (Some(worker), response)
             }
@@ -146,7 +145,7 @@ fn worker_failure(error: &io::Error) -> Failure {
 
 struct Worker {
     socket: BufReader<UnixStream>,
-    started: Instant,
+    started_at: Instant,
     /// The worker process, which is killed on drop.
     _process: Child,
 }
@@ -164,7 +163,7 @@ impl Worker {
             .kill_on_drop(true)
             .spawn()?;
         let socket = BufReader::new(UnixStream::from_std(ours)?);
-        let mut worker = Self { socket, started: Instant::now(), _process: process };
+        let mut worker = Self { socket, started_at: Instant::now(), _process: process };
         Ok(worker.send(open_request).await?.map(|_| worker))
     }
 

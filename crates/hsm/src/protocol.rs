@@ -11,7 +11,6 @@ use crate::error::Pkcs11Error;
 pub struct Token {
     /// The path of the token's PKCS#11 library.
     pub module: PathBuf,
-    /// The token's label.
     pub label: String,
 }
 
@@ -24,31 +23,44 @@ pub(crate) struct OpenSession {
 
 /// A request to a token; `key` is a label. Every request is safe to retry.
 #[derive(Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the names of the fields say it")]
 pub enum Request {
     /// Succeeds if the session works.
     Check,
     /// Returns 1 if the token's count of wrong PINs was nonzero when the session began, else 0.
     CountsWrongPins,
     /// Succeeds if the key exists.
-    Find { key: String },
+    Find {
+        key: String,
+    },
     /// Creates the key unless it exists.
-    Generate { key: String },
+    Generate {
+        key: String,
+    },
     /// Destroys the key if it exists.
-    Destroy { key: String },
+    Destroy {
+        key: String,
+    },
     /// Returns IV, ciphertext and tag of AES-GCM.
-    Encrypt { key: String, plaintext: Vec<u8>, aad: Vec<u8> },
+    Encrypt {
+        key: String,
+        plaintext: Vec<u8>,
+        aad: Vec<u8>,
+    },
     /// Decrypts the output of `Encrypt`.
-    Decrypt { key: String, encrypted: Vec<u8>, aad: Vec<u8> },
-    /// Returns random bytes.
-    Random { count: u32 },
+    Decrypt {
+        key: String,
+        encrypted: Vec<u8>,
+        aad: Vec<u8>,
+    },
+    Random {
+        count: u32,
+    },
 }
 
 pub(crate) type Response = Result<Vec<u8>, Failure>;
 
 /// Why a request failed. API clients see the `Display` text; only the operator sees the details.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages say it")]
 pub enum Failure {
     #[error("The HSM is not present.")]
     Absent(String),

@@ -44,7 +44,6 @@ static MODULES: Mutex<BTreeMap<PathBuf, Module>> = Mutex::new(BTreeMap::new());
 pub struct Pkcs11Key {
     /// The path of the token's PKCS#11 library.
     pub module: PathBuf,
-    /// The label of the token.
     pub token_label: String,
     /// The label of an AES-256 key in the token.
     pub key_label: String,
@@ -65,9 +64,6 @@ impl Pkcs11Key {
     }
 
     /// Encrypts a seal's key in the token. `aad` is the associated data (AAD).
-    ///
-    /// # Errors
-    /// See [`Pkcs11Error`].
     pub fn encrypt(&self, plaintext: &[u8; KEY_LEN], aad: &[u8]) -> Result<Vec<u8>, Pkcs11Error> {
         self.with_session(Pkcs11::open_ro_session, |session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key_error())?;
@@ -78,9 +74,6 @@ impl Pkcs11Key {
     }
 
     /// Decrypts the key of a seal in the token.
-    ///
-    /// # Errors
-    /// See [`Pkcs11Error`].
     pub fn decrypt(
         &self,
         ciphertext: &[u8],

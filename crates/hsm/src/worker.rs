@@ -27,7 +27,7 @@ pub fn serve() -> io::Result<()> {
         Err(failure) => return respond(Err(failure)),
     };
     respond(Ok(Vec::new()))?;
-    lines.try_for_each(|request| respond(worker.answer(serde_json::from_str(&request?)?)))
+    lines.try_for_each(|request| respond(worker.handle_request(serde_json::from_str(&request?)?)))
 }
 
 struct Worker {
@@ -52,7 +52,7 @@ impl Worker {
         Ok(Self { token_label: token.label, session, has_failed_logins, handles: HashMap::new() })
     }
 
-    fn answer(&mut self, request: Request) -> Response {
+    fn handle_request(&mut self, request: Request) -> Response {
         match request {
             Request::Check => {
                 self.session.get_session_info()?;

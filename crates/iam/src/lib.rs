@@ -1,6 +1,5 @@
 //! The operations of AWS IAM and STS, and declared state.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod declared;
 mod iam;

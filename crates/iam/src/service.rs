@@ -15,7 +15,6 @@ use keystead_state::View;
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall, UnsignedHandler};
 use crate::{iam, sts, unsupported};
 
-/// The handler of an action.
 #[derive(Clone, Copy)]
 enum ActionHandler {
     /// Runs after the caller is authenticated.
@@ -31,13 +30,10 @@ type Action = (&'static str, ActionHandler);
 pub struct Service {
     /// The service name in SigV4 credential scopes.
     signing_name: &'static str,
-    /// The `eventSource` of audit records.
     event_source: &'static str,
     /// The XML namespace of responses.
     pub namespace: &'static str,
-    /// The implemented actions that need a signature.
     signed_actions: &'static [(&'static str, Handler)],
-    /// The implemented actions that need no signature.
     unsigned_actions: &'static [(&'static str, UnsignedHandler)],
     /// Finds the handler that rejects an AWS action that Keystead does not support.
     find_unsupported: fn(&str) -> Option<(&'static str, Handler)>,

@@ -3,8 +3,7 @@
 
 use futures::future::BoxFuture;
 use keystead_api::query::{Fault, FaultCode, IAM_NAMESPACE, messages};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 
 use crate::iam::authorise_by_parameters;
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall};
@@ -292,7 +291,6 @@ pub fn actions() -> impl Iterator<Item = &'static str> {
     })
 }
 
-/// Removes the service prefix from an action's name.
 fn strip_service_prefix(action: &'static str) -> &'static str {
     action.split_once(':').map_or(action, |(_, name)| name)
 }

@@ -92,7 +92,6 @@ impl KeyStoreClient {
         self.call_hsm(Request::Check).await.map(drop)
     }
 
-    /// Returns whether the HSM has rejected the store's PIN.
     pub(crate) fn has_wrong_pin(&self) -> bool {
         matches!(&self.kind, ClientKind::Hsm(pool) if pool.has_wrong_pin())
     }

@@ -3,7 +3,6 @@
 //! The replicated state says which stores exist and whether they may be used. Each node opens its
 //! own connection when it first needs a store.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod backends;
 mod client;
@@ -27,7 +26,7 @@ pub use backends::{AllowedAccounts, Backends, Hsm, Proxy};
 pub use client::{KeyStoreClient, hsm_key_label};
 pub use fault::Fault;
 pub use keystead_xks::RequestMetadata;
-pub use pin_limiter::AttemptReason;
+pub use pin_limiter::LoginReason;
 use pin_limiter::{PinAttempt, PinLimiter};
 
 /// This node's clients for custom key stores, by store id.
@@ -35,7 +34,7 @@ use pin_limiter::{PinAttempt, PinLimiter};
 pub struct KeyStoreClients {
     pub backends: Backends,
     /// Login state by store. It outlives clients, so a wrong PIN is retried only with new settings.
-    logins: Mutex<HashMap<String, (KeyStoreSettings, LastLoginFailure)>>,
+    login_failures: Mutex<HashMap<String, (KeyStoreSettings, LastLoginFailure)>>,
     pin_limiter: PinLimiter,
     test_permits: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
     clients: Mutex<HashMap<String, Arc<KeyStoreClient>>>,
@@ -83,7 +82,7 @@ impl KeyStoreClients {
         view: &View,
         store: &KeyStore,
         keyring: &Keyring,
-        reason: AttemptReason,
+        reason: LoginReason,
     ) -> Result<KeyStoreClient, Fault> {
         let client = self.new_client(store, keyring).inspect_err(|fault| fault.log(&store.id))?;
         let Some(hsm) = self.hsm_of(store) else { return Ok(client) };
@@ -93,7 +92,7 @@ impl KeyStoreClients {
                 && self.hsm_of(other).is_some_and(|its| its.token.label == hsm.token.label)
         };
         let is_connected = |other: &KeyStore| other.connection == Connection::Connected;
-        let is_shared = stores.all().filter(on_token).any(|other| {
+        let is_token_shared = stores.all().filter(on_token).any(|other| {
             other.account != store.account
                 && (is_connected(other) || stores.any_key_name(&other.id).is_some())
         });
@@ -105,7 +104,7 @@ impl KeyStoreClients {
             .find(|client| !client.has_wrong_pin());
         let (hsm, account) = (hsm.clone(), store.account);
         self.pin_limiter
-            .log_in(PinAttempt { hsm, account, reason, client, is_shared, reset_client })
+            .log_in(PinAttempt { hsm, account, reason, client, is_token_shared, reset_client })
             .await
     }
 
@@ -122,7 +121,7 @@ impl KeyStoreClients {
         );
         let secret = secret.ok().and_then(|secret| String::from_utf8(secret.to_vec()).ok());
         let secret = secret.ok_or(Fault::Internal)?;
-        let mut all = lock(&self.logins);
+        let mut all = lock(&self.login_failures);
         let (settings, logins) = all.entry(store.id.clone()).or_default();
         // Ignore the name, so that renaming a store does not cause a retry of a wrong PIN.
         let new = KeyStoreSettings { name: String::new(), ..store.settings() };
@@ -134,7 +133,7 @@ impl KeyStoreClients {
 
     /// Closes the clients of stores that were changed or deleted.
     pub fn close_outdated(&self, view: &View) {
-        lock(&self.logins).retain(|id, _| view.key_stores().get(id).is_some());
+        lock(&self.login_failures).retain(|id, _| view.key_stores().get(id).is_some());
         lock(&self.clients).retain(|id, client| {
             view.key_stores().get(id).is_some_and(|store| store.revision <= client.revision)
         });

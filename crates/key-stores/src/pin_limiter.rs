@@ -22,7 +22,7 @@ const WINDOW_MS: u64 = 3_600_000;
 
 /// Why a login with an unverified PIN is attempted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AttemptReason {
+pub enum LoginReason {
     /// The store is being connected. Only the leader connects stores.
     Connect,
     /// New settings are being checked, for example when a store moves to another token. Any node
@@ -48,10 +48,10 @@ struct WrongPins {
 pub(crate) struct PinAttempt {
     pub hsm: Hsm,
     pub account: AccountId,
-    pub reason: AttemptReason,
+    pub reason: LoginReason,
     pub client: KeyStoreClient,
     /// Whether another account has a connected store or keys on the token.
-    pub is_shared: bool,
+    pub is_token_shared: bool,
     /// A new client of a connected store on the same token. Its login resets the failure counter.
     pub reset_client: Option<KeyStoreClient>,
 }
@@ -103,10 +103,10 @@ impl PinAttempt {
     /// Returns how many failed logins the account may make before the token's failure flag is
     /// checked. After that, the account may try only while the flag is clear.
     fn max_unchecked_failures(&self) -> usize {
-        match (self.is_shared, self.reason) {
+        match (self.is_token_shared, self.reason) {
             (false, _) => MAX_WRONG_PINS,
-            (true, AttemptReason::Connect) => 1,
-            (true, AttemptReason::NewSettings) => 0,
+            (true, LoginReason::Connect) => 1,
+            (true, LoginReason::NewSettings) => 0,
         }
     }
 

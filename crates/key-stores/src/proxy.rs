@@ -65,7 +65,7 @@ impl ProxyClient {
             additional_authenticated_data: Some(Blob(aad.into())),
             ciphertext_data_integrity_value_algorithm: Some(xks::SHA_256.into()),
         };
-        let xks::Encrypted { parts, ciphertext_data_integrity_value: integrity } =
+        let xks::EncryptResponse { parts, ciphertext_data_integrity_value: integrity } =
             self.call(&format!("keys/{key}/encrypt"), cause, &request).await?;
         let is_intact = integrity.is_some_and(|value| value.0 == parts.integrity_value(aad));
         ensure(is_intact, "the integrity value (CDIV) is missing, or is not that of this request")?;
@@ -103,7 +103,7 @@ impl ProxyClient {
             encryption_algorithm: xks::AES_GCM.into(),
             additional_authenticated_data: Some(Blob(aad.into())),
         };
-        let response: xks::Decrypted =
+        let response: xks::DecryptResponse =
             self.call(&format!("keys/{key}/decrypt"), cause, request).await?;
         Ok(response.plaintext.0)
     }

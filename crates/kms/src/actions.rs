@@ -16,7 +16,7 @@ pub struct Action {
     /// The name, such as `kms:Encrypt`.
     pub name: &'static str,
     /// The condition keys of a request that omits all optional parameters.
-    pub condition_values: ConditionValues<'static>,
+    pub default_conditions: ConditionValues<'static>,
     /// Whether a request may name the key by an alias.
     pub accepts_alias: bool,
     /// Describes the resource other than the key (`*` or an alias) that also needs this action.
@@ -56,7 +56,7 @@ impl Actions {
             let related = || targets.iter().filter(|other| other.action == target.action);
             let action = Action {
                 name: target.action,
-                condition_values: target.condition_values.to_static(),
+                default_conditions: target.condition_values.to_static(),
                 accepts_alias: related().any(|other| other.accepts_alias()),
                 other_resource: related().find_map(|other| other.non_key_description()),
                 add_cross_resource_conditions: rules.add_cross_resource_conditions,
@@ -71,7 +71,7 @@ fn minimal_request<M: Message>() -> M {
     let names = |name: &str| name.ends_with("KeyId") || name == "CiphertextBlob";
     let mut bytes = Vec::new();
     for member in M::shape().members.iter().filter(|member| names(member.name)) {
-        prost::encoding::string::encode(member.number, &"-".to_owned(), &mut bytes);
+        prost::encoding::string::encode(member.field_number, &"-".to_owned(), &mut bytes);
     }
     M::decode(bytes.as_slice()).unwrap_or_default()
 }
@@ -130,7 +130,7 @@ mod tests {
             ("kms:ScheduleKeyDeletion", "kms:ScheduleKeyDeletionPendingWindowInDays", "30"),
         ] {
             let mut context = keystead_policy::Context::new();
-            find_action(name).unwrap().condition_values.add_to(&mut context);
+            find_action(name).unwrap().default_conditions.add_to(&mut context);
             assert_eq!(context.values(key), [value], "{name}");
         }
     }

@@ -69,7 +69,12 @@ impl Call<'_> {
     /// Returns the caller's grants for an operation on the target at index `at`.
     pub fn caller_grants(&self, at: usize, operation: GrantOperation) -> Vec<&Grant> {
         let Ok(key) = self.key(at) else { return Vec::new() };
-        authorisation_query::grants_to(&self.view, key, &self.caller.principal, operation.as_str())
+        authorisation_query::grants_to_principal(
+            &self.view,
+            key,
+            &self.caller.principal,
+            operation.as_str(),
+        )
     }
 
     /// Returns the grant, and its key, that the target at index `at` resolved to.
@@ -101,7 +106,8 @@ impl Call<'_> {
             .collect();
         keys.sort_by(|a, b| a.name.cmp(&b.name));
         let session = self.caller.session.as_ref();
-        let session_policy = session.map(|session| session.policy.clone()).unwrap_or_default();
+        let session_policy =
+            session.map(|session| session.inline_policy.clone()).unwrap_or_default();
         proto::LockoutCheck { context: keys, session_policy }
     }
 
@@ -148,10 +154,9 @@ impl Call<'_> {
 
     /// Returns the node's time when the request arrived.
     pub fn arrival_time(&self) -> UnixMillis {
-        self.request.time
+        self.request.arrived_at
     }
 
-    /// Returns the last known use of a key.
     pub fn last_use(&self, key: &Key) -> Option<KeyUse> {
         self.region.last_use(&self.view, &key.id)
     }
@@ -159,9 +164,9 @@ impl Call<'_> {
     /// Records a use of each key, if this is a cryptographic operation.
     pub fn record_key_usage(&self) {
         let Ok(operation) = self.operation.parse::<CryptographicOperation>() else { return };
-        let RequestContext { request_id, event_id, time, .. } = *self.request;
+        let RequestContext { request_id, event_id, arrived_at, .. } = *self.request;
         // Use the replicated clock if the node's clock is behind it.
-        let at = time.max(self.view.clock());
+        let at = arrived_at.max(self.view.clock());
         for key in self.keys().map(|key| key.id) {
             self.region.key_uses.record(KeyUse { key, at, operation, request_id, event_id });
         }

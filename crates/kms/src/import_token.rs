@@ -12,8 +12,7 @@ use keystead_state::Key;
 use keystead_types::{KeySpec, UnixMillis};
 use zeroize::Zeroizing;
 
-/// The lifetime of a token in milliseconds.
-pub const LIFETIME_MS: u64 = UnixMillis::DAY;
+pub const LIFETIME_MS: u64 = UnixMillis::DAY_MS;
 
 /// The start of the associated data. The account and the key id follow.
 const AAD_PREFIX: &[u8] = b"import token";
@@ -34,7 +33,6 @@ const ALGORITHM_CODES: [(u8, WrappingAlgorithm); 4] = [
 const SPEC_CODES: [(u8, KeySpec); 3] =
     [(1, KeySpec::Rsa2048), (2, KeySpec::Rsa3072), (3, KeySpec::Rsa4096)];
 
-/// The content of an import token.
 #[derive(Debug)]
 pub struct ImportToken {
     pub algorithm: WrappingAlgorithm,
@@ -93,7 +91,7 @@ impl ImportToken {
 fn aad(key: &Key) -> Vec<u8> {
     let mut aad = AAD_PREFIX.to_vec();
     aad.extend_from_slice(&key.account.number().to_be_bytes());
-    aad.push(u8::from(key.id.multi_region()));
+    aad.push(u8::from(key.id.is_multi_region()));
     aad.extend_from_slice(key.id.bytes());
     aad
 }

@@ -1,6 +1,5 @@
 //! The operations of AWS KMS, and the steps that they share.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod actions;
 pub mod call;

@@ -46,7 +46,6 @@ pub async fn commit(call: &Call<'_>, operation: impl Into<Operation>) -> Result<
     submit(call, operation).await.map(|_| ())
 }
 
-/// Converts the state machine's reason for a rejection to an API error.
 pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
     use proto::Reason;
     let key = || call.last_key().map(|key| call.key_arn(key));
@@ -86,7 +85,7 @@ pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
             Error::new(ErrorCode::InvalidArnException, text)
         }
         Reason::KeyLimit => limit_exceeded("An account", quotas.keys_per_account, "keys"),
-        Reason::TagLimit => messages::tags_too_many(),
+        Reason::TagLimit => messages::too_many_tags(),
         Reason::KeyDisabled => about_key(|arn| messages::key_disabled(arn)),
         Reason::RotationLimit => about_key(|arn| messages::rotation_limit_reached(arn)),
         Reason::RotationNear => about_key(|arn| messages::rotation_imminent(arn)),

@@ -24,9 +24,6 @@ pub enum JwksEffect {
 
 /// Authorises a request. Returns an `UnsafeUse` if the request is allowed only because
 /// `require_publish_permission` is off.
-///
-/// # Errors
-/// The errors of [`Authoriser::check`].
 pub(crate) fn authorise(
     publishing: JwksEffect,
     security: SecuritySettings,
@@ -34,7 +31,7 @@ pub(crate) fn authorise(
     resources: &mut [Resource<'_>],
     event: &mut Event,
 ) -> Result<Option<UnsafeUse>, Error> {
-    match (publishing, resources.first().and_then(resource_for_publish_check)) {
+    match (publishing, resources.first().and_then(publish_resource)) {
         (JwksEffect::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
             authoriser.check(&mut resources[..1], event)?;
         }
@@ -52,11 +49,11 @@ pub(crate) fn authorise(
 }
 
 /// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
-fn resource_for_publish_check<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
+fn publish_resource<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
     let ResolvedTarget::Alias(name) = &resource.resolved_target else { return None };
     published_keys::is_jwks_alias(name).then(|| Resource {
         action: ACTION,
         resolved_target: ResolvedTarget::Alias(name.clone()),
-        ..resource.as_not_found()
+        ..resource.to_not_found()
     })
 }

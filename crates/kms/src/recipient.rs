@@ -13,7 +13,6 @@ use keystead_types::{AccountId, UnixMillis};
 use crate::call::Call;
 use crate::service::Kms;
 
-/// Verifies the attestation document of a request.
 pub(crate) async fn verify_attestation(
     kms: &Kms,
     account: AccountId,

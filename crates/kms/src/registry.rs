@@ -14,7 +14,6 @@ use crate::{Input, Kms};
 /// Invokes one operation with an encoded input, and encodes its output.
 type Handler = for<'a> fn(&'a Kms, &'a RequestContext, Wire, Bytes) -> BoxFuture<'a, Reply<Bytes>>;
 
-/// Maps operation names to their handlers.
 pub struct Registry(HashMap<&'static str, Handler>);
 
 impl Default for Registry {
@@ -50,7 +49,6 @@ impl OperationVisitor for Registry {
     }
 }
 
-/// A visitor over the types of all operations.
 pub(super) trait OperationVisitor {
     fn visit<O: Operation>(&mut self);
 }

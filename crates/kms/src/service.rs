@@ -13,7 +13,6 @@ use keystead_region::slow_work::SlowWorkPool;
 pub struct KmsOptions {
     /// The proxies and HSMs that custom key stores may use.
     pub backends: Backends,
-    /// The CAs of attestation documents, if any are configured.
     pub attestation_cas: Option<Arc<TrustedCas>>,
 }
 

@@ -53,10 +53,7 @@ pub(crate) fn begin_call<'a>(
 /// Rejects a service that calls on behalf of a user, unless the operation allows that.
 pub(crate) fn check_via_service(call: &Call<'_>, rules: &Rules) -> Result<(), Error> {
     if call.caller.via_service().is_some() && !rules.allowed_via_service {
-        return Err(messages::access_denied_through_service(
-            &call.caller.principal,
-            &call.action(),
-        ));
+        return Err(messages::access_denied_via_service(&call.caller.principal, &call.action()));
     }
     Ok(())
 }
@@ -176,7 +173,7 @@ pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
     for key in call.keys() {
         let arn = call.key_arn(key);
         key_state::check(rules.state_rule, key.origin, key.state, &arn)?;
-        if rules.usage.is_some_and(|usage| usage != key.usage) {
+        if rules.required_usage.is_some_and(|usage| usage != key.usage) {
             return Err(messages::usage_not_valid(&arn, key.usage.as_str(), call.operation).into());
         }
     }

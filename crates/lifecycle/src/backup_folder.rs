@@ -83,7 +83,7 @@ impl BackupDir {
     }
 
     fn writer(&self, file: &BackupFile) -> Writer {
-        self.owner.writer(&file.name, &read_head(&file.path))
+        self.owner.identify_writer(&file.name, &read_head(&file.path))
     }
 
     fn list_newest_first(&self) -> io::Result<Vec<BackupFile>> {
@@ -112,9 +112,6 @@ impl BackupDir {
 }
 
 /// Returns the ages of the cluster's newest backups in the node's backup directory.
-///
-/// # Errors
-/// The directory cannot be read.
 pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {
     let Some(folder) = BackupDir::for_node(server, schedule) else {
         return Ok(BackupAges::default());

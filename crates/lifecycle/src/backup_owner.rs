@@ -48,10 +48,10 @@ impl BackupOwner {
 
     /// Returns the file name for a backup that this node makes at `time`.
     pub fn backup_name(&self, time: UnixMillis) -> String {
-        self.backup_name_at(&time.to_string().replace(':', ""))
+        self.format_name(&time.to_string().replace(':', ""))
     }
 
-    fn backup_name_at(&self, time: &str) -> String {
+    fn format_name(&self, time: &str) -> String {
         let Self { cluster, incarnation, node, region } = self;
         format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
     }
@@ -59,7 +59,7 @@ impl BackupOwner {
     /// Returns the file name for a copy of a backup. Adds the ids if `name` has the old format.
     pub fn name_of_copy(&self, name: &str) -> String {
         match self.parse_name(name) {
-            Some((time, None)) => self.backup_name_at(time),
+            Some((time, None)) => self.format_name(time),
             _ => name.to_owned(),
         }
     }
@@ -75,7 +75,7 @@ impl BackupOwner {
     }
 
     /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
-    pub fn writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
+    pub fn identify_writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
         let named = self.parse_name(name).and_then(|(_, ids)| ids);
         let by_name = named.map(|ids| self.classify_writer(ids.cluster, ids.incarnation));
         match (by_name, head) {
@@ -119,7 +119,6 @@ struct WriterIds {
     node: NodeId,
 }
 
-/// Reads the first [`HEAD_BYTES`] bytes of a file.
 pub(crate) fn read_head(path: &Path) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     File::open(path)?.take(HEAD_BYTES).read_to_end(&mut head)?;

@@ -41,7 +41,6 @@ pub const SNAPSHOTS_DIR: &str = "snapshots";
 /// A key with a fixed id and material.
 #[derive(Clone)]
 pub struct NewKey {
-    /// The account that owns the key.
     pub account: AccountId,
     pub id: KeyId,
     pub material: Arc<KeyMaterial>,
@@ -50,11 +49,9 @@ pub struct NewKey {
     pub aliases: Vec<AliasName>,
 }
 
-/// The settings with which a node starts.
 pub struct NodeSetup<'a> {
     pub region: &'a Region,
     pub location: &'a DataLocation,
-    /// The disk space that must stay free.
     pub min_free: MinFree,
     /// The seals of the root key. Any one can unwrap it, and each wraps a newly created root key.
     pub seals: &'a [Seal],
@@ -62,14 +59,12 @@ pub struct NodeSetup<'a> {
     pub received_wrapped_root_key: Option<WrappedRootKey>,
     /// The node's name and the address at which other members reach it.
     pub member: Member,
-    /// The transport to other members.
     pub transport: Arc<dyn Transport>,
     /// How fresh the state must be for a read.
     pub read_consistency: ReadConsistency,
 }
 
 impl<'a> NodeSetup<'a> {
-    /// Returns the settings for a node without other members.
     pub fn single_node(region: &'a Region, place: &'a DataLocation, seals: &'a [Seal]) -> Self {
         let (member, transport) = (Member::default(), Arc::new(NoPeers));
         let (min_free, reads) = (MinFree::default(), ReadConsistency::default());
@@ -228,13 +223,13 @@ async fn start(
     } = setup;
     if format.region != *region {
         let (found, wanted) = (format.region, region.clone());
-        return Err(RegionError::OtherRegion { found, wanted });
+        return Err(RegionError::RegionMismatch { found, wanted });
     }
     let roots: Vec<_> = format.wrapped_root_keys.iter().cloned().chain(received_root).collect();
     let root = seal::unseal(seals, &roots, format.cluster_id)?;
     let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
     let snapshots = match place {
-        DataLocation::Folder(folder) => SnapshotStore::in_dir(&folder.join(SNAPSHOTS_DIR))?,
+        DataLocation::Folder(folder) => SnapshotStore::open_dir(&folder.join(SNAPSHOTS_DIR))?,
         DataLocation::Memory => SnapshotStore::in_memory(),
     };
     let mut options = NodeOptions::single_node(format, store, snapshots, keyring.clone());
@@ -260,15 +255,15 @@ fn apply_test_overrides(options: &mut NodeOptions) {
         options.max_cluster_version = u32::try_from(version).unwrap_or(u32::MAX);
     }
     if let Some(entries) = wanted("KEYSTEAD_TEST_SNAPSHOT_EVERY") {
-        options.timings.snapshot_every = entries;
-        options.timings.keep_entries = entries * 2 / 5;
+        options.timings.snapshot_threshold = entries;
+        options.timings.trailing_entries = entries * 2 / 5;
     }
 }
 
 /// Elects the first leader of a cluster and commits its first commands. This is idempotent: another
 /// call completes an interrupted one and repeats no step.
 async fn initialise(server: &RegionServer, format: &NodeMetadata) -> Result<(), RegionError> {
-    match server.node().initialize().await {
+    match server.node().initialise().await {
         Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
         Err(error) => return Err(error.into()),
     }

@@ -12,7 +12,6 @@ use keystead_state::View;
 
 use crate::backup;
 
-/// The file name prefix of the backups of diverged states.
 pub(crate) const FILE_PREFIX: &str = "diverged-";
 
 /// An archive that writes diverged states to the data directory.

@@ -18,7 +18,6 @@ use crate::recovery::leftover_data;
 
 /// How often to check for material to erase.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long to wait after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Why an erasure is not confirmed.
@@ -43,7 +42,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
             server.evict_deleted_material(&view);
             forgotten = latest;
         }
-        if not_before > Instant::now() || !must_erase(server, &view, erase_within) {
+        if not_before > Instant::now() || !is_erasure_due(server, &view, erase_within) {
             continue;
         }
         if let Err(error) = erase(server, latest).await {
@@ -58,7 +57,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
 
 /// Whether the oldest pending erasure has waited for half of its deadline. Uses the later of the
 /// node's clock and the replicated clock, because the replicated clock stops without a leader.
-fn must_erase(server: &RegionServer, view: &View, erase_within: Duration) -> bool {
+fn is_erasure_due(server: &RegionServer, view: &View, erase_within: Duration) -> bool {
     let recorded = view.erasures().erased_through(server.node().id());
     let oldest = view.erasures().deletions_after(recorded).next().map(|lost| lost.at);
     let now = clock::now().max(view.clock());

@@ -10,23 +10,21 @@ use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_oidc::JwksStore;
 use keystead_types::{Issuer, lower_hex};
 
-/// The subdirectory of the data directory that holds the key sets.
 const ISSUERS_DIR: &str = "issuers";
 
-/// The store for a Region's issuer key sets.
-pub struct IssuerKeys<'a> {
+pub struct FileJwksStore<'a> {
     pub keyring: &'a Keyring,
     /// Without a data directory, nothing is stored.
     pub data_dir: Option<&'a Path>,
 }
 
-impl IssuerKeys<'_> {
+impl FileJwksStore<'_> {
     fn path(&self, issuer: &Issuer) -> Option<PathBuf> {
         let name = lower_hex(&digest::sha256(issuer.to_string().as_bytes()));
         Some(self.data_dir?.join(ISSUERS_DIR).join(name))
     }
 
-    fn put(&self, issuer: &Issuer, document: &[u8]) -> io::Result<()> {
+    fn try_write(&self, issuer: &Issuer, document: &[u8]) -> io::Result<()> {
         let Some(path) = self.path(issuer) else { return Ok(()) };
         let sealed =
             self.keyring.encrypt_value(Purpose::StateValue, &associated_data(issuer), document);
@@ -38,12 +36,11 @@ impl IssuerKeys<'_> {
     }
 }
 
-/// Returns the associated data (AAD) that binds a sealed key set to its issuer.
 fn associated_data(issuer: &Issuer) -> Vec<u8> {
     format!("issuer keys {issuer}").into_bytes()
 }
 
-impl JwksStore for IssuerKeys<'_> {
+impl JwksStore for FileJwksStore<'_> {
     fn read(&self, issuer: &Issuer) -> Option<Vec<u8>> {
         let sealed = std::fs::read(self.path(issuer)?).ok()?;
         let opened =
@@ -52,12 +49,12 @@ impl JwksStore for IssuerKeys<'_> {
     }
 
     fn write(&self, issuer: &Issuer, document: &[u8]) {
-        if let Err(error) = self.put(issuer, document) {
+        if let Err(error) = self.try_write(issuer, document) {
             tracing::warn!(%error, %issuer, "cannot save the issuer's keys");
         }
     }
 
-    fn forget(&self, issuer: &Issuer) {
+    fn remove(&self, issuer: &Issuer) {
         // A missing file is not an error.
         let _ = self.path(issuer).map(std::fs::remove_file);
     }

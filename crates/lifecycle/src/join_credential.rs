@@ -18,9 +18,6 @@ pub struct JoinCredential {
 
 impl JoinCredential {
     /// Reads a join secret or a token.
-    ///
-    /// # Errors
-    /// The input is neither a join secret nor a token.
     pub fn parse(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let Some(token) = bytes.trim_ascii().strip_prefix(TOKEN_PREFIX.as_bytes()) else {
             return Ok(Self { secret: Secret::new(bytes)?, ca_fingerprint: None });

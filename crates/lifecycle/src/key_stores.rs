@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_key_stores::{AttemptReason, Fault, KeyStoreClients, RequestMetadata, hsm_key_label};
+use keystead_key_stores::{Fault, KeyStoreClients, LoginReason, RequestMetadata, hsm_key_label};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Connection, command};
 use keystead_state::{Backend, KeyStore};
@@ -14,7 +14,6 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The delay after a failure to destroy a key.
 const DESTROY_RETRY_DELAY: Duration = Duration::from_secs(20);
 /// The delay between retries of a command, and between scans for deleted keys.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -83,7 +82,7 @@ async fn connect(
         ..RequestMetadata::default()
     };
     let link = clients
-        .client_for_settings_test(&server.view(), store, server.keyring(), AttemptReason::Connect)
+        .client_for_settings_test(&server.view(), store, server.keyring(), LoginReason::Connect)
         .await?;
     link.check_health(cause).await
 }

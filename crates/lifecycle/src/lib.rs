@@ -1,6 +1,5 @@
 //! The lifecycle of a node: start, seals, membership, backups, recovery and scheduled work.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod backup;
 pub mod backup_copies;

@@ -39,7 +39,6 @@ use crate::diverged_state;
 /// The name prefix of the directory in which recovery builds the new store, then keeps the old one.
 const OLD_DATA_PREFIX: &str = "before-recovery";
 
-/// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// The node's surviving data cannot be read.
@@ -47,7 +46,6 @@ pub enum RecoveryError {
     UnreadableData(#[from] RegionError),
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The node never received the state.
     #[error("this node has no state of its cluster: there is nothing to recover from")]
     NoState,
     #[error("{0} already belongs to a cluster; nothing was changed")]
@@ -64,7 +62,6 @@ pub enum RecoveryError {
     /// The log contains a command that this release does not know.
     #[error(transparent)]
     UnknownCommand(#[from] UnknownCommand),
-    /// The state rejected the new incarnation.
     #[error("cannot start a new incarnation: {0}")]
     Rejected(proto::Reason),
 }
@@ -102,7 +99,7 @@ impl RecoverySource {
         let root = seal::unseal(seals, &format.wrapped_root_keys, format.cluster_id);
         let root = root.map_err(RegionError::from)?;
         let store: Arc<dyn Store> = Arc::new(RocksStore::open(&folder.join(DATABASE_DIR))?);
-        let snapshots = SnapshotStore::in_dir(&folder.join(SNAPSHOTS_DIR))?;
+        let snapshots = SnapshotStore::open_dir(&folder.join(SNAPSHOTS_DIR))?;
         let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
         let found = offline::read(format, &store, snapshots, Arc::clone(&keyring))?;
         store.close()?;
@@ -110,16 +107,15 @@ impl RecoverySource {
             return Err(RecoveryError::NoState);
         }
         let (view, committed_index, term, others) =
-            (found.view, found.applied, found.term, found.other_member_addresses);
+            (found.view, found.applied_index, found.last_log_term, found.other_member_addresses);
         Ok(Self { view, committed_index, term, keyring, other_member_addresses: others })
     }
 
-    /// Reads the state from a backup.
     pub fn from_backup<R: Read>(
         backup: Backup<io::BufReader<R>>,
         seals: &[Seal],
     ) -> Result<Self, RecoveryError> {
-        let (about, view, keyring) = backup.read(seals)?;
+        let (about, view, keyring) = backup.decrypt(seals)?;
         let (committed_index, term) = (about.index, about.term);
         Ok(Self {
             view,
@@ -152,7 +148,6 @@ impl RecoverySource {
         })
     }
 
-    /// Returns the last log index that is known to be committed.
     pub fn committed_index(&self) -> u64 {
         self.committed_index
     }
@@ -199,7 +194,6 @@ impl RecoverySource {
         Ok(RecoveredNode { node: format.node_id, incarnation, old_data_dir })
     }
 
-    /// Applies the command that begins the new incarnation.
     fn begin_incarnation(
         &mut self,
         incarnation: Incarnation,

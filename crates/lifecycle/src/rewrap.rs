@@ -14,7 +14,7 @@ use keystead_state::{Key, Material, View};
 use keystead_types::{AccountId, KeyId, UnixMillis};
 
 /// How long a domain key is used for wrapping.
-const ROTATION_PERIOD_MS: u64 = 30 * UnixMillis::DAY;
+const ROTATION_PERIOD_MS: u64 = 30 * UnixMillis::DAY_MS;
 /// The domain key also rotates after this many log entries. Only rewrap entries wrap many keys.
 const MAX_ENTRIES_PER_EPOCH: u64 = 1 << 28;
 /// Key materials rewrapped per second. The last key of a batch may add a few more.
@@ -45,7 +45,6 @@ pub struct RewrapScan {
     finished: bool,
 }
 
-/// Returns the command that rotates the domain key, if a rotation is due.
 pub fn due_domain_key_rotation(
     server: &RegionServer,
     view: &View,
@@ -68,7 +67,6 @@ fn domain_key_rotation_command(
     Ok(command::Operation::RotateDomainKey(proto::RotateDomainKey { domain_key }))
 }
 
-/// Rotates the domain key immediately.
 pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError> {
     let view = server.view();
     let newest = view.domain_keys().last().ok_or(RegionError::NotInitialised)?;
@@ -162,7 +160,6 @@ pub fn rewrap_progress(server: &RegionServer) -> Option<RewrapProgress> {
     })
 }
 
-/// Returns the key materials that are present, skipping deleted ones.
 fn present_materials(key: &Key) -> impl Iterator<Item = &Material> {
     key.materials.iter().filter(|material| material.is_present())
 }

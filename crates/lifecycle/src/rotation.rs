@@ -8,10 +8,8 @@ use keystead_state::proto::{self, command, outcome};
 use keystead_state::{Key, Outcome, View};
 use keystead_types::UnixMillis;
 
-/// The maximum number of keys that one command rotates.
 const MAX_ROTATIONS_PER_COMMAND: usize = 100;
 
-/// Returns the command that rotates the keys that are due, if there are any.
 pub async fn due_rotations_command(
     server: &RegionServer,
     view: &View,

@@ -18,9 +18,7 @@ use crate::backup_folder::{BackupAges, BackupDir, backup_ages};
 const PARTIAL_EXTENSION: &str = "part";
 /// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The maximum delay before a failed backup is retried.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
-/// The timeout of the read barrier that precedes a backup.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Makes the scheduled backups forever.

@@ -15,10 +15,9 @@ use crate::cluster::advance_ca_rotation;
 use crate::rewrap::{self, RewrapScan};
 use crate::rotation;
 
-/// The maximum number of keys that one command deletes.
-const DELETE_BATCH: usize = 100;
+const MAX_KEYS_PER_DELETE: usize = 100;
 /// The maximum number of keys whose expired material one command deletes.
-const EXPIRE_BATCH: usize = 100;
+const MAX_KEYS_PER_EXPIRE: usize = 100;
 /// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK_INTERVAL`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(60);
@@ -65,11 +64,11 @@ async fn due_work(
     // Use the Region's time, because this node's own clock may be wrong.
     let now = server.node().majority_time();
     let mut work = Vec::new();
-    let keys = key_refs(view.keys_with_expired_material(now).take(EXPIRE_BATCH));
+    let keys = key_refs(view.keys_with_expired_material(now).take(MAX_KEYS_PER_EXPIRE));
     if !keys.is_empty() {
         work.push(command::Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
     }
-    let keys = key_refs(view.deletions_due(now).take(DELETE_BATCH));
+    let keys = key_refs(view.deletions_due(now).take(MAX_KEYS_PER_DELETE));
     if !keys.is_empty() {
         work.push(command::Operation::DeleteDueKeys(proto::DeleteDueKeys { keys }));
     }

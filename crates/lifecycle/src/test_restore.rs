@@ -23,16 +23,12 @@ use crate::boot::{DataLocation, NodeSetup};
 use crate::recovery::{RecoveryError, RecoverySource};
 use crate::seals::AutomaticSeals;
 
-/// Why a test restore failed.
 #[derive(Debug, thiserror::Error)]
 pub enum TestRestoreError {
-    /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// No automatic seal of this node opens the backup.
     #[error("no seal of this node opens the backup: {0}")]
     Seal(#[from] SealError),
-    /// The backup cannot be restored.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
     /// The restored node does not start.
@@ -41,7 +37,6 @@ pub enum TestRestoreError {
     /// A file cannot be read, or the disk is full.
     #[error("the test restore failed: {0}")]
     Io(#[from] io::Error),
-    /// A restored key does not match its sample.
     #[error("the restored key {0} differs from the original")]
     KeyMismatch(KeyId),
 }
@@ -60,7 +55,7 @@ pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u
             material.sample(&key.id, &stored.id).map_err(|error| unusable_key_error(&error))?;
         Ok(Sample {
             key_id: key.id.bytes().to_vec(),
-            multi_region: key.id.multi_region(),
+            multi_region: key.id.is_multi_region(),
             material_id: stored.id.bytes().to_vec(),
             sample,
         })

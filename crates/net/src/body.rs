@@ -19,7 +19,6 @@ const HEADER_OVERHEAD_BYTES: usize = 128;
 /// The memory overhead of a response, in addition to its body.
 const RESPONSE_OVERHEAD_BYTES: usize = 2 << 10;
 
-/// The reason why a body was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
     #[error("the body is too large")]
@@ -29,12 +28,12 @@ pub enum BodyError {
     #[error("the body could not be read")]
     ReadFailed,
     #[error("the memory for large requests is used up")]
-    NoMemory,
+    BudgetExhausted,
 }
 
 impl From<Exhausted> for BodyError {
     fn from(_: Exhausted) -> Self {
-        Self::NoMemory
+        Self::BudgetExhausted
     }
 }
 
@@ -120,7 +119,7 @@ async fn collect(
             let capacity = if declared > 0 { declared } else { length.next_power_of_two() };
             let capacity = capacity.clamp(length, limit);
             if reservation.grow_to(head + capacity, false).is_err() {
-                kept = Err(BodyError::NoMemory);
+                kept = Err(BodyError::BudgetExhausted);
                 reservation.set(head, false);
                 continue;
             }

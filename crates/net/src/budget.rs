@@ -37,7 +37,7 @@ pub struct Budget {
 }
 
 struct Ledger {
-    /// The total reserved bytes. `bytes_if_large` and `waiting` are the subtotals of large ones and waiters.
+    /// The total reserved bytes. `large_bytes` and `waiting_bytes` are parts of it.
     used_bytes: usize,
     large_bytes: usize,
     waiting_bytes: usize,
@@ -51,7 +51,7 @@ type EvictionRank = (Reverse<u32>, u64);
 struct Waiter {
     bytes: usize,
     since: Instant,
-    close: Arc<Notify>,
+    close_signal: Arc<Notify>,
 }
 
 impl Budget {
@@ -71,7 +71,6 @@ impl Budget {
         self.limit
     }
 
-    /// Returns the number of reserved bytes.
     pub fn used_bytes(&self) -> usize {
         lock(&self.ledger).used_bytes
     }
@@ -80,9 +79,9 @@ impl Budget {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Creates an empty reservation for a connection, which must end when `close` is notified.
-    pub(crate) fn reservation(&'static self, close: Arc<Notify>) -> Reservation {
-        Reservation { budget: self, close, state: Mutex::default() }
+    /// Creates an empty reservation for a connection, which must end when `close_signal` is notified.
+    pub(crate) fn reservation(&'static self, close_signal: Arc<Notify>) -> Reservation {
+        Reservation { budget: self, close_signal, state: Mutex::default() }
     }
 }
 
@@ -90,7 +89,7 @@ impl Ledger {
     fn evict(&mut self, rank: EvictionRank) {
         if let Some(waiter) = self.waiters.remove(&rank) {
             self.waiting_bytes -= waiter.bytes;
-            waiter.close.notify_one();
+            waiter.close_signal.notify_one();
         }
     }
 
@@ -116,7 +115,7 @@ impl Ledger {
 /// The memory of one request and its response. Dropping it returns the memory to the budget.
 pub struct Reservation {
     budget: &'static Budget,
-    close: Arc<Notify>,
+    close_signal: Arc<Notify>,
     state: Mutex<ReservationState>,
 }
 
@@ -184,7 +183,8 @@ impl Reservation {
         }
         ledger.sequence += 1;
         let rank = (Reverse(bytes.max(1).ilog2()), ledger.sequence);
-        let waiter = Waiter { bytes, since: Instant::now(), close: self.close.clone() };
+        let waiter =
+            Waiter { bytes, since: Instant::now(), close_signal: self.close_signal.clone() };
         ledger.waiters.insert(rank, waiter);
         ledger.waiting_bytes += bytes;
         state.rank = Some(rank);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     fn is_evicted(reservation: &Reservation) -> bool {
-        reservation.close.notified().now_or_never().is_some()
+        reservation.close_signal.notified().now_or_never().is_some()
     }
 
     #[test]

@@ -21,7 +21,6 @@ use x509_parser::extensions::GeneralName;
 use crate::tls_error::TlsError;
 use crate::workloads::{self, SpiffeId, WorkloadMapping};
 
-/// The configuration of a CA for client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientCaConfig {
     /// The PEM file with the CA's certificates.
@@ -59,9 +58,9 @@ impl ClientCa {
             CertIdentity::Principal(principal) => self.accounts.contains(&principal.account()),
             CertIdentity::Role(named) => self.accounts.contains(&named.role.account),
             CertIdentity::Workload { id, .. } => {
-                let role = workloads::role_of(&self.workloads, id);
+                let role = workloads::find_role(&self.workloads, id);
                 role.is_some_and(|role| self.accounts.contains(&role.account))
-                    && role == workloads::role_of(all, id)
+                    && role == workloads::find_role(all, id)
             }
         }
     }
@@ -69,9 +68,6 @@ impl ClientCa {
 
 impl ClientCas {
     /// Loads the PEM certificates of the configured CAs.
-    ///
-    /// # Errors
-    /// A file cannot be read, or contains no CA certificate.
     pub fn load(
         configured: &[ClientCaConfig],
         provider: &Arc<CryptoProvider>,
@@ -111,7 +107,6 @@ pub fn read_ca_certificates(file: &Path) -> Result<RootCertStore, TlsError> {
     if roots.is_empty() { Err(refused("it holds no certificate".into())) } else { Ok(roots) }
 }
 
-/// The identity in a client certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CertIdentity {
     /// A root user or an IAM user.

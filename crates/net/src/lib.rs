@@ -1,6 +1,5 @@
 //! Connections: listeners, TLS, and the identification of clients.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod body;
 pub mod budget;

@@ -28,7 +28,6 @@ use crate::proxies::{Proxies, ProxyOptions};
 use crate::read_timeout::{ReadTimeout, RequestCounts};
 use crate::tls::TlsIdentity;
 
-/// The maximum number of concurrent client connections.
 const MAX_CONNECTIONS: usize = 10_000;
 /// Timeouts for the PROXY header, the TLS handshake, the first bytes that show the HTTP version,
 /// and the headers of a request after their first byte.
@@ -46,7 +45,6 @@ const MAX_STREAMS: u32 = 128;
 /// The HTTP/2 connection windows in bytes: for clients, and for callers authenticated by TLS.
 pub const CLIENT_WINDOW_BYTES: u32 = 256 * 1024;
 const TRUSTED_WINDOW_BYTES: u32 = 1024 * 1024;
-/// The maximum size of the headers of one request.
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER_BYTES: usize = 64 * 1024;
 const MAX_HTTP1_HEADERS: usize = 100;
@@ -58,7 +56,6 @@ const GRACE_AFTER_UNSEAL: Duration = Duration::from_millis(500);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The reason why a listener could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenerError {
     #[error("cannot listen on {address}: {cause}")]
@@ -81,7 +78,6 @@ pub trait Service: Send + Sync + 'static {
         session: Option<&ServerConnection>,
     ) -> Self::ConnectionInfo;
 
-    /// Handles one request.
     fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
@@ -137,9 +133,6 @@ struct ConnectionState {
 
 impl Listener {
     /// Binds an address for clients. The listener uses TLS if `tls` is set, and plain HTTP if not.
-    ///
-    /// # Errors
-    /// The address is in use or does not belong to this machine.
     pub async fn bind(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
@@ -385,7 +378,7 @@ async fn serve_http<S>(
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
-        // Some clients match `Content-Length` case-sensitively.
+        // Some clients match `Content-InvalidLength` case-sensitively.
         .title_case_headers(true)
         .max_buf_size(MAX_HTTP1_BUFFER_BYTES)
         .max_headers(MAX_HTTP1_HEADERS);

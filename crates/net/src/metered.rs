@@ -19,7 +19,7 @@ const MAX_BURST_BYTES: usize = 12 << 10;
 /// Handshake and header bytes that are not charged. They may include one TLS record of the body.
 const UNCHARGED_HEADER_BYTES: usize = 24 << 10;
 /// How long reading pauses when the budget is used up.
-const PAUSE: Duration = Duration::from_millis(50);
+const BUDGET_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A socket that yields after each burst of reads, and pauses while the budget is full.
 pub(crate) struct MeteredStream {
@@ -59,7 +59,8 @@ impl MeteredStream {
 
     fn poll_budget(&mut self, context: &mut Context<'_>) -> Poll<()> {
         while self.budget.is_full() {
-            let pause = self.pause.get_or_insert_with(|| Box::pin(tokio::time::sleep(PAUSE)));
+            let pause =
+                self.pause.get_or_insert_with(|| Box::pin(tokio::time::sleep(BUDGET_RETRY_DELAY)));
             ready!(pause.as_mut().poll(context));
             self.pause = None;
         }

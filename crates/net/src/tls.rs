@@ -66,7 +66,7 @@ impl TlsIdentity {
         protocols: &[&[u8]],
     ) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
-        let loaded_from = PairMetadata::of(cert, key);
+        let loaded_from = PairMetadata::read(cert, key);
         let current = ArcSwap::from_pointee(load_certified_key(cert, key, &provider)?);
         let files = Arc::new(CertificateFiles {
             cert: cert.to_owned(),
@@ -95,7 +95,6 @@ impl TlsIdentity {
         Self { config, files: None, metadata_at_load: None }
     }
 
-    /// Returns the configuration for accepting connections.
     pub fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.config)
     }
@@ -173,7 +172,7 @@ struct FileMetadata {
 
 impl PairMetadata {
     /// Reads the metadata, following symbolic links. Returns `None` if a file is missing.
-    fn of(cert: &Path, key: &Path) -> Option<Self> {
+    fn read(cert: &Path, key: &Path) -> Option<Self> {
         let stamp = |path: &Path| fs::metadata(path).ok().map(|found| FileMetadata::from(&found));
         Some(Self([stamp(cert)?, stamp(key)?]))
     }
@@ -202,7 +201,7 @@ impl Watcher {
     /// happens during the load.
     fn reload_if_changed(&mut self) {
         let files = &self.files;
-        let stamp = PairMetadata::of(&files.cert, &files.key);
+        let stamp = PairMetadata::read(&files.cert, &files.key);
         if stamp == self.last_metadata && self.failure.is_none() {
             return;
         }
@@ -268,9 +267,6 @@ fn read_key_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
 
 /// Returns the reasons why clients may reject a readable certificate file: the certificate is
 /// outside its validity period or is a CA certificate, or the chain is out of order.
-///
-/// # Errors
-/// The file cannot be read.
 pub fn certificate_warnings(cert: &Path) -> Result<Vec<String>, TlsError> {
     let text = normalise(&read(cert)?);
     let chain: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
@@ -424,7 +420,7 @@ mod tests {
         fs::write(folder.cert_path(), &new.cert_pem).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
 
-        let before = PairMetadata::of(&folder.cert_path(), &folder.key_path());
+        let before = PairMetadata::read(&folder.cert_path(), &folder.key_path());
         let modified = fs::metadata(folder.key_path()).unwrap().modified().unwrap();
         fs::write(folder.key_path(), &new.key_pem).unwrap();
         fs::File::options()
@@ -433,7 +429,7 @@ mod tests {
             .unwrap()
             .set_modified(modified)
             .unwrap();
-        assert_eq!(PairMetadata::of(&folder.cert_path(), &folder.key_path()), before);
+        assert_eq!(PairMetadata::read(&folder.cert_path(), &folder.key_path()), before);
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &new, &[&version::TLS13]).await.expect("the new pair is in use");
         watching.abort();

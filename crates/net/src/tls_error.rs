@@ -8,7 +8,6 @@ use thiserror::Error;
 
 use crate::pem::describe_error;
 
-/// The reason why a certificate, key or CA cannot be used.
 #[derive(Debug, Error)]
 pub enum TlsError {
     #[error("cannot read {path}: {cause}")]
@@ -16,7 +15,6 @@ pub enum TlsError {
     /// The certificate file is not PEM.
     #[error("{path} holds no readable PEM certificates: {}", describe_error(cause))]
     InvalidCertificate { path: PathBuf, cause: pem::Error },
-    /// The certificate file contains no certificate.
     #[error("{path} holds no certificate: expected the server's first, then its issuers'")]
     NoCertificate { path: PathBuf },
     /// The key file is not PEM, or contains no private key.
@@ -25,7 +23,6 @@ pub enum TlsError {
     /// The key has an unsupported type, or does not match the certificate.
     #[error("the key in {key} cannot be used with the certificate in {cert}: {cause}")]
     KeyMismatch { cert: PathBuf, key: PathBuf, cause: rustls::Error },
-    /// A CA file cannot be used.
     #[error("{path} holds no usable authority: {cause}")]
     InvalidCa { path: PathBuf, cause: String },
     /// The same CA is configured for operators and for clients.

@@ -8,7 +8,6 @@ use rustls::{ClientConfig, RootCertStore};
 use crate::client_certificate::read_ca_certificates;
 use crate::tls::provider;
 
-/// Returns the CAs of the operating system.
 pub fn from_system() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -67,9 +67,6 @@ pub struct WorkloadMapping {
 
 impl WorkloadMapping {
     /// Creates a mapping for `id` or, if `id` ends in `/*`, for all ids below it.
-    ///
-    /// # Errors
-    /// `id`, without that suffix, is not a SPIFFE id.
     pub fn new(id: &str, role: IamArn) -> Result<Self, InvalidSpiffeId> {
         let invalid = || InvalidSpiffeId(id.to_owned());
         let (plain, is_wildcard) = match id.strip_suffix(WILDCARD_SUFFIX) {
@@ -97,7 +94,7 @@ impl WorkloadMapping {
 }
 
 /// Returns the role for a SPIFFE id: from an exact match, or else from the longest wildcard match.
-pub fn role_of<'w>(
+pub fn find_role<'w>(
     workloads: impl IntoIterator<Item = &'w WorkloadMapping>,
     id: &SpiffeId,
 ) -> Option<&'w IamArn> {
@@ -152,7 +149,7 @@ mod tests {
             workload("spiffe://a/ns/shop/web", "web"),
         ];
         let role = |id: &str| {
-            let role = role_of(&workloads, &id.parse().unwrap())?;
+            let role = find_role(&workloads, &id.parse().unwrap())?;
             role.role_name().map(ToString::to_string)
         };
         assert_eq!(role("spiffe://a/ns/other").as_deref(), Some("all"));

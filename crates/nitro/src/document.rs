@@ -23,7 +23,7 @@ pub(crate) struct Document<'a> {
     pub(crate) signed_bytes: Vec<u8>,
     pub(crate) signature: &'a [u8],
     pub(crate) module_id: &'a str,
-    pub(crate) timestamp: u64,
+    pub(crate) timestamp_ms: u64,
     pub(crate) is_tpm: bool,
     pub(crate) pcrs: BTreeMap<u8, Vec<u8>>,
     pub(crate) certificate: &'a [u8],
@@ -73,7 +73,7 @@ impl<'a> Document<'a> {
     fn read_field(&mut self, name: &str, cbor: &mut Decoder<'a>) -> Result<(), Error> {
         match name {
             "module_id" => self.module_id = cbor.str()?,
-            "timestamp" => self.timestamp = cbor.u64()?,
+            "timestamp" => self.timestamp_ms = cbor.u64()?,
             "digest" => ensure(cbor.str()? == "SHA384", "digest must be SHA384")?,
             "certificate" => self.certificate = cbor.bytes()?,
             "public_key" if cbor.datatype()? != Type::Null => self.public_key = cbor.bytes()?,

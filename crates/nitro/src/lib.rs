@@ -24,9 +24,7 @@ const COORDINATE_LEN: usize = 48;
 #[derive(Debug)]
 pub struct TrustedCas(pub Vec<TrustAnchor<'static>>);
 
-/// Why a document is rejected.
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages say it")]
 pub enum Rejection {
     #[error("it is malformed ({0})")]
     Malformed(String),
@@ -35,11 +33,11 @@ pub enum Rejection {
     #[error("its certificates do not lead to a CA in attestation.ca_file")]
     Untrusted,
     #[error("its signature is wrong")]
-    Signature,
+    BadSignature,
     #[error("its timestamp is more than five minutes from the current time")]
     ClockSkew,
     #[error("its public_key is missing, or is not an RSA key of 2048, 3072 or 4096 bits in DER")]
-    PublicKey,
+    BadPublicKey,
 }
 
 /// The content of a verified attestation document.
@@ -58,9 +56,6 @@ pub struct Attestation {
 
 impl TrustedCas {
     /// Checks the form, the certificates, the signature and the age of a document.
-    ///
-    /// # Errors
-    /// The first check that failed.
     pub fn verify(&self, bytes: &[u8], now: UnixMillis) -> Result<Attestation, Rejection> {
         let document =
             Document::parse(bytes).map_err(|error| Rejection::Malformed(error.to_string()))?;
@@ -71,16 +66,17 @@ impl TrustedCas {
             _ => Rejection::Untrusted,
         })?;
         let signed = |key: JwsKey| {
-            key.verifies(JwsAlgorithm::Es384, &document.signed_bytes, document.signature)
+            key.is_valid_signature(JwsAlgorithm::Es384, &document.signed_bytes, document.signature)
         };
         if !parse_p384_key(&signer).is_some_and(signed) {
-            return Err(Rejection::Signature);
+            return Err(Rejection::BadSignature);
         }
-        if document.timestamp.abs_diff(now.0) > MAX_TIMESTAMP_SKEW_MS {
+        if document.timestamp_ms.abs_diff(now.0) > MAX_TIMESTAMP_SKEW_MS {
             return Err(Rejection::ClockSkew);
         }
         Ok(Attestation {
-            recipient_key: RecipientKey::parse(document.public_key).ok_or(Rejection::PublicKey)?,
+            recipient_key: RecipientKey::parse(document.public_key)
+                .ok_or(Rejection::BadPublicKey)?,
             conditions: pcr_conditions(&document),
             module_id: document.module_id.to_owned(),
             is_tpm: document.is_tpm,

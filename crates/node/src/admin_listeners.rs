@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub(crate) struct AdminListeners {
-    pub(crate) remote_listener_address: Option<std::net::SocketAddr>,
+    pub(crate) remote_address: Option<std::net::SocketAddr>,
     remote_listener_task: Option<JoinHandle<()>>,
     /// Stops the listener for remote operators when it is dropped.
     stop_guard: DropGuard,
@@ -25,7 +25,7 @@ impl AdminListeners {
         audit: &Arc<AuditTrail>,
     ) -> Result<Self> {
         std::fs::create_dir_all(&config.data_dir)?;
-        let socket = AdminSocket::bind(&config.data_dir.join(AdminSocket::NAME)).await?;
+        let socket = AdminSocket::bind(&config.data_dir.join(AdminSocket::FILE_NAME)).await?;
         // The socket serves until the process exits, so that operators can also observe a shutdown.
         let (served, trail) = (readiness.clone(), audit.clone());
         tokio::spawn(socket.serve(served, trail, Box::pin(std::future::pending())));
@@ -41,7 +41,7 @@ impl AdminListeners {
             ))
         });
         Ok(Self {
-            remote_listener_address: operators_address,
+            remote_address: operators_address,
             remote_listener_task: operators,
             stop_guard: stopping.drop_guard(),
         })

@@ -1,6 +1,5 @@
 //! Assembles a node from its configuration, runs it and stops it.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod admin_listeners;
 pub mod declared;

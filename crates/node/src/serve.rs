@@ -120,7 +120,7 @@ pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
     let mut reason = None;
     let stop = async {
         tokio::select! {
-            () = signals.received() => {}
+            () = signals.recv() => {}
             failed = wait_for_failure(running.clone()) => reason = Some(failed),
         }
         tracing::info!("stopping");

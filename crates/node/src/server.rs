@@ -77,7 +77,7 @@ async fn run_node(
     };
     let started = tokio::select! {
         started = starting => started,
-        () = signals.received() => return Ok(()),
+        () = signals.recv() => return Ok(()),
     };
     let (started, admin, clients) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
@@ -87,16 +87,16 @@ async fn run_node(
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),
-        operators = admin.remote_listener_address.map(tracing::field::display),
+        operators = admin.remote_address.map(tracing::field::display),
         regions = region_listener.as_ref().map(RegionListener::address).map(tracing::field::display),
         %operations,
         "serving"
     );
     if peers.is_some() {
         let seeds = config.cluster.seeds.clone();
-        tokio::spawn(
-            async move { cluster::enrol(&region.server, &region.enrolment, &seeds).await },
-        );
+        tokio::spawn(async move {
+            cluster::enrol_until_removed(&region.server, &region.enrolment, &seeds).await
+        });
     }
     let options =
         FrontendOptions { jwks_account: config.jwks_account, ..FrontendOptions::default() };

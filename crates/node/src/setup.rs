@@ -28,7 +28,6 @@ use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
 use keystead_types::Region;
 
-/// Opens the configured audit trail.
 pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
     let opened = AuditTrail::open_file(&config.audit_file);
     let opened =
@@ -77,7 +76,6 @@ pub fn local_member(config: &Config, listening: Option<&PeerListener>) -> Member
     Member { name: config.name.clone(), address: address.or(listening).unwrap_or_default() }
 }
 
-/// Builds the node's start parameters from the configuration.
 pub fn build_setup<'a>(
     config: &'a Config,
     place: &'a DataLocation,

@@ -29,7 +29,7 @@ impl Signals {
     }
 
     /// Waits for a signal or a shutdown request.
-    pub async fn received(&mut self) {
+    pub async fn recv(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}

@@ -11,7 +11,6 @@ use rustls::ClientConfig;
 
 use super::json::Json;
 
-/// The maximum size of a document, in bytes.
 pub(super) const MAX_DOCUMENT_BYTES: usize = 512 * 1024;
 /// The timeout for fetching one document.
 const TIMEOUT: Duration = Duration::from_secs(10);

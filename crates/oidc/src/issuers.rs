@@ -34,21 +34,20 @@ const MAX_UNKNOWN_KEY_IDS: usize = 100;
 /// How long a request waits for a missing key.
 const KEY_WAIT_TIMEOUT: Duration = Duration::from_secs(8);
 /// How often to check for due fetches and changed files.
-const TICK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_CONCURRENT_FETCHES: usize = 64;
 
 /// An issuer whose key source the operator has configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssuerConfig {
     pub issuer: Issuer,
-    pub keys: KeySource,
+    pub key_source: KeySource,
     /// A PEM file with the CAs that verify the issuer's certificate. Defaults to the system's CAs.
     pub ca_file: Option<PathBuf>,
     /// A file with a bearer token that the issuer requires. It is read for each fetch.
     pub token_file: Option<PathBuf>,
 }
 
-/// Where the keys of an issuer come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeySource {
     /// From the URL that the issuer's discovery document names.
@@ -61,11 +60,8 @@ pub enum KeySource {
 
 impl IssuerConfig {
     /// Checks that the key file is usable, if the keys come from a file.
-    ///
-    /// # Errors
-    /// The file cannot be read, or is not a key set.
-    pub fn check_file(&self) -> Result<(), IssuerConfigError> {
-        let KeySource::File(path) = &self.keys else { return Ok(()) };
+    pub fn check_key_file(&self) -> Result<(), IssuerConfigError> {
+        let KeySource::File(path) = &self.key_source else { return Ok(()) };
         let read = std::fs::read(path).map_err(|error| error.to_string());
         let keys = read.and_then(|text| {
             KeySet::parse(&text).ok_or_else(|| INVALID_KEY_SET_MESSAGE.to_owned())
@@ -75,10 +71,8 @@ impl IssuerConfig {
     }
 }
 
-/// The error message for a document that is not a usable key set.
 const INVALID_KEY_SET_MESSAGE: &str = "not a JSON Web Key Set, or one with too many keys";
 
-/// Why a configured issuer cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IssuerConfigError {
     #[error("issuer {0}: {1} is neither https nor http on the loopback")]
@@ -137,7 +131,7 @@ struct IssuerState {
     /// Whether a request is waiting for a missing key.
     fetch_requested: bool,
     /// Key ids that a fetch failed to find since the last periodic refresh.
-    missing_ids: BTreeSet<String>,
+    unknown_key_ids: BTreeSet<String>,
     in_flight: bool,
     /// Whether the last fetch failed.
     failing: bool,
@@ -158,7 +152,7 @@ impl Issuers {
                     Arc::new(trusted_cas::client_config(roots.ok_or_else(failed)?)?)
                 }
             };
-            let location = match &config.keys {
+            let location = match &config.key_source {
                 KeySource::Discovery => KeyLocation::Discovery,
                 KeySource::File(path) => KeyLocation::File(path.clone()),
                 KeySource::Url(url) => KeyLocation::Url(
@@ -202,17 +196,18 @@ impl Issuers {
 
     /// Schedules a fetch because a request needs a missing key. Returns whether the request should
     /// wait. Returns `false` if the issuer is unknown, a fetch that began after `since` has ended,
-    /// or `missing_ids` contains this key or is full.
+    /// or `unknown_key_ids` contains this key or is full.
     fn request_fetch(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
         let key = key.unwrap_or_default();
-        if known.missing_ids.contains(key) || known.missing_ids.len() >= MAX_UNKNOWN_KEY_IDS {
+        if known.unknown_key_ids.contains(key) || known.unknown_key_ids.len() >= MAX_UNKNOWN_KEY_IDS
+        {
             return false;
         }
         if !known.in_flight {
             if known.last_attempt.is_some_and(|last_attempt| last_attempt >= since) {
-                known.missing_ids.insert(key.to_owned());
+                known.unknown_key_ids.insert(key.to_owned());
                 return false;
             }
             known.fetch_requested = true;
@@ -242,7 +237,7 @@ impl Issuers {
         known.retain(|issuer, _| {
             let stays = all.contains(issuer);
             if !stays {
-                store.forget(issuer);
+                store.remove(issuer);
             }
             stays
         });
@@ -268,7 +263,7 @@ impl Issuers {
             let entry = known.entry(issuer.clone()).or_default();
             entry.last_attempt = Some(Instant::now());
             if !entry.fetch_requested {
-                entry.missing_ids.clear();
+                entry.unknown_key_ids.clear();
             }
             (entry.fetch_requested, entry.in_flight) = (false, true);
         }
@@ -320,7 +315,7 @@ impl IssuerState {
         let since = self.last_attempt.map(|last_attempt| last_attempt.elapsed());
         let pause = match (&fetch_config.location, &self.keys) {
             // Checking whether a file has changed is cheap.
-            (KeyLocation::File(_), _) => TICK / 2,
+            (KeyLocation::File(_), _) => POLL_INTERVAL / 2,
             _ if self.fetch_requested => MIN_FETCH_INTERVAL,
             (_, None) => RETRY_DELAY,
             (_, Some(_)) => REFRESH_INTERVAL,
@@ -329,7 +324,6 @@ impl IssuerState {
     }
 }
 
-/// The result of a successful fetch.
 struct FetchedKeys {
     keys: KeySet,
     file_version: Option<(SystemTime, u64)>,
@@ -343,7 +337,7 @@ impl Issuers {
         view: impl Fn() -> Arc<View> + Send,
         store: &dyn JwksStore,
     ) {
-        let mut interval = tokio::time::interval(TICK);
+        let mut interval = tokio::time::interval(POLL_INTERVAL);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut in_flight = FuturesUnordered::new();
         loop {

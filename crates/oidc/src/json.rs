@@ -6,7 +6,6 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// The members of an object.
 pub(super) type ObjectMembers = BTreeMap<String, Json>;
 
 /// A JSON value. Types that no caller needs become [`Json::Other`].
@@ -29,7 +28,6 @@ impl Json {
         }
     }
 
-    /// Returns the value if it is a string.
     pub(super) fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),

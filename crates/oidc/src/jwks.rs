@@ -6,7 +6,6 @@ use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
 
 use super::json::{Json, ObjectMembers};
 
-/// The maximum number of keys in a set.
 const MAX_KEYS: usize = 100;
 
 /// An issuer's keys for verifying signatures.

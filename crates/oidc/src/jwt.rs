@@ -1,7 +1,7 @@
 //! JSON Web Tokens (RFC 7519) in the signed compact form (RFC 7515), validated as RFC 8725
 //! recommends.
 //!
-//! Validation has two steps: [`Token::read`] finds the claimed issuer, and [`Token::verify`] checks
+//! Validation has two steps: [`Token::parse`] finds the claimed issuer, and [`Token::verify`] checks
 //! that claim. Nothing else in the token may be trusted in between.
 
 use base64::Engine;
@@ -12,7 +12,6 @@ use keystead_types::{Issuer, UnixMillis};
 use super::json::{Json, ObjectMembers};
 use super::jwks::KeySet;
 
-/// The maximum length of a token.
 const MAX_TOKEN_LEN: usize = 20_000;
 /// How far an issuer's clock may be ahead, in seconds.
 const LEEWAY_SECONDS: f64 = 60.0;
@@ -23,7 +22,6 @@ const SESSION_SECONDS_RANGE: std::ops::RangeInclusive<i32> = 900..=43_200;
 /// The maximum number of keys that are tried for a token without a key id.
 const MAX_KEYS_TRIED: usize = 4;
 
-/// Why a token is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error(
@@ -77,9 +75,6 @@ pub struct Claims {
 
 impl<'a> Token<'a> {
     /// Parses a token strictly: each token has only one valid encoding.
-    ///
-    /// # Errors
-    /// The token is malformed.
     pub fn parse(text: &'a str) -> Result<Self, TokenError> {
         if text.len() > MAX_TOKEN_LEN {
             return Err(TokenError::Malformed);
@@ -129,7 +124,7 @@ impl<'a> Token<'a> {
         let mut known = id.is_some_and(|id| keys.has_key_id(id));
         let genuine = tried.any(|key| {
             known = true;
-            key.verifies(self.algorithm, self.signing_input, &self.signature)
+            key.is_valid_signature(self.algorithm, self.signing_input, &self.signature)
         });
         if !genuine {
             return Err(if known { TokenError::InvalidSignature } else { TokenError::UnknownKey });
@@ -174,7 +169,6 @@ impl<'a> Token<'a> {
 pub struct SessionClaims {
     /// The ARNs of the roles that the token may assume; `None` allows any role.
     pub allowed_roles: Option<Vec<String>>,
-    /// The maximum duration of a session, in seconds.
     pub max_session_seconds: Option<i32>,
     pub tags: Vec<(String, String)>,
     pub transitive_tag_keys: Vec<String>,
@@ -195,7 +189,7 @@ impl Claims {
         audience.map(String::as_str)
     }
 
-    /// Returns the condition keys and values for an audience from [`Claims::audience`].
+    /// Returns the condition keys and values for an audience from [`Claims::matching_audience`].
     ///
     /// AWS defines keys for `aud`, `oaud`, `sub` and `amr`. All other string claims are added too,
     /// unless their names could collide with another claim or with a key of another issuer.

@@ -1,6 +1,5 @@
 //! OpenID Connect: fetches the keys of issuers and verifies their tokens.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod fetch;
 mod issuers;

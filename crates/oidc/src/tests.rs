@@ -42,7 +42,6 @@ impl Signer {
     }
 }
 
-/// Converts a DER signature to `r ‖ s`.
 fn der_to_raw_signature(der: &[u8]) -> Vec<u8> {
     let r_len = usize::from(der[3]);
     let number = |bytes: &[u8]| {

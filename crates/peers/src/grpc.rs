@@ -57,7 +57,6 @@ impl GrpcRegionTransport {
         Ok(client)
     }
 
-    /// Moves to the peer's next endpoint after a failure.
     fn switch_endpoint(&self, peer: &RegionPeer) {
         let mut links = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(old) = links.remove(&peer.region) else { return };

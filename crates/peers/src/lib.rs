@@ -4,7 +4,6 @@
 //! to the public keys in the peer's `Welcome`, and removes the messages that the peer has applied.
 //! Security does not rely on the connection; see `proto/keystead/region/v1`.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod grpc;
 mod listener;
@@ -41,7 +40,7 @@ pub use transport::{LocalRegionTransport, RegionTransport};
 
 /// The messages, the server and the client of `proto/keystead/region/v1`.
 pub mod wire {
-    #![allow(missing_docs, unused_qualifications, clippy::pedantic)]
+    #![allow(unused_qualifications, clippy::pedantic)]
     tonic::include_proto!("keystead.region.v1");
 }
 
@@ -82,7 +81,6 @@ pub enum ExchangeError {
     Peer(String),
 }
 
-/// A Region to add as a peer.
 pub struct NewRegionPeer {
     pub region: Region,
     pub cluster: ClusterId,
@@ -128,7 +126,7 @@ pub fn add_peer(
         if view.region_peer(&peer.region).filter(is_same).is_some() {
             return Ok(());
         }
-        RegionPublicKeys::parse(&peer.public_keys).map_err(|_| RegionError::PeerIdentity)?;
+        RegionPublicKeys::parse(&peer.public_keys).map_err(|_| RegionError::InvalidPeerKeys)?;
         let record = proto::RegionPeerRecord {
             region: peer.region.to_string(),
             cluster_id: peer.cluster.bytes().to_vec(),

@@ -35,16 +35,13 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The size limit of a gRPC message, which holds an encrypted payload and its envelope.
 pub(super) const MAX_MESSAGE_BYTES: usize = 4 << 20;
 
-/// A bound listener for other Regions.
 pub struct RegionListener {
     listener: Listener,
     exchange: Arc<PeerExchange>,
 }
 
-/// Why the listener for other Regions could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum RegionListenerError {
-    /// The address cannot be bound.
     #[error(transparent)]
     Listener(#[from] ListenerError),
     /// The node's certificate is unusable.
@@ -89,7 +86,7 @@ impl RegionListener {
 }
 
 /// Returns the peer Region whose node presented this certificate chain, if any.
-fn peer_of(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region> {
+fn peer_for_chain(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region> {
     let view = region.view();
     let mut peers = view.region_peers();
     let found = peers.find(|peer| is_member(peer.cluster, &peer.ca_certificate, chain))?;
@@ -116,7 +113,7 @@ impl ClientCertVerifier for PeerCertVerifier {
     ) -> Result<ClientCertVerified, Error> {
         let chain: Vec<_> = std::iter::once(end_entity).chain(intermediates).cloned().collect();
         let region = self.region.upgrade();
-        match region.and_then(|region| peer_of(&region, &chain)) {
+        match region.and_then(|region| peer_for_chain(&region, &chain)) {
             Some(_) => Ok(ClientCertVerified::assertion()),
             None => Err(CertificateError::ApplicationVerificationFailure.into()),
         }
@@ -160,7 +157,7 @@ impl Service for PeerService {
         _: IpAddr,
         session: Option<&ServerConnection>,
     ) -> Self::ConnectionInfo {
-        peer_of(&self.region, session?.peer_certificates()?)
+        peer_for_chain(&self.region, session?.peer_certificates()?)
     }
 
     fn answer(

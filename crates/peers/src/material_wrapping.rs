@@ -73,7 +73,6 @@ impl PeerExchange {
     }
 }
 
-/// Returns the shared key record in a message, if it has one.
 fn shared_record(message: &mut RegionMessage) -> Option<&mut SharedKeyRecord> {
     match message.kind.as_mut()? {
         Kind::Offer(offer) => offer.shared.as_mut(),

@@ -16,7 +16,6 @@ use super::session::Session;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use crate::PeerExchange;
 
-/// The timeout of the read barrier.
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl PeerExchange {

@@ -13,21 +13,15 @@ use super::{ExchangeError, NewRegionPeer, PeerExchange, add_peer, ensure_identit
 #[async_trait::async_trait]
 pub trait RegionTransport: Send + Sync {
     /// Sends a `Greeting`, which opens a session, and returns the peer's `Welcome`.
-    ///
-    /// # Errors
-    /// The peer is unreachable, or does not respond.
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError>;
 
     /// Sends a `Delivery` to the node that opened the session, and returns its `Receipt`.
-    ///
-    /// # Errors
-    /// The peer is unreachable, or does not respond.
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError>;
 
     /// Sends a `Question` about a replica key and returns the peer's `Answer`.
     ///
     /// # Errors
-    /// The peer does not respond; [`ExchangeError::TooOld`] if it does not support questions.
+    /// The peer does not respond; [`ExchangeError::PeerTooOld`] if it knows no questions.
     async fn ask_about_replica(
         &self,
         peer: &RegionPeer,

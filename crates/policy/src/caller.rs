@@ -29,7 +29,6 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Returns the root user of an account.
     pub fn root(account: AccountId) -> Self {
         Self::new(Kind::Root, Some(account), format!("arn:{PARTITION}:iam::{account}:root"))
     }
@@ -51,7 +50,6 @@ impl Caller {
         Self::new(Kind::Session { role: role_arn(account, role) }, Some(account), name)
     }
 
-    /// A federated user of the account.
     pub fn federated_user(account: AccountId, name: &str) -> Self {
         let arn = format!("arn:{PARTITION}:sts::{account}:federated-user/{name}");
         Self::new(Kind::FederatedUser, Some(account), arn)
@@ -67,7 +65,6 @@ impl Caller {
         Self::new(Kind::Service, None, name.to_owned())
     }
 
-    /// An unauthenticated caller.
     pub fn anonymous() -> Self {
         Self::new(Kind::Anonymous, None, String::new())
     }
@@ -81,7 +78,6 @@ impl Caller {
         Self { kind, account, name, unique_id: None }
     }
 
-    /// Returns the caller's account, if it has one.
     pub fn account(&self) -> Option<AccountId> {
         self.account
     }
@@ -96,7 +92,6 @@ impl Caller {
         self.role_arn().unwrap_or(&self.name)
     }
 
-    /// Whether the caller is an account's root.
     pub fn is_root(&self) -> bool {
         self.kind == Kind::Root
     }
@@ -149,7 +144,6 @@ pub(crate) enum PrincipalMatch {
 /// One principal that a policy names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NamedPrincipal {
-    /// The wildcard `*`.
     Wildcard,
     /// An account, by its number or the ARN of its root.
     Account(AccountId),
@@ -157,7 +151,6 @@ pub enum NamedPrincipal {
     Arn(String),
     /// A user or role, by unique id.
     UniqueId(String),
-    /// A service.
     Service(String),
     /// An identity provider.
     Federated(String),
@@ -167,9 +160,6 @@ pub enum NamedPrincipal {
 
 impl NamedPrincipal {
     /// Parses a principal under `AWS`: `*`, an account, an ARN or a unique id.
-    ///
-    /// # Errors
-    /// The text has none of these forms.
     pub fn parse_aws(text: &str) -> Result<Self, Reason> {
         if text == "*" {
             return Ok(Self::Wildcard);

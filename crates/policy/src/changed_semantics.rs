@@ -13,7 +13,7 @@ pub type StatementId<'a> = (usize, Option<&'a str>);
 impl Document {
     /// Returns the statements whose meaning may have changed for a principal with this context,
     /// because they use a variable that has no value.
-    pub fn statements_with_changed_meaning<'a>(&'a self, known: &Context) -> Vec<StatementId<'a>> {
+    pub fn changed_statements<'a>(&'a self, known: &Context) -> Vec<StatementId<'a>> {
         let statements = self.statements.iter().enumerate();
         let differing = statements.filter(|(_, statement)| statement.has_changed_meaning(known));
         differing.map(|(place, statement)| (place, statement.sid.as_deref())).collect()
@@ -21,7 +21,7 @@ impl Document {
 
     /// Returns the statements that allow another account an action reserved for the key's owner.
     /// Each statement comes with the principals of other accounts that it names.
-    pub fn ineffective_cross_account_statements(
+    pub fn ineffective_allows(
         &self,
         owner: AccountId,
     ) -> Vec<(StatementId<'_>, Vec<&NamedPrincipal>)> {
@@ -47,7 +47,6 @@ impl Statement {
         unresolved || self.conditions.iter().any(|condition| condition.has_changed_meaning(known))
     }
 
-    /// Whether the statement covers an action that is reserved for the key's owner.
     fn has_owner_only_action(&self) -> bool {
         let context = Context::new();
         self.actions.as_ref().is_some_and(|actions| {
@@ -79,11 +78,7 @@ mod tests {
                 "Action": "*", {rest}}}}}"#
             );
             let document = Document::parse(Kind::Identity, &text).unwrap();
-            assert_eq!(
-                document.statements_with_changed_meaning(&known) == [(0, Some("S"))],
-                found,
-                "{rest}"
-            );
+            assert_eq!(document.changed_statements(&known) == [(0, Some("S"))], found, "{rest}");
         }
         for (operator, value, found) in [
             ("StringEquals", "${aws:PrincipalTag/team}", false),
@@ -99,7 +94,7 @@ mod tests {
             );
             let document = Document::parse(Kind::Identity, &text).unwrap();
             assert_eq!(
-                !document.statements_with_changed_meaning(&known).is_empty(),
+                !document.changed_statements(&known).is_empty(),
                 found,
                 "{operator} {value}"
             );
@@ -121,11 +116,7 @@ mod tests {
                 "Principal": {{"AWS": ["{principal}", "111122223333"]}}, "Action": "{action}"}}}}"#
             );
             let document = Document::parse(Kind::Key, &text).unwrap();
-            assert_eq!(
-                document.ineffective_cross_account_statements(owner).len(),
-                found,
-                "{principal} {action}"
-            );
+            assert_eq!(document.ineffective_allows(owner).len(), found, "{principal} {action}");
         }
     }
 }

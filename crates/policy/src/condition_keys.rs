@@ -6,7 +6,6 @@ use crate::rules::{Language, Rules};
 
 /// The type of a condition key's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names say it")]
 pub enum ConditionValueType {
     String,
     Bool,
@@ -21,20 +20,18 @@ pub enum ConditionValueType {
 pub struct ConditionKey {
     /// The name as documented. It is compared without regard to case.
     pub name: &'static str,
-    /// The type of the key's values.
-    pub kind: ConditionValueType,
-    /// Whether a request may have several values for the key.
+    pub value_type: ConditionValueType,
     pub multi_valued: bool,
 }
 
 use ConditionValueType::{Arn, Bool, Date, IpAddress, Numeric, String};
 
-const fn single_valued(name: &'static str, kind: ConditionValueType) -> ConditionKey {
-    ConditionKey { name, kind, multi_valued: false }
+const fn single_valued(name: &'static str, value_type: ConditionValueType) -> ConditionKey {
+    ConditionKey { name, value_type, multi_valued: false }
 }
 
 const fn multi_valued(name: &'static str) -> ConditionKey {
-    ConditionKey { name, kind: String, multi_valued: true }
+    ConditionKey { name, value_type: String, multi_valued: true }
 }
 
 /// The KMS, STS and global condition keys that a version 8 cluster knows.

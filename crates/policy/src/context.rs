@@ -15,7 +15,6 @@ pub(crate) struct Entry {
 }
 
 impl Context {
-    /// Creates an empty context.
     pub fn new() -> Self {
         Self::default()
     }
@@ -38,7 +37,6 @@ impl Context {
         self.entries.iter().map(|(key, entry)| (&**key, &*entry.values, entry.defaulted))
     }
 
-    /// Removes a key.
     pub fn remove(&mut self, key: &str) {
         self.entries.remove(&key.to_lowercase());
     }

@@ -11,7 +11,7 @@ use crate::query::{
     DecidedBy, ExplanationEntry, Grant, Mismatch, MissingPermission, NamedDocument, Policies,
     PolicySource, Query, StatementRef, Verdict,
 };
-use crate::rules::{Rules, is_for_owner_only};
+use crate::rules::{Rules, is_owner_only};
 
 /// Decides whether the policies allow a request.
 pub fn decide<'a>(query: &Query<'_>, policies: &Policies<'a>) -> Verdict<'a> {
@@ -59,7 +59,6 @@ impl<'a> Matches<'a> {
     }
 }
 
-/// The evaluation of one request.
 struct Evaluation<'q, 'w, W> {
     query: &'q Query<'q>,
     action: String,
@@ -75,7 +74,7 @@ pub(crate) fn blocking_boundary_or_session(
     let mut run = Evaluation::new(query, &mut unwatched);
     let boundary = run.match_policies(PolicySource::Boundary, policies.boundary.as_slice());
     let session = run.match_policies(PolicySource::Session, policies.session);
-    let limits = BoundaryAndSession::of(policies, boundary, session);
+    let limits = BoundaryAndSession::new(policies, boundary, session);
     let (boundary, session) = (limits.boundary_allows, limits.session_allows);
     (!boundary)
         .then_some(MissingPermission::Boundary)
@@ -104,11 +103,11 @@ fn evaluate<'a>(
     let foreign = query.caller.account() != Some(query.owner);
     if foreign
         && query.rules != Rules::Version8
-        && is_for_owner_only(&query.action.to_ascii_lowercase())
+        && is_owner_only(&query.action.to_ascii_lowercase())
     {
         return Verdict::ImplicitDeny(MissingPermission::SameAccount);
     }
-    let limits = BoundaryAndSession::of(policies, boundary, session);
+    let limits = BoundaryAndSession::new(policies, boundary, session);
     let own = if query.caller.is_root() { Some(DecidedBy::Root) } else { identity.direct_allow };
     let allow_paths = allow_paths(query, kind.map(|kind| (kind, key)), grants, own);
     match verdict_from_paths(&allow_paths, own, limits) {
@@ -127,7 +126,7 @@ struct BoundaryAndSession {
 }
 
 impl BoundaryAndSession {
-    fn of(policies: &Policies<'_>, boundary: Matches<'_>, session: Matches<'_>) -> Self {
+    fn new(policies: &Policies<'_>, boundary: Matches<'_>, session: Matches<'_>) -> Self {
         Self {
             boundary_allows: policies.boundary.is_none() || boundary.direct_allow.is_some(),
             session_allows: policies.session.is_empty() || session.direct_allow.is_some(),
@@ -240,7 +239,7 @@ impl<W> Evaluation<'_, '_, W> {
                 let by = DecidedBy::Statement(place);
                 let applies = self.applies(statement);
                 let (effect, miss) = (statement.effect, applies.err());
-                (self.on_step)(ExplanationEntry { by, effect, mismatch: miss });
+                (self.on_step)(ExplanationEntry { source: by, effect, mismatch: miss });
                 match (applies, effect) {
                     (Ok(_), Effect::Deny) => {
                         found.deny.get_or_insert(place);
@@ -259,11 +258,15 @@ impl<W> Evaluation<'_, '_, W> {
     {
         let mut found = Matches::default();
         for grant in grants {
-            let by = DecidedBy::Grant(grant.id);
-            let covers = grant.covers(self.query);
-            (self.on_step)(ExplanationEntry { by, effect: Effect::Allow, mismatch: covers.err() });
+            let source = DecidedBy::Grant(grant.id);
+            let covers = grant.match_query(self.query);
+            (self.on_step)(ExplanationEntry {
+                source,
+                effect: Effect::Allow,
+                mismatch: covers.err(),
+            });
             if let Ok(named) = covers {
-                found.record_allow(named, by);
+                found.record_allow(named, source);
             }
         }
         found

@@ -9,7 +9,6 @@ use crate::document::Statement;
 use crate::elements::Patterns;
 use crate::query::{Grant, Policies, Query};
 
-/// The maximum number of steps for one decision.
 pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 
 /// Returns a bound for the steps of a decision, or `None` if it exceeds [`MAX_DECISION_STEPS`].

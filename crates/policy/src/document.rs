@@ -10,7 +10,6 @@ use crate::pattern::Pattern;
 use crate::rules::{Language, Rules};
 use crate::trust;
 
-/// The largest key policy, in bytes.
 pub const MAX_KEY_POLICY_BYTES: usize = 32_768;
 /// The largest identity policy of any kind, in bytes, white space not counted. The caller must
 /// enforce the smaller limits of some kinds.
@@ -40,10 +39,8 @@ pub(crate) struct Statement {
     pub(crate) conditions: Vec<Condition>,
 }
 
-/// The effect of a statement that applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Allows the request.
     Allow,
     /// Denies the request, overriding any allow.
     Deny,
@@ -67,13 +64,10 @@ impl Document {
     }
 
     /// Parses a policy under `rules`, which may be those of an older release.
-    ///
-    /// # Errors
-    /// The same as for [`Document::parse`].
     pub fn parse_with_rules(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
-        check_size_and_characters(kind, text).map_err(|reason| JsonPath::Top.error(reason))?;
+        check_size_and_characters(kind, text).map_err(|reason| JsonPath::Root.error(reason))?;
         let json = Json::parse(text)?;
-        let top = JsonPath::Top;
+        let top = JsonPath::Root;
         let (mut version, mut statements) = (None, None);
         for (name, value) in json.as_object(&top)? {
             let at = top.field(name);
@@ -118,7 +112,6 @@ impl Document {
         Ok(())
     }
 
-    /// Returns the kind of the policy.
     pub fn kind(&self) -> Kind {
         self.kind
     }
@@ -137,8 +130,7 @@ impl Document {
         Self { kind, statements: vec![statement] }
     }
 
-    /// Returns a policy that allows nothing.
-    pub fn allowing_nothing(kind: Kind) -> Self {
+    pub fn allow_nothing(kind: Kind) -> Self {
         Self { kind, statements: Vec::new() }
     }
 

@@ -34,7 +34,6 @@ pub(crate) fn choose_element<'a>(
 }
 
 impl Patterns {
-    /// Returns an element that matches everything.
     pub(crate) fn any() -> Self {
         Self { negated: false, patterns: vec![Pattern::any()] }
     }

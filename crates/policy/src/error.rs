@@ -8,7 +8,6 @@ use std::fmt;
 pub struct PolicyError {
     /// The position; `policy` for the whole document.
     pub position: String,
-    /// The reason why the policy is invalid.
     pub reason: Reason,
 }
 
@@ -20,34 +19,25 @@ pub enum Reason {
     /// exceeded limit instead of a malformed document.
     #[error("the policy is larger than {0} bytes")]
     TooLarge(usize),
-    /// A character that policies must not contain.
     #[error("the character {0:?} is not allowed in a policy")]
     ForbiddenCharacter(char),
-    /// The text is not valid JSON.
     #[error("not valid JSON: {0}")]
     InvalidJson(String),
-    /// An element occurs twice in one object.
     #[error("the element is given twice")]
     DuplicateElement,
-    /// The policy language has no such element.
     #[error("no such element")]
     UnknownElement,
-    /// A required element is missing.
     #[error("the element is missing")]
     MissingElement,
     /// An element that is not allowed in this kind of policy, or together with another one.
     #[error("not allowed here: {0}")]
     ForbiddenElement(&'static str),
-    /// A value of the wrong JSON type.
     #[error("must be {0}")]
     WrongType(&'static str),
-    /// An empty list.
     #[error("the list is empty")]
     EmptyList,
-    /// A string with an invalid value.
     #[error("{text:?} is not {expected}")]
     InvalidText {
-        /// A description of the expected value.
         expected: &'static str,
         /// The start of the text.
         text: String,
@@ -67,7 +57,7 @@ impl Reason {
 /// A position in a document. It is formatted only when there is an error.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum JsonPath<'a> {
-    Top,
+    Root,
     Field(&'a JsonPath<'a>, &'a str),
     Item(&'a JsonPath<'a>, usize),
 }
@@ -93,8 +83,8 @@ impl<'a> JsonPath<'a> {
 impl fmt::Display for JsonPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Top => f.write_str("policy"),
-            Self::Field(Self::Top, name) => write_truncated(name, f),
+            Self::Root => f.write_str("policy"),
+            Self::Field(Self::Root, name) => write_truncated(name, f),
             Self::Field(outer, name) => {
                 write!(f, "{outer}.")?;
                 write_truncated(name, f)

@@ -8,7 +8,7 @@ use crate::query::{DecidedBy, ExplanationEntry, Grant, Mismatch, Query};
 const CONTEXT_FREE_OPERATIONS: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
-    pub(crate) fn covers(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {
+    pub(crate) fn match_query(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {
         let named = self.grantee.match_caller(query.caller).ok_or(Mismatch::Principal)?;
         let (service, operation) = query.action.split_once(':').unwrap_or(("", query.action));
         let granted = self.operations.contains(&operation);
@@ -27,8 +27,12 @@ impl<'a> Grant<'a> {
 
     /// Returns the explanation step that says whether this grant covers a request.
     pub fn explanation_step(&self, query: &Query<'_>) -> ExplanationEntry<'a> {
-        let miss = self.covers(query).err();
-        ExplanationEntry { by: DecidedBy::Grant(self.id), effect: Effect::Allow, mismatch: miss }
+        let miss = self.match_query(query).err();
+        ExplanationEntry {
+            source: DecidedBy::Grant(self.id),
+            effect: Effect::Allow,
+            mismatch: miss,
+        }
     }
 
     /// Whether another grant on the same key allows no more than this one: no other operations, and

@@ -21,7 +21,7 @@ pub(crate) enum Json {
 impl Json {
     pub(crate) fn parse(text: &str) -> Result<Self, PolicyError> {
         serde_json::from_str(text)
-            .map_err(|error| JsonPath::Top.error(Reason::InvalidJson(error.to_string())))
+            .map_err(|error| JsonPath::Root.error(Reason::InvalidJson(error.to_string())))
     }
 
     pub(crate) fn as_text(&self, at: &JsonPath<'_>) -> Result<&str, PolicyError> {

@@ -45,7 +45,7 @@ pub use query::{
     PolicySource, Query, StatementRef, Verdict,
 };
 pub use rename::rename_principals;
-pub use retire::may_retire;
+pub use retire::decide_retirement;
 pub use rules::Rules;
 
 use keystead_types::{AccountId, PARTITION};

@@ -76,7 +76,6 @@ impl Pattern {
         }
     }
 
-    /// Returns the pattern `*`, which matches every text.
     pub(crate) fn any() -> Self {
         Self(vec![Atom::AnyString])
     }
@@ -86,7 +85,6 @@ impl Pattern {
         self.0 == [Atom::AnyString]
     }
 
-    /// Whether all variables in the pattern have a value.
     pub(crate) fn all_variables_resolve(&self, context: &Context) -> bool {
         self.0.iter().all(|atom| match atom {
             Atom::Variable(key, default) => default.is_some() || context.variable(key).is_some(),

@@ -39,7 +39,7 @@ impl Document {
     /// Returns the statements of a key policy that allow `stranger` an action in any of `contexts`.
     /// Only conditions on the caller's identity or origin are evaluated, because a caller can
     /// satisfy all others. Deny statements are ignored.
-    pub fn statements_open_to(
+    pub fn public_statements(
         &self,
         stranger: &Caller,
         resource: &str,
@@ -103,7 +103,7 @@ mod tests {
         context.add("kms:CallerAccount", "000000000001");
         context.add("aws:ResourceAccount", "111122223333");
         context.add("aws:SourceIp", "203.0.113.77");
-        let open = document.statements_open_to(&Caller::root(stranger), KEY, &[context]);
+        let open = document.public_statements(&Caller::root(stranger), KEY, &[context]);
         assert!(open.iter().all(|found| (found.index, found.sid) == (1, Some("S"))));
         !open.is_empty()
     }

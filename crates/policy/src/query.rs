@@ -10,7 +10,6 @@ use crate::rules::Rules;
 /// An authorisation query: may this caller perform this action on this resource?
 #[derive(Debug, Clone, Copy)]
 pub struct Query<'a> {
-    /// The principal that makes the request.
     pub caller: &'a Caller,
     /// The IAM action, such as `kms:Encrypt`.
     pub action: &'a str,
@@ -22,7 +21,6 @@ pub struct Query<'a> {
     pub context: &'a Context,
     /// The request's encryption context, for the constraints of grants.
     pub encryption_context: &'a [(&'a str, &'a str)],
-    /// The rules by which policies are evaluated.
     pub rules: Rules,
 }
 
@@ -31,7 +29,6 @@ pub struct Query<'a> {
 pub struct NamedDocument<'a> {
     /// The display name, such as the policy's ARN or name.
     pub name: &'a str,
-    /// The policy.
     pub document: &'a Document,
 }
 
@@ -43,7 +40,6 @@ pub struct Policies<'a> {
     pub resource: Option<&'a Document>,
     /// The caller's identity policies: inline, attached, and those of its groups.
     pub identity: &'a [NamedDocument<'a>],
-    /// The caller's permissions boundary.
     pub boundary: Option<NamedDocument<'a>>,
     /// The caller's session policies. An allow in any of them suffices.
     pub session: &'a [NamedDocument<'a>],
@@ -54,35 +50,26 @@ pub struct Policies<'a> {
 /// The role that a policy has in a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PolicySource {
-    /// The key's policy.
     Key,
-    /// The role's trust policy.
     Trust,
-    /// A policy of the caller.
     Identity,
-    /// The caller's permissions boundary.
     Boundary,
-    /// A policy of the caller's session.
     Session,
 }
 
-/// A statement of a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StatementRef<'a> {
-    /// The kind of policy that contains the statement.
     pub source: PolicySource,
     /// The name of the policy; empty for a key policy or trust policy.
     pub policy_name: &'a str,
     /// The zero-based position of the statement.
     pub index: usize,
-    /// The statement's `Sid`.
     pub sid: Option<&'a str>,
 }
 
 /// The statement, grant or identity that allows or denies a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecidedBy<'a> {
-    /// A statement of a policy.
     Statement(StatementRef<'a>),
     /// A grant, by id.
     Grant(&'a str),
@@ -93,7 +80,6 @@ pub enum DecidedBy<'a> {
 /// The result of a decision, with its cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict<'a> {
-    /// Allowed.
     Allow {
         /// The allow in the resource policy or grant; without a resource policy, the caller's.
         by: DecidedBy<'a>,
@@ -130,13 +116,9 @@ pub enum MissingPermission {
 pub enum Mismatch<'a> {
     /// The statement has no actions or no resources.
     Incomplete,
-    /// The principal does not match.
     Principal,
-    /// The action does not match.
     Action,
-    /// The resource does not match.
     Resource,
-    /// This condition does not hold.
     Condition {
         /// The operator as written.
         operator: &'a str,
@@ -152,8 +134,7 @@ pub enum Mismatch<'a> {
 /// One statement or grant in an explanation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExplanationEntry<'a> {
-    /// The statement or grant.
-    pub by: DecidedBy<'a>,
+    pub source: DecidedBy<'a>,
     /// The effect of the statement or grant, if it applies.
     pub effect: Effect,
     /// Why the statement or grant did not apply; `None` if it did.
@@ -161,7 +142,6 @@ pub struct ExplanationEntry<'a> {
 }
 
 impl Verdict<'_> {
-    /// Whether the request is allowed.
     pub fn is_allow(&self) -> bool {
         matches!(self, Self::Allow { .. })
     }
@@ -173,13 +153,10 @@ impl Verdict<'_> {
 pub struct Grant<'a> {
     /// The grant id, for explanations.
     pub id: &'a str,
-    /// The principal that may use the grant.
     pub grantee: &'a NamedPrincipal,
     /// The allowed operations, such as `Decrypt`.
     pub operations: &'a [&'a str],
-    /// The encryption context must equal these pairs.
     pub encryption_context_equals: Option<&'a [(&'a str, &'a str)]>,
-    /// The encryption context must contain these pairs.
     pub encryption_context_subset: Option<&'a [(&'a str, &'a str)]>,
     /// The request's `aws:SourceArn` must equal this ARN.
     pub source_arn: Option<&'a str>,

@@ -24,7 +24,7 @@ enum JsonPosition {
 }
 
 impl JsonPosition {
-    fn field(self, name: &str) -> Self {
+    fn enter_field(self, name: &str) -> Self {
         match (self, name) {
             (Self::Top, "Statement") => Self::Statement,
             (Self::Statement, "Principal" | "NotPrincipal") => Self::Principal,
@@ -33,7 +33,7 @@ impl JsonPosition {
         }
     }
 
-    fn item(self) -> Self {
+    fn enter_array(self) -> Self {
         if matches!(self, Self::Statement | Self::AwsPrincipal) { self } else { Self::Other }
     }
 }
@@ -52,9 +52,9 @@ impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
                 let name = scan.read_string()?;
                 scan.out.push_str(name.0);
                 scan.expect(':')?;
-                scan.copy_value(place.field(&name.1))
+                scan.copy_value(place.enter_field(&name.1))
             }),
-            '[' => self.copy_members(']', |scan| scan.copy_value(place.item())),
+            '[' => self.copy_members(']', |scan| scan.copy_value(place.enter_array())),
             '"' => {
                 let (raw, text) = self.read_string()?;
                 match (self.rename)(&text).filter(|_| place == JsonPosition::AwsPrincipal) {

@@ -10,7 +10,7 @@ use crate::query::{DecidedBy, Grant, MissingPermission, Policies, Query, Verdict
 /// `RetireGrant`, or as the issuing account. Users who qualify only through their account also need
 /// an allow in their identity policies. Boundaries and session policies apply as they do to any use
 /// of a grant. The key policy is ignored.
-pub fn may_retire<'a>(
+pub fn decide_retirement<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,
     grant: &Grant<'a>,

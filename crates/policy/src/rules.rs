@@ -59,6 +59,6 @@ pub(crate) const OWNER_ONLY_ACTIONS: [&str; 25] = [
 ];
 
 /// Whether an action, given in lower case, is reserved for the account that owns the resource.
-pub(crate) fn is_for_owner_only(action: &str) -> bool {
+pub(crate) fn is_owner_only(action: &str) -> bool {
     OWNER_ONLY_ACTIONS.contains(&action)
 }

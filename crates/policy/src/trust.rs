@@ -14,7 +14,6 @@ use crate::json::Json;
 use crate::pattern::Pattern;
 use crate::rules::Rules;
 
-/// The actions that a trust policy may name.
 const TRUST_ACTIONS: [&str; 6] = [
     "sts:AssumeRole",
     "sts:AssumeRoleWithWebIdentity",

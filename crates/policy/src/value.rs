@@ -38,7 +38,7 @@ pub(crate) fn parse_instant(text: &str) -> Option<Decimal> {
     })
 }
 
-/// Like [`instant`], but a date needs a day and a time needs a zone.
+/// Like [`parse_instant`], but a date needs a day and a time needs a zone.
 pub(crate) fn parse_zoned_instant(text: &str) -> Option<Decimal> {
     if let Some(seconds) = parse_decimal(text) {
         return Some(seconds);

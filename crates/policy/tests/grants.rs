@@ -6,7 +6,7 @@
 use fastrand::Rng;
 use keystead_policy::{
     Caller, Context, Document, Grant, Kind, MissingPermission, NamedDocument, NamedPrincipal,
-    Policies, Query, Rules, Verdict, decide, may_retire,
+    Policies, Query, Rules, Verdict, decide, decide_retirement,
 };
 use keystead_types::AccountId;
 
@@ -383,7 +383,7 @@ fn decide_retire(row: &RetireCase) -> Result<(), Option<MissingPermission>> {
         rules: Rules::Current,
     };
     let grant = given.to_grant(&grantee);
-    match may_retire(&query, &policies, &grant, retiring.as_ref(), account(row.issuer)) {
+    match decide_retirement(&query, &policies, &grant, retiring.as_ref(), account(row.issuer)) {
         Verdict::Allow { .. } => Ok(()),
         Verdict::ExplicitDeny(_) => Err(None),
         Verdict::ImplicitDeny(missing) => Err(Some(missing)),

@@ -62,7 +62,6 @@ impl AckTable {
         self.lock().get(&node.0).copied().unwrap_or_default()
     }
 
-    /// Returns the known indexes of these nodes.
     pub(crate) fn indexes_of(&self, nodes: impl Iterator<Item = u64>) -> BTreeMap<u64, u64> {
         let indexes = self.lock();
         nodes.filter_map(|node| Some((node, *indexes.get(&node)?))).collect()
@@ -89,8 +88,6 @@ impl RollbackGuard {
         self.is_verified.load(Ordering::Acquire)
     }
 
-    /// # Errors
-    /// Fails while the node may not take part in consensus.
     pub(crate) fn ensure_verified(&self) -> Result<(), NoAnswer> {
         let text =
             "this node has just started, and nobody has confirmed yet that it forgot nothing";

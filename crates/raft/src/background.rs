@@ -13,22 +13,20 @@ use crate::options::Timings;
 use crate::rounds::RoundRunner;
 
 /// How long requests wait for a leader. After that long without one, they fail immediately.
-const LEADER_WAIT: Duration = Duration::from_secs(3);
-/// How often the voters' clocks are compared.
+const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a diverged or disk-full node waits for another leader before it stands for election.
 const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// How far the Region's time may be ahead of all clocks before an error is logged. The Region's
 /// time never goes back, even when the clocks are corrected.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
-/// How often a node checks its free disk space.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
     let view_rounds = ViewRound::new(Arc::clone(core));
     let view_rounds =
-        RoundRunner::new(Arc::clone(&core.view_rounds), view_rounds, clock(), LEADER_WAIT);
+        RoundRunner::new(Arc::clone(&core.view_rounds), view_rounds, clock(), LEADER_WAIT_TIMEOUT);
     // These rounds do not wait for a leader, because the requesting node does that.
     let read_index_rounds = ReadIndexRound::new(Arc::clone(core));
     let read_index_rounds = RoundRunner::new(
@@ -113,9 +111,9 @@ async fn run_rollback_detection(core: Arc<Core>) {
 async fn make_snapshots(core: Arc<Core>, timings: Timings) {
     let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
     loop {
-        let view = core.view_publisher.wait_for(last + timings.snapshot_every).await;
-        let rows = view.row_count() as u64;
-        let enough = timings.snapshot_every.max(rows / timings.snapshot_row_budget_per_log_entry);
+        let view = core.view_publisher.wait_for(last + timings.snapshot_threshold).await;
+        let rows = view.approx_row_count() as u64;
+        let enough = timings.snapshot_threshold.max(rows / timings.snapshot_rows_per_entry);
         let view = core.view_publisher.wait_for(last + enough).await;
         last = view.applied_index();
         // A snapshot that cannot be written would stop the node.

@@ -6,12 +6,10 @@ use rustls::pki_types::CertificateDer;
 /// A reserved domain, for which no public CA issues certificates.
 const DNS_SUFFIX: &str = "keystead.internal";
 
-/// One incarnation of a cluster. Only nodes of the same realm accept each other as members.
+/// One incarnation of a cluster. Only nodes of the same incarnation accept each other as members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClusterIdentity {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The incarnation of the cluster.
     pub incarnation: Incarnation,
 }
 

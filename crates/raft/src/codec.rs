@@ -54,7 +54,7 @@ impl Codec {
     }
 
     /// Returns a codec that encrypts with the root key that these seals wrap.
-    pub(crate) fn for_sealed_roots(&self, sealed: &[WrappedRootKey]) -> Self {
+    pub(crate) fn for_wrapped_roots(&self, sealed: &[WrappedRootKey]) -> Self {
         let keyring = self.keyring.copy_up_to_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }

@@ -24,11 +24,9 @@ use crate::divergence::{Comparison, DivergenceMark, Verdict};
 use crate::node_core::Core;
 use crate::traits::ConnectionPurpose;
 
-/// The time between two comparisons.
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a member waits to apply the index whose digest was requested.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a member may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Core {

@@ -14,7 +14,6 @@ use tokio::time::Instant;
 const GIB: u64 = 1 << 30;
 /// The name of the file in the data directory that reserves space.
 const RESERVE_FILE: &str = "reserve";
-/// The maximum size of the reserve file.
 const MAX_RESERVE_BYTES: u64 = 64 << 20;
 /// How long a measurement of the free space is cached.
 const CACHE_TTL: Duration = Duration::from_millis(500);
@@ -22,10 +21,8 @@ const CACHE_TTL: Duration = Duration::from_millis(500);
 /// The space of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// The space that is available for writing.
-    pub free: u64,
-    /// The size of the file system.
-    pub total: u64,
+    pub free_bytes: u64,
+    pub total_bytes: u64,
 }
 
 /// How much space must stay free.
@@ -34,7 +31,6 @@ pub enum MinFree {
     /// The smaller of 1 GiB and 5 % of the file system.
     #[default]
     Automatic,
-    /// A fixed number of bytes.
     Bytes(u64),
 }
 
@@ -55,7 +51,6 @@ impl DiskGuard {
         Self { reserve_file: reserve, ..Self::with_probe(move || disk_space(&probed), min_free) }
     }
 
-    /// Monitors the space that `probe` reports.
     pub fn with_probe(
         probe: impl Fn() -> io::Result<DiskSpace> + Send + Sync + 'static,
         min_free: MinFree,
@@ -91,7 +86,7 @@ impl DiskGuard {
         let full = match probe() {
             Ok(space) => {
                 self.update_reserve(space);
-                space.free < self.min_free.bytes(space.total)
+                space.free_bytes < self.min_free.bytes(space.total_bytes)
             }
             Err(error) => {
                 tracing::error!(%error, "the free space of the disk cannot be measured");
@@ -112,17 +107,17 @@ impl DiskGuard {
     /// Releases the reserve when little other space is left, and restores it when there is enough.
     fn update_reserve(&self, space: DiskSpace) {
         let Some(path) = &self.reserve_file else { return };
-        let min_free = self.min_free.bytes(space.total);
+        let min_free = self.min_free.bytes(space.total_bytes);
         let bytes = MAX_RESERVE_BYTES.min(min_free / 4);
         let changed = match path.exists() {
-            true if space.free < bytes => {
+            true if space.free_bytes < bytes => {
                 tracing::warn!(
                     path = %path.display(),
                     "the disk is full: released the reserved space"
                 );
                 fs::remove_file(path)
             }
-            false if space.free >= min_free.saturating_add(bytes) && bytes > 0 => {
+            false if space.free_bytes >= min_free.saturating_add(bytes) && bytes > 0 => {
                 preallocate(path, bytes)
             }
             _ => Ok(()),
@@ -164,7 +159,7 @@ impl MinFree {
 fn disk_space(folder: &Path) -> io::Result<DiskSpace> {
     let stat = rustix::fs::statvfs(folder)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-    Ok(DiskSpace { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
+    Ok(DiskSpace { free_bytes: bytes(stat.f_bavail), total_bytes: bytes(stat.f_blocks) })
 }
 
 #[cfg(test)]
@@ -185,7 +180,8 @@ mod tests {
     fn recovers_when_space_is_freed() {
         let free = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&free);
-        let probe = move || Ok(DiskSpace { free: seen.load(Ordering::SeqCst), total: 100 });
+        let probe =
+            move || Ok(DiskSpace { free_bytes: seen.load(Ordering::SeqCst), total_bytes: 100 });
         let guard = DiskGuard::with_probe(probe, MinFree::Bytes(10));
         let start = Instant::now();
         assert!(guard.is_full(start));
@@ -199,7 +195,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let free = Arc::new(AtomicU64::new(1000 << 20));
         let seen = Arc::clone(&free);
-        let probe = move || Ok(DiskSpace { free: seen.load(Ordering::SeqCst), total: 1 << 30 });
+        let probe =
+            move || Ok(DiskSpace { free_bytes: seen.load(Ordering::SeqCst), total_bytes: 1 << 30 });
         let mut guard = DiskGuard::with_probe(probe, MinFree::Bytes(40 << 20));
         let file = folder.path().join(RESERVE_FILE);
         guard.reserve_file = Some(file.clone());
@@ -223,7 +220,7 @@ mod tests {
     #[test]
     fn measures_free_space_of_a_real_directory() {
         let space = disk_space(Path::new("/")).unwrap();
-        assert!(space.total > 0 && space.free <= space.total);
+        assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes);
         assert!(
             DiskGuard::for_dir(Path::new("/absent"), MinFree::Bytes(0)).is_full(Instant::now())
         );

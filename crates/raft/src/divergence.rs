@@ -43,9 +43,7 @@ impl Verdict {
 /// The digests of the members at one log index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Comparison {
-    /// The log index.
     pub index: u64,
-    /// The digest of this node.
     pub own_digest: StateDigest,
     /// The digest that a majority of the voters has.
     pub majority_digest: Option<StateDigest>,
@@ -73,7 +71,6 @@ impl Comparison {
         Self { index, own_digest, majority_digest: majority, digests }
     }
 
-    /// Returns the verdict for this node.
     pub fn verdict(&self) -> Verdict {
         match self.majority_digest {
             Some(majority) if majority == self.own_digest => Verdict::Agrees,
@@ -123,7 +120,6 @@ pub(crate) struct Divergence {
     pub(crate) is_repair_source: AtomicBool,
     /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
     pub(crate) state_lock: tokio::sync::Mutex<()>,
-    /// Held during a repair.
     pub(crate) repair_lock: tokio::sync::Mutex<()>,
 }
 

@@ -9,7 +9,6 @@ use crate::node::Node;
 use crate::requests::{MembershipChange, MembershipChangeError, MembershipStatus};
 use crate::traits::ConnectionPurpose;
 
-/// How long a seed may take to answer.
 const SEED_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl Node {
@@ -78,7 +77,6 @@ impl Node {
         result
     }
 
-    /// Whether this node leads as the only voter.
     pub fn leads_as_sole_voter(&self) -> bool {
         self.core.leads_as_sole_voter()
     }

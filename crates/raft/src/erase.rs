@@ -36,7 +36,6 @@ pub enum EraseError {
     /// The node is stopping.
     #[error(transparent)]
     Stopped(#[from] Unavailable),
-    /// The store could not be rewritten.
     #[error("cannot rewrite the database: {0}")]
     Store(#[from] io::Error),
 }

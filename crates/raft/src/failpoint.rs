@@ -48,7 +48,6 @@ pub(crate) const INSTALL_AFTER_WIPE: &str = "install_after_wipe";
 pub(crate) const INSTALL_AFTER_ROWS: &str = "install_after_rows";
 pub(crate) const INSTALL_AFTER_CLEAR: &str = "install_after_clear";
 
-/// Does nothing, because the feature `failpoints` is off.
 #[cfg(not(feature = "failpoints"))]
 #[inline(always)]
 pub(crate) fn crash_point(_name: &str) {}

@@ -19,8 +19,6 @@ impl Health {
         Self { failure: Arc::new(watch::Sender::new(None)) }
     }
 
-    /// # Errors
-    /// The first failure, if there has been one.
     pub(crate) fn check(&self) -> io::Result<()> {
         match &*self.failure.borrow() {
             None => Ok(()),
@@ -52,12 +50,10 @@ impl Health {
         step().map_err(|error| self.fail(what, error))
     }
 
-    /// Returns the reason for the node's failure, if it has failed.
     pub(crate) fn failure(&self) -> Option<Arc<str>> {
         self.failure.borrow().clone()
     }
 
-    /// Waits for the first failure and returns its reason.
     pub(crate) async fn wait_for_failure(&self) -> Arc<str> {
         let mut failures = self.failure.subscribe();
         let seen = failures.wait_for(Option::is_some).await;

@@ -37,12 +37,10 @@ impl Inbox {
         Self(core)
     }
 
-    /// Returns the id of this node.
     pub fn node_id(&self) -> NodeId {
         self.0.node_id
     }
 
-    /// Returns the id of this node's cluster.
     pub fn cluster_id(&self) -> ClusterId {
         self.0.codec.cluster_id()
     }
@@ -52,7 +50,6 @@ impl Inbox {
         self.0.membership_status(id)
     }
 
-    /// Whether a node was removed from the cluster.
     pub fn is_removed(&self, id: NodeId) -> bool {
         self.0.removed_members.contains(id)
     }
@@ -62,9 +59,6 @@ impl Inbox {
     }
 
     /// Appends log entries. An empty request is a heartbeat.
-    ///
-    /// # Errors
-    /// The node has stopped.
     pub async fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -91,9 +85,6 @@ impl Inbox {
     }
 
     /// Handles a vote request, or a pre-vote request if `pre` is set.
-    ///
-    /// # Errors
-    /// The node has stopped.
     pub async fn vote(
         &self,
         request: VoteRequest<TypeConfig>,
@@ -134,10 +125,6 @@ impl Inbox {
         installed.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// Handles a request to take over the leadership.
-    ///
-    /// # Errors
-    /// The node has stopped.
     pub async fn transfer_leader(
         &self,
         request: TransferLeaderRequest<TypeConfig>,
@@ -148,10 +135,7 @@ impl Inbox {
     }
 
     /// Returns whether this node has seen no vote above `vote`, and its wall clock time.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub async fn confirm_leader(&self, vote: Vote) -> Answer<LeadershipConfirmation> {
+    pub async fn confirm_leadership(&self, vote: Vote) -> Answer<LeadershipConfirmation> {
         self.0.rollback_guard.ensure_verified()?;
         let seen = self.0.raft.with_raft_state(|state| *state.vote_ref()).await;
         let seen = seen.map_err(|error| NoAnswer(error.to_string()))?;
@@ -162,9 +146,6 @@ impl Inbox {
     }
 
     /// On the leader, returns an index that includes everything acknowledged before the call.
-    ///
-    /// # Errors
-    /// The node has stopped.
     pub async fn read_index(&self, limit: Duration) -> Answer<Result<u64, NotLeader>> {
         if !self.0.is_leader() {
             return Ok(Err(NotLeader { leader: self.0.leader().map(|(id, _)| id) }));
@@ -176,13 +157,12 @@ impl Inbox {
         }
     }
 
-    /// Returns this node's supported cluster version and health.
     pub fn member_info(&self) -> MemberInfo {
         self.0.member_info()
     }
 
     /// Returns the digest that the state had at a log index, if this node knows it.
-    pub async fn digest(&self, index: u64) -> Option<StateDigest> {
+    pub async fn state_digest(&self, index: u64) -> Option<StateDigest> {
         self.0.digest_at(index).await
     }
 
@@ -195,9 +175,6 @@ impl Inbox {
     }
 
     /// Reports up to which index another node has acknowledged the log, as far as this node knows.
-    ///
-    /// # Errors
-    /// The node has stopped.
     pub async fn ack_report(&self, of: NodeId) -> Answer<AckReport> {
         self.0.ack_report(of).await
     }
@@ -211,9 +188,6 @@ impl Inbox {
     }
 
     /// Generates one-time keys for receiving an encrypted root key, and returns the public keys.
-    ///
-    /// # Errors
-    /// The cryptographic library failed.
     pub fn new_receiver_keys(&self) -> Answer<Vec<u8>> {
         self.0.new_receiver_keys()
     }

@@ -11,7 +11,6 @@ use crate::node_core::Core;
 use crate::requests::MemberInfo;
 use crate::traits::ConnectionPurpose;
 
-/// How long a member may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Core {

@@ -21,9 +21,7 @@ use crate::types::{StoredMembership, TypeConfig};
 const MAX_PROMOTION_LAG: u64 = 1000;
 /// A member that answered the leader within this time is alive and is not replaced.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(3);
-/// How long a change of the membership may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a transfer of the leadership may take.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take to report whether it can lead.
 const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(1);
@@ -84,7 +82,6 @@ impl Core {
         }
     }
 
-    /// Returns the standing of a node in the effective membership.
     pub(crate) fn membership_status(&self, id: NodeId) -> MembershipStatus {
         let membership = self.membership();
         if membership.voter_ids().any(|voter| voter == id.0) {

@@ -63,7 +63,6 @@ pub(crate) struct Client {
     divergence: Arc<Divergence>,
 }
 
-/// The result of openraft's `stream_append`.
 type StreamAppendOutput<'s> =
     Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>;
 
@@ -90,7 +89,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         Box::pin(async move {
             if let Some(pipeline) = self.peer.pipeline() {
                 let requests = input.map(stale_commit::strip_later_leader_commit).boxed();
-                let answers = pipeline.append_all(requests, option.hard_ttl()).await?;
+                let answers = pipeline.append_stream(requests, option.hard_ttl()).await?;
                 return Ok(answers as BoxStream<'s, _>);
             }
             stream_append_sequential(self, input, option).await

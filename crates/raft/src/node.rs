@@ -39,7 +39,6 @@ use crate::time::ReplicatedTime;
 use crate::traits::{Clock, ConnectionPurpose, NoAnswer, Store, Transport};
 use crate::types::TypeConfig;
 
-/// The timeout of a reachability check.
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that is its cluster's only voter may take to apply its log at start.
 const LOG_REPLAY_TIMEOUT: Duration = Duration::from_secs(300);
@@ -48,21 +47,12 @@ const INITIALISE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a shutdown waits for entries that are being applied.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A node that could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The stored data could not be read.
     #[error("the stored log or state cannot be read")]
     Storage(#[from] io::Error),
-    /// The state belongs to another cluster.
     #[error("the state belongs to cluster {found}, the data directory to {expected}")]
-    StateOfOtherCluster {
-        /// The cluster of the state.
-        found: ClusterId,
-        /// The cluster of the data directory.
-        expected: ClusterId,
-    },
-    /// The timing settings are inconsistent.
+    StateOfOtherCluster { found: ClusterId, expected: ClusterId },
     #[error("the timings cannot be used: {0}")]
     InvalidTimings(String),
     /// Raft did not start or did not recover.
@@ -70,13 +60,10 @@ pub enum StartError {
     Raft(String),
 }
 
-/// A cluster that could not be initialised.
 #[derive(Debug, thiserror::Error)]
 pub enum InitialiseError {
-    /// The node is already a member of a cluster.
     #[error("the node is a member of a cluster already")]
     AlreadyInitialised,
-    /// No leader was elected.
     #[error("the new cluster has no leader")]
     NoLeader(#[from] Unavailable),
     /// Raft rejected the initialisation or has stopped.
@@ -90,7 +77,7 @@ pub struct Node {
     log: LogStore,
     store: Arc<dyn Store>,
     pub(crate) transport: Arc<dyn Transport>,
-    read_mode: ReadConsistency,
+    read_consistency: ReadConsistency,
     tasks: Vec<JoinHandle<()>>,
     machine_stopped: Mutex<Option<StopSignal>>,
 }
@@ -164,13 +151,21 @@ impl Node {
             let (tasks, reads) =
                 (background::spawn(&core, &options.timings), options.read_consistency);
             let machine_stopped = Mutex::new(Some(ended));
-            Ok(Self { core, log, store, transport, read_mode: reads, tasks, machine_stopped })
+            Ok(Self {
+                core,
+                log,
+                store,
+                transport,
+                read_consistency: reads,
+                tasks,
+                machine_stopped,
+            })
         })
     }
 
     /// Makes this node the only member of a new cluster. Call this once per cluster, on one node
     /// that has never been a member of any cluster.
-    pub fn initialize(&self) -> BoxFuture<'_, Result<(), InitialiseError>> {
+    pub fn initialise(&self) -> BoxFuture<'_, Result<(), InitialiseError>> {
         Box::pin(async move {
             let members = BTreeMap::from([(self.core.node_id.0, self.core.member.clone())]);
             match self.core.raft.initialize(members).await {
@@ -198,7 +193,7 @@ impl Node {
     /// Returns a View that includes every mutation acknowledged on any node before this call. With
     /// [`ReadConsistency::Bounded`], the View may lack the mutations acknowledged within the bound.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
-        if let ReadConsistency::Bounded(bound) = self.read_mode
+        if let ReadConsistency::Bounded(bound) = self.read_consistency
             && !self.core.divergence.has_diverged()
             && let Some(age) = self.core.view_rounds.confirmation_age(&*self.core.clock)
         {
@@ -237,7 +232,6 @@ impl Node {
         self.core.view_publisher.view()
     }
 
-    /// Causes a panic in the Raft task.
     #[cfg(any(test, feature = "testkit"))]
     pub async fn panic_in_consensus(&self) {
         let _ = self.core.raft.with_raft_state(|_| panic!("for a test")).await;
@@ -249,7 +243,6 @@ impl Node {
         self.core.snapshots.after_crash()
     }
 
-    /// Returns the handler for requests from other nodes.
     pub fn peer_request_handler(&self) -> Inbox {
         Inbox::new(Arc::clone(&self.core))
     }
@@ -269,7 +262,6 @@ impl Node {
         self.core.majority_time()
     }
 
-    /// Returns the highest cluster version that this node supports.
     pub fn max_cluster_version(&self) -> u32 {
         self.core.max_cluster_version
     }
@@ -324,7 +316,6 @@ impl Node {
         &self.core.member.address
     }
 
-    /// Returns the id of this node.
     pub fn id(&self) -> NodeId {
         self.core.node_id
     }
@@ -387,9 +378,6 @@ impl Node {
     }
 
     /// Stops consensus, writes everything to disk and closes the store.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn shutdown(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
             if self.core.stopping.swap(true, Ordering::Relaxed) {

@@ -30,12 +30,10 @@ use crate::time::ReplicatedTime;
 use crate::traits::{Archive, Clock, Entropy};
 use crate::types::{StoredMembership, TypeConfig};
 
-/// The shared internals of a node.
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_identity: ClusterIdentity,
     pub(crate) member: Member,
-    /// The highest cluster version that this node supports.
     pub(crate) max_cluster_version: u32,
     /// The step of a CA rotation that this node's connections use.
     pub(crate) ca_rotation_step: AtomicU64,

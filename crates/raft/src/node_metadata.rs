@@ -17,7 +17,7 @@ const META_KEY: [u8; 1] = [0x01];
 
 /// The `raft_meta` key of the wrapped root keys, one for each current seal. They are stored apart
 /// from the write-once identity, so that the copy of a removed seal can be deleted.
-const SEALED_ROOTS_KEY: [u8; 1] = [0x06];
+const WRAPPED_ROOTS_KEY: [u8; 1] = [0x06];
 
 /// The bytes before the version, which distinguish a foreign database from a newer format.
 const MAGIC: [u8; 4] = *b"KSTD";
@@ -26,51 +26,34 @@ const MAGIC: [u8; 4] = *b"KSTD";
 /// lost its disk comes back under a new id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMetadata {
-    /// The cluster the node belongs to.
     pub cluster_id: ClusterId,
     /// The node's random id. It is never reused once the disk is lost.
     pub node_id: NodeId,
-    /// The Region the cluster serves.
     pub region: Region,
     /// The root key, wrapped by each seal.
     pub wrapped_root_keys: Vec<WrappedRootKey>,
-    /// The incarnation of the cluster.
     pub incarnation: Incarnation,
 }
 
-/// A format that could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeMetadataError {
-    /// The data directory was written by a newer version.
     #[error(
         "the data directory has format {found}, but this version supports formats up to \
         {FORMAT_VERSION}: use the keystead version that wrote it, or a newer one"
     )]
-    TooNew {
-        /// The format version of the data directory.
-        found: u32,
-    },
-    /// The format is damaged, or was not written by Keystead.
+    TooNew { found: u32 },
     #[error(
         "the data directory has no valid format file ({0}): it is damaged or does not belong to \
         keystead"
     )]
     Damaged(String),
-    /// The data directory already has a format.
     #[error("the data directory already belongs to node {node_id} of cluster {cluster_id}")]
-    AlreadyInitialised {
-        /// The node that owns the data directory.
-        node_id: NodeId,
-        /// The cluster of that node.
-        cluster_id: ClusterId,
-    },
-    /// The disk failed.
+    AlreadyInitialised { node_id: NodeId, cluster_id: ClusterId },
     #[error("cannot read or write the data directory")]
     Io(#[from] io::Error),
 }
 
 impl NodeMetadata {
-    /// Returns the cluster and incarnation that this node belongs to.
     pub fn cluster_identity(&self) -> ClusterIdentity {
         ClusterIdentity { cluster: self.cluster_id, incarnation: self.incarnation }
     }
@@ -88,9 +71,9 @@ impl NodeMetadata {
         }
         let form =
             NodeMetadataProto::decode(message).map_err(|error| damaged(&error.to_string()))?;
-        let roots = store.get(Column::RaftMeta, &SEALED_ROOTS_KEY)?.unwrap_or_default();
+        let roots = store.get(Column::RaftMeta, &WRAPPED_ROOTS_KEY)?.unwrap_or_default();
         let roots =
-            SealedRootsProto::decode(&roots[..]).map_err(|error| damaged(&error.to_string()))?;
+            WrappedRootsProto::decode(&roots[..]).map_err(|error| damaged(&error.to_string()))?;
         form.into_metadata(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
     }
 
@@ -111,26 +94,26 @@ impl NodeMetadata {
         let value = [&MAGIC[..], &FORMAT_VERSION.to_be_bytes(), &message].concat();
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, META_KEY, value);
-        put_sealed_roots(&mut batch, &self.wrapped_root_keys);
+        put_wrapped_roots(&mut batch, &self.wrapped_root_keys);
         store.write(batch)?;
         store.sync()
     }
 }
 
 /// Stores the wrapped root keys with which the node can be unsealed from now on.
-pub(crate) fn put_sealed_roots(batch: &mut Batch, roots: &[WrappedRootKey]) {
+pub(crate) fn put_wrapped_roots(batch: &mut Batch, roots: &[WrappedRootKey]) {
     let roots = roots.iter().map(Into::into).collect();
     batch.put(
         Column::RaftMeta,
-        SEALED_ROOTS_KEY,
-        SealedRootsProto { wrapped_root_keys: roots }.encode_to_vec(),
+        WRAPPED_ROOTS_KEY,
+        WrappedRootsProto { wrapped_root_keys: roots }.encode_to_vec(),
     );
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-struct SealedRootsProto {
+struct WrappedRootsProto {
     #[prost(message, repeated, tag = "1")]
-    wrapped_root_keys: Vec<SealedRootProto>,
+    wrapped_root_keys: Vec<WrappedRootProto>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -148,7 +131,7 @@ struct NodeMetadataProto {
 
 /// The stored form of the root key, wrapped by one seal.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct SealedRootProto {
+pub(crate) struct WrappedRootProto {
     #[prost(string, tag = "1")]
     seal_id: String,
     #[prost(bytes = "vec", tag = "2")]
@@ -159,16 +142,16 @@ pub(crate) struct SealedRootProto {
     parameters: Vec<u8>,
 }
 
-impl From<&WrappedRootKey> for SealedRootProto {
+impl From<&WrappedRootKey> for WrappedRootProto {
     fn from(root: &WrappedRootKey) -> Self {
         let WrappedRootKey { seal_id, parameters, check_value, blob } = root.clone();
         Self { seal_id, check_value, blob, parameters }
     }
 }
 
-impl From<SealedRootProto> for WrappedRootKey {
-    fn from(form: SealedRootProto) -> Self {
-        let SealedRootProto { seal_id, check_value, blob, parameters } = form;
+impl From<WrappedRootProto> for WrappedRootKey {
+    fn from(form: WrappedRootProto) -> Self {
+        let WrappedRootProto { seal_id, check_value, blob, parameters } = form;
         Self { seal_id, parameters, check_value, blob }
     }
 }
@@ -183,7 +166,7 @@ impl NodeMetadataProto {
         }
     }
 
-    fn into_metadata(self, roots: SealedRootsProto) -> Option<NodeMetadata> {
+    fn into_metadata(self, roots: WrappedRootsProto) -> Option<NodeMetadata> {
         Some(NodeMetadata {
             cluster_id: ClusterId::new(self.cluster_id.try_into().ok()?),
             node_id: NodeId(self.node_id),
@@ -240,7 +223,7 @@ mod tests {
             ..sample_metadata().wrapped_root_keys[0].clone()
         };
         let mut batch = Batch::default();
-        put_sealed_roots(&mut batch, std::slice::from_ref(&later));
+        put_wrapped_roots(&mut batch, std::slice::from_ref(&later));
         store.write(batch).unwrap();
         let found = NodeMetadata::read(&store).unwrap().unwrap();
         assert_eq!(found, NodeMetadata { wrapped_root_keys: vec![later], ..sample_metadata() });

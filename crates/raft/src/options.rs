@@ -23,27 +23,21 @@ pub struct NodeOptions {
     pub metadata: NodeMetadata,
     /// The store for the log and the state.
     pub store: Arc<dyn Store>,
-    /// The store for snapshots.
     pub snapshots: SnapshotStore,
     /// The archive for a state that has diverged.
     pub archive: Option<Arc<dyn Archive>>,
     /// The keys that encrypt the log and the state.
     pub keyring: Arc<Keyring>,
-    /// The transport to other nodes.
     pub transport: Arc<dyn Transport>,
     /// The name of the node, and the address at which other nodes reach it.
     pub member: Member,
     /// The highest cluster version to report as supported. Only tests override the default.
     pub max_cluster_version: u32,
-    /// The source of time.
     pub clock: Arc<dyn Clock>,
-    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
     /// The monitor of free disk space.
     pub disk_guard: DiskGuard,
-    /// Raft's timings and sizes.
     pub timings: Timings,
-    /// The consistency of reads.
     pub read_consistency: ReadConsistency,
     /// How long a proposal may take before it fails with an unknown outcome.
     pub propose_timeout: Duration,
@@ -88,35 +82,32 @@ pub enum ReadConsistency {
 
 /// Raft's timings and sizes.
 ///
-/// An outage after the loss of a leader lasts up to twice `election_max`. `heartbeat` is also the
+/// An outage after the loss of a leader lasts up to twice `election_timeout_max`. `heartbeat_interval` is also the
 /// timeout for a peer's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timings {
-    /// The interval between two heartbeats of a leader.
-    pub heartbeat: Duration,
-    /// The shortest time without a leader after which a node stands for election.
-    pub election_min: Duration,
-    /// The longest time without a leader before a node stands for election.
-    pub election_max: Duration,
+    pub heartbeat_interval: Duration,
+    pub election_timeout_min: Duration,
+    pub election_timeout_max: Duration,
     /// The minimum number of entries between two snapshots.
-    pub snapshot_every: u64,
+    pub snapshot_threshold: u64,
     /// How many snapshot rows may be written per log entry. A larger state therefore gets fewer
     /// snapshots, and a longer log.
-    pub snapshot_row_budget_per_log_entry: u64,
+    pub snapshot_rows_per_entry: u64,
     /// How many entries are kept although a snapshot covers them, so that a briefly disconnected
     /// peer needs no snapshot.
-    pub keep_entries: u64,
+    pub trailing_entries: u64,
 }
 
 impl Default for Timings {
     fn default() -> Self {
         Self {
-            heartbeat: Duration::from_millis(100),
-            election_min: Duration::from_millis(200),
-            election_max: Duration::from_millis(400),
-            snapshot_every: 50_000,
-            snapshot_row_budget_per_log_entry: 2,
-            keep_entries: 20_000,
+            heartbeat_interval: Duration::from_millis(100),
+            election_timeout_min: Duration::from_millis(200),
+            election_timeout_max: Duration::from_millis(400),
+            snapshot_threshold: 50_000,
+            snapshot_rows_per_entry: 2,
+            trailing_entries: 20_000,
         }
     }
 }
@@ -125,26 +116,24 @@ impl Default for Timings {
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Timings {
-    /// # Errors
-    /// The timing settings are inconsistent.
     pub(crate) fn to_raft_config(&self, cluster_id: ClusterId) -> Result<Config, ConfigError> {
         Config {
             cluster_name: cluster_id.to_string(),
-            heartbeat_interval: millis(self.heartbeat),
-            election_timeout_min: millis(self.election_min),
-            election_timeout_max: millis(self.election_max),
+            heartbeat_interval: millis(self.heartbeat_interval),
+            election_timeout_min: millis(self.election_timeout_min),
+            election_timeout_max: millis(self.election_timeout_max),
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
             max_payload_entries: 1024,
             max_append_entries: Some(4096),
             // A peer that lags by fewer entries receives entries; any other receives a snapshot.
-            replication_lag_threshold: self.snapshot_every.saturating_mul(2),
+            replication_lag_threshold: self.snapshot_threshold.saturating_mul(2),
             // See `background::make_snapshots`.
             snapshot_policy: SnapshotPolicy::Never,
-            max_in_snapshot_log_to_keep: self.keep_entries,
+            max_in_snapshot_log_to_keep: self.trailing_entries,
             enable_pre_vote: Some(true),
             // A leader without a majority pauses, so that the nodes it still reaches can elect
             // another leader. Openraft requires at least the lease plus one election.
-            quorum_loss_probe_interval: Some(2 * millis(self.election_max)),
+            quorum_loss_probe_interval: Some(2 * millis(self.election_timeout_max)),
             // A restarted leader must be elected again before it leads.
             enable_leader_restore: Some(false),
             allow_log_reversion: None,

@@ -42,7 +42,6 @@ fn proposal(index: u64, sealed: Vec<u8>) -> Entry {
     Entry { log_id: log_id(index), payload: EntryPayload::Normal(proposal) }
 }
 
-/// A state machine for tests, with its codec, keyring and store.
 struct Fixture {
     machine: Machine,
     codec: Codec,

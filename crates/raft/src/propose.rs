@@ -19,7 +19,6 @@ use crate::types::{Proposal, TypeConfig};
 
 /// How long one attempt may take before the leader is looked up again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait before the next attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The signature of `ReplicatedTime::next_time` and `ReplicatedTime::majority_time`.

@@ -22,13 +22,10 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long either member of a repair may take to catch up with the other's applied index.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a node was not repaired.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
-    /// This node has the state of the majority.
     #[error("this node has the state of the majority; there is nothing to repair")]
     NotDiverged,
-    /// No majority of the voters has the same state.
     #[error(
         "no majority of the voters is known to have the same state. Start or upgrade the missing \
          members, or name the member whose state is right with --from"
@@ -40,29 +37,22 @@ pub enum RepairError {
     /// The disk has no room for a snapshot.
     #[error("the disk of this node is full")]
     DiskFull,
-    /// Another repair is running.
     #[error("a repair of this node is already running")]
     AlreadyRunning,
-    /// The current state could not be archived.
     #[error("cannot keep a copy of the present state: {0}; nothing was changed")]
     Archive(io::Error),
-    /// No snapshot arrived.
     #[error("cannot fetch the state of {member}: {cause}")]
     NoSnapshot {
         /// The name of the source.
         member: String,
-        /// The error of the request.
         cause: NoAnswer,
     },
-    /// This node has not caught up with the source's log.
     #[error("this node lags behind the other member; try again when it has caught up")]
     Lagging,
-    /// The state could not be replaced.
     #[error("cannot replace the state: {0}")]
     Storage(#[from] io::Error),
 }
 
-/// A finished repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RepairReport {
     /// The name of the member whose state the node has now.

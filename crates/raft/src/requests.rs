@@ -9,16 +9,13 @@ use crate::types::{LogId, StoredMembership};
 /// The reason why a read barrier failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
-    /// The Region has no leader with a quorum.
     #[error("the cluster has no leader with a quorum")]
     NoLeader,
-    /// The deadline passed.
     #[error("the state could not be confirmed in time")]
     Timeout,
     /// The node is stopping or has failed.
     #[error("the node is stopping")]
     Stopped,
-    /// The state of the node differs from the majority's.
     #[error("the state of this node differs from the majority's")]
     Diverged,
 }
@@ -31,12 +28,10 @@ pub struct NotLeader {
     pub leader: Option<NodeId>,
 }
 
-/// A change of the membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipChange {
     /// Enrols a node. Each repeated request advances it one step: absent, learner, voter.
     Enrol {
-        /// The id of the node.
         id: NodeId,
         /// The node's name and address. A dead member of the same name is replaced.
         member: Member,
@@ -47,29 +42,21 @@ pub enum MembershipChange {
     },
     /// Checks that a node is still a member. Changes nothing, and fails if the node was removed.
     CheckMembership(NodeId),
-    /// Promotes a learner to voter.
     Promote(NodeId),
-    /// Removes a member.
     Remove(NodeId),
     /// Transfers leadership to the given node or, with `None`, to the voter with the longest log.
     TransferLeader(Option<NodeId>),
 }
 
-/// Whether a node is a voter, a learner or not a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MembershipStatus {
-    /// Not a member.
     Absent,
-    /// A member without a vote.
     Learner,
-    /// A member with a vote.
     Voter,
 }
 
-/// A failed membership change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipChangeError {
-    /// There is no leader with a quorum.
     #[error("the cluster has no leader with a quorum; try again")]
     NoLeader {
         /// The leader, if known.
@@ -92,7 +79,6 @@ pub enum ProposeError {
         /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// The command was not acknowledged in time.
     #[error("the command was not acknowledged in time")]
     Timeout,
     /// The node is stopping or has failed.
@@ -110,7 +96,6 @@ pub enum ProposeError {
 }
 
 impl ProposeError {
-    /// Whether the command may still take effect.
     pub fn may_take_effect(&self) -> bool {
         matches!(self, Self::Timeout | Self::Stopped)
     }

@@ -35,7 +35,6 @@ use crate::requests::AckReport;
 use crate::traits::{ConnectionPurpose, NoAnswer};
 use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
-/// How often the leader broadcasts the acknowledged indexes.
 const BROADCAST_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a request to a member, and the delay before all members are asked again.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);

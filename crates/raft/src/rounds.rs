@@ -35,7 +35,7 @@ pub(crate) struct RoundQueue<P> {
 
 struct Waiter<P> {
     deadline: Instant,
-    answer: ResultSender<P>,
+    result_tx: ResultSender<P>,
 }
 
 impl<P> RoundQueue<P> {
@@ -49,11 +49,11 @@ impl<P> RoundQueue<P> {
 
     /// Waits for a round that starts after this call, and returns its proof.
     pub(crate) async fn wait_for_round(&self, deadline: Instant) -> Result<P, Unavailable> {
-        let (answer, answered) = oneshot::channel();
+        let (result_tx, answered) = oneshot::channel();
         let first = {
             let mut waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
             let waiters = waiters.as_mut().ok_or(Unavailable::Stopped)?;
-            waiters.push(Waiter { deadline, answer });
+            waiters.push(Waiter { deadline, result_tx });
             waiters.len() == 1
         };
         if first {
@@ -145,7 +145,7 @@ impl<C: Round> RoundRunner<C> {
             // All these waiters arrived before the next round starts.
             joined.extend(self.queue.take_waiters());
             let (now, began) = (self.clock.monotonic(), self.clock.boottime());
-            joined.retain(|waiter| waiter.deadline > now && !waiter.answer.is_closed());
+            joined.retain(|waiter| waiter.deadline > now && !waiter.result_tx.is_closed());
             let Some(latest) = joined.iter().map(|waiter| waiter.deadline).max() else { return };
             metrics::counter!("keystead_raft_barrier_rounds_total").increment(1);
             let limit =
@@ -153,10 +153,10 @@ impl<C: Round> RoundRunner<C> {
             let result = self.round.confirm(latest.min(now + limit), latest).await;
             match &result {
                 Ok(_) => {
-                    self.set_has_leader(true);
+                    self.update_leader_wait(true);
                     self.queue.record_confirmed(began);
                 }
-                Err(Unavailable::NoLeader) => self.set_has_leader(false),
+                Err(Unavailable::NoLeader) => self.update_leader_wait(false),
                 Err(_) => {}
             }
             if matches!(result, Err(Unavailable::NoLeader)) && !self.leader_wait_expired() {
@@ -165,7 +165,7 @@ impl<C: Round> RoundRunner<C> {
             }
             for waiter in joined.drain(..) {
                 // A waiter that is gone has already timed out or was cancelled.
-                let _ = waiter.answer.send(result.clone());
+                let _ = waiter.result_tx.send(result.clone());
             }
         }
     }
@@ -174,12 +174,12 @@ impl<C: Round> RoundRunner<C> {
     /// already known leader has a quorum shows only in a round.
     fn on_leader_change(&mut self, known: bool) {
         if !known || !self.leader_known {
-            self.set_has_leader(known);
+            self.update_leader_wait(known);
         }
         self.leader_known = known;
     }
 
-    fn set_has_leader(&mut self, known: bool) {
+    fn update_leader_wait(&mut self, known: bool) {
         if known {
             self.leaderless_since = None;
         } else {
@@ -240,7 +240,6 @@ mod tests {
         start_with_leader_changes(mpsc::unbounded_channel().1)
     }
 
-    /// Starts rounds that receive leader changes from `leader`.
     fn start_with_leader_changes(leader: mpsc::UnboundedReceiver<bool>) -> Fixture {
         let barrier = Arc::new(RoundQueue::new());
         let (started_tx, rounds) = mpsc::unbounded_channel();

@@ -23,9 +23,6 @@ impl SnapshotData {
     }
 
     /// Wraps a snapshot file. It is verified at installation.
-    ///
-    /// # Errors
-    /// The length of the file is not known.
     pub fn from_file(file: File) -> io::Result<Self> {
         let bytes = file.metadata()?.len();
         Ok(Self(Source::File { file: Arc::new(file), len: bytes }))
@@ -68,7 +65,6 @@ impl fmt::Debug for SnapshotData {
     }
 }
 
-/// Reads a snapshot.
 #[derive(Debug)]
 pub struct Reader {
     data: SnapshotData,
@@ -94,15 +90,11 @@ impl Read for Reader {
 pub enum IncomingSnapshot {
     /// Received into an unnamed file.
     File(File),
-    /// Received into memory.
     Memory(Vec<u8>),
 }
 
 impl IncomingSnapshot {
     /// Returns the snapshot after all of it was received. It is verified at installation.
-    ///
-    /// # Errors
-    /// The length of the file is not known.
     pub fn into_data(self) -> io::Result<SnapshotData> {
         match self {
             Self::File(file) => SnapshotData::from_file(file),

@@ -9,42 +9,28 @@ use crate::member::Member;
 use crate::node::Node;
 use crate::peer::ClusterIdentity;
 
-/// The Raft role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Receives the log and has no vote.
     Learner,
-    /// Receives the log and votes.
     Follower,
-    /// Stands for election.
     Candidate,
-    /// Decides the order of the log.
     Leader,
-    /// Is shutting down.
     Stopping,
 }
 
-/// The status of a node at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The id of the node.
     pub node_id: NodeId,
-    /// The cluster and its incarnation.
     pub cluster_identity: ClusterIdentity,
-    /// The Raft role of the node.
     pub role: Role,
-    /// Raft's term.
     pub term: u64,
     /// The leader, as far as this node knows.
     pub leader: Option<NodeId>,
-    /// Index of the last log entry.
     pub last_log_index: Option<u64>,
-    /// Index of the last applied entry.
-    pub applied: Option<u64>,
+    pub applied_index: Option<u64>,
     /// The last log index of the current snapshot, and the digest of its plaintext records. The
     /// digest is the same on every replica.
     pub snapshot: Option<(u64, [u8; 32])>,
-    /// Index up to which the log is purged.
     pub purged_index: Option<u64>,
     /// Why the node failed, if it has.
     pub failure: Option<String>,
@@ -52,7 +38,6 @@ pub struct Status {
     pub disk_full: bool,
     /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,
-    /// The last comparison of the members' states.
     pub last_state_comparison: Option<Comparison>,
     /// All members, this node among them.
     pub members: Vec<MemberStatus>,
@@ -61,12 +46,9 @@ pub struct Status {
 /// The status of a member, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The member's node id.
     pub id: NodeId,
-    /// The member's name and address.
     pub member: Member,
-    /// Whether the member is a voter.
-    pub voter: bool,
+    pub is_voter: bool,
     /// The index up to which the member has the log. Known only on the leader.
     pub matched_index: Option<u64>,
     /// Whether the member responded in the last seconds. Known only on the leader.
@@ -74,7 +56,6 @@ pub struct MemberStatus {
 }
 
 impl Node {
-    /// Returns the current status of this node.
     pub fn status(&self) -> Status {
         let core = &self.core;
         let members = self.members();
@@ -93,7 +74,7 @@ impl Node {
             term: metrics.current_term,
             leader: metrics.current_leader.map(NodeId),
             last_log_index: metrics.last_log_index,
-            applied: core.view_publisher.applied_index(),
+            applied_index: core.view_publisher.applied_index(),
             snapshot: core.snapshots.current_digest(),
             purged_index: metrics.purged.map(|log_id| log_id.index),
             failure: core.health.failure().map(|reason| reason.to_string()),
@@ -110,7 +91,7 @@ impl Node {
         let status = |(id, member): (&u64, &Member)| MemberStatus {
             id: NodeId(*id),
             member: member.clone(),
-            voter: membership.voter_ids().any(|voter| voter == *id),
+            is_voter: membership.voter_ids().any(|voter| voter == *id),
             matched_index: leads.then(|| self.core.matched_index(NodeId(*id))).flatten(),
             is_reachable: leads.then(|| self.core.is_alive(*id)),
         };

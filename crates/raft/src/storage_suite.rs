@@ -24,7 +24,6 @@ enum StoreKind {
     SimulatedBlocking,
 }
 
-/// The stores that were opened.
 type OpenedStores = Arc<Mutex<Vec<Weak<dyn Store>>>>;
 
 struct Builder {
@@ -52,7 +51,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
         };
         self.opened.lock().unwrap().push(Arc::downgrade(&store));
         let snapshots = match self.kind {
-            StoreKind::Rocks => SnapshotStore::in_dir(&folder.path().join("snapshots")).unwrap(),
+            StoreKind::Rocks => SnapshotStore::open_dir(&folder.path().join("snapshots")).unwrap(),
             _ => SnapshotStore::in_memory(),
         };
         let health = Health::new();

@@ -66,7 +66,7 @@ impl ReplicatedTime {
         let mut state = self.lock();
         state.reports.insert(own.0, (own.1, now));
         state.observe(floor, shift, now);
-        let reached = state.time_reached_by_majorities(voters, now);
+        let reached = state.joint_quorum_time(voters, now);
         let time = match (state.anchor, reached) {
             (None, None) => return floor,
             (None, Some(reached)) => reached,
@@ -101,14 +101,14 @@ impl ReplicatedTime {
     ) -> UnixMillis {
         let mut state = self.lock();
         state.reports.insert(own.0, (own.1, now));
-        let reached = state.time_reached_by_majorities(voters, now);
+        let reached = state.joint_quorum_time(voters, now);
         reached.map_or(floor, |time| time.plus(shift).max(floor))
     }
 
     /// The voters whose clocks are off by more than two seconds, and by how many milliseconds.
     pub(crate) fn skewed_clocks(&self, voters: &BTreeSet<u64>, now: Instant) -> Vec<(NodeId, u64)> {
         let state = self.lock();
-        let Some(reached) = state.time_reached_by_majority(voters, now) else { return Vec::new() };
+        let Some(reached) = state.quorum_time(voters, now) else { return Vec::new() };
         let off = |id: &u64| Some((NodeId(*id), state.clock_of(*id, now)?.0.abs_diff(reached.0)));
         voters.iter().filter_map(off).filter(|(_, off)| *off > MAX_SKEW_MS).collect()
     }
@@ -135,16 +135,12 @@ impl State {
     }
 
     /// The greatest time that a majority of each set has reached.
-    fn time_reached_by_majorities(
-        &self,
-        voters: &[BTreeSet<u64>],
-        now: Instant,
-    ) -> Option<UnixMillis> {
-        voters.iter().map(|set| self.time_reached_by_majority(set, now)).min().flatten()
+    fn joint_quorum_time(&self, voters: &[BTreeSet<u64>], now: Instant) -> Option<UnixMillis> {
+        voters.iter().map(|set| self.quorum_time(set, now)).min().flatten()
     }
 
     /// Returns the greatest time that a majority has reached, if a majority has reported.
-    fn time_reached_by_majority(&self, voters: &BTreeSet<u64>, now: Instant) -> Option<UnixMillis> {
+    fn quorum_time(&self, voters: &BTreeSet<u64>, now: Instant) -> Option<UnixMillis> {
         self.clocks(voters, now).get(voters.len() / 2).copied()
     }
 

@@ -30,7 +30,6 @@ pub type LogId = alias::LogIdOf<TypeConfig>;
 /// A leader or candidate, and its term.
 pub type Vote = alias::VoteOf<TypeConfig>;
 
-/// A log entry.
 pub type Entry = alias::EntryOf<TypeConfig>;
 
 /// The voters and learners of a cluster.
@@ -45,7 +44,6 @@ pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot's metadata, and a handle to its bytes.
 pub type Snapshot<Data> = alias::SnapshotOf<TypeConfig, Data>;
 
-/// A failed Raft request.
 pub type RpcError = openraft::errors::RPCError<TypeConfig>;
 
 /// A failed snapshot transfer.
@@ -57,25 +55,19 @@ pub type ReplicationClosed = openraft::errors::ReplicationClosed;
 /// Log entries for a follower. An empty request is a heartbeat.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 
-/// A follower's response to an append request.
 pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
 
 /// A follower's response to one append request of a pipeline.
 pub type StreamAppendResponse = openraft::raft::StreamAppendResult<TypeConfig>;
 
-/// A request for a vote.
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
 
-/// The response that grants or denies a vote.
 pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 
-/// The response to a snapshot transfer.
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
 
-/// A request to take over the leadership.
 pub type LeaderTransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 
-/// The response to a leadership transfer request.
 pub type LeaderTransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
 
 pub(crate) type LeaderId = alias::LeaderIdOf<TypeConfig>;

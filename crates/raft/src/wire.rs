@@ -18,7 +18,6 @@ const VERSION: u8 = 1;
 
 /// A value with its own encoding.
 pub(crate) trait ProtoCodec: Sized {
-    /// The protobuf message that represents the value.
     type Proto: Message + Default;
 
     fn to_proto(&self) -> Self::Proto;

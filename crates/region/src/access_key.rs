@@ -8,9 +8,6 @@ use zeroize::Zeroizing;
 
 /// Generates an access key in IAM's format: the id is `AKIA` and 16 random base32 characters, and
 /// the secret is 40 base64 characters.
-///
-/// # Errors
-/// The random generator failed.
 pub fn generate() -> Result<(AccessKeyId, Zeroizing<String>), CryptoError> {
     const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
     let random: [u8; 16] = random::bytes()?;

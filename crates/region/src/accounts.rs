@@ -22,19 +22,12 @@ pub struct NewAccount {
 }
 
 impl NewAccount {
-    /// Generates a root access key for `account`.
-    ///
-    /// # Errors
-    /// The random generator failed.
     pub fn generate(account: AccountId) -> Result<Self, RegionError> {
         let (access_key_id, secret) = access_key::generate()?;
         Ok(Self { account, access_key_id, secret, service: None })
     }
 
     /// Generates a random account id and an access key for a service.
-    ///
-    /// # Errors
-    /// The random generator failed.
     pub fn for_service(name: ServiceName) -> Result<Self, RegionError> {
         let number = u64::from_be_bytes(random::bytes()?) % ACCOUNT_ID_COUNT;
         let account = AccountId::from_number(number).expect("twelve digits are an account");
@@ -53,7 +46,7 @@ pub fn ensure_account<'a>(
     Box::pin(async move {
         let view = server.view();
         if view.account(new.account).is_some() {
-            let known = view.credential(&new.access_key_id).is_some_and(|credential| {
+            let known = view.access_key(&new.access_key_id).is_some_and(|credential| {
                 let secret = server.decrypt_secret(credential);
                 credential.account == new.account
                     && secret.is_ok_and(|s| constant_time_eq(&s, new.secret.as_bytes()))
@@ -73,10 +66,7 @@ pub fn ensure_account<'a>(
 }
 
 /// Suspends or resumes an account. Requests from a suspended account are rejected.
-///
-/// # Errors
-/// There is no such account, or the change is not acknowledged.
-pub async fn suspend_account(
+pub async fn set_suspended(
     server: &RegionServer,
     account: AccountId,
     suspended: bool,
@@ -91,7 +81,6 @@ pub async fn suspend_account(
 
 /// The identity whose sessions are revoked.
 pub enum SessionOwner {
-    /// The root user of the account.
     Root,
     /// A user, by name.
     User(String),
@@ -100,9 +89,6 @@ pub enum SessionOwner {
 }
 
 /// Revokes all sessions that have been issued to `owner` so far.
-///
-/// # Errors
-/// There is no such owner, or the change is not acknowledged.
 pub async fn revoke_sessions(
     server: &RegionServer,
     account: AccountId,

@@ -2,7 +2,6 @@
 
 use keystead_types::UnixMillis;
 
-/// Converts a time to an API timestamp.
 pub fn to_timestamp(time: UnixMillis) -> keystead_api::Timestamp {
     let seconds = i64::try_from(time.seconds()).unwrap_or(i64::MAX);
     let nanos = i32::try_from(time.0 % 1000).unwrap_or_default() * 1_000_000;

@@ -9,7 +9,6 @@ use keystead_types::{AccountId, Region};
 /// An error while starting a Region or applying a system command.
 #[derive(Debug, thiserror::Error)]
 pub enum RegionError {
-    /// The data directory cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The format file of the data directory cannot be used.
@@ -19,13 +18,11 @@ pub enum RegionError {
     #[error(transparent)]
     Seal(#[from] SealError),
     #[error("the data directory belongs to Region {found}, not {wanted}")]
-    OtherRegion { found: Region, wanted: Region },
+    RegionMismatch { found: Region, wanted: Region },
     #[error("the data directory is empty; run `keystead cluster init` first")]
     NotInitialised,
-    /// The Raft node failed to start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The cluster cannot be initialised.
     #[error(transparent)]
     Initialise(#[from] InitialiseError),
     /// The cryptographic library or the random generator failed.
@@ -33,7 +30,6 @@ pub enum RegionError {
     Crypto(#[from] CryptoError),
     #[error("cannot use the data directory")]
     Io(#[from] std::io::Error),
-    /// A command was not acknowledged.
     #[error(transparent)]
     Unacknowledged(#[from] keystead_api::Error),
     /// The state machine rejected a command.
@@ -43,7 +39,7 @@ pub enum RegionError {
     AccountExists(AccountId),
     /// The signing keys that a peer Region supplied are invalid.
     #[error("the signing keys of the other region cannot be read")]
-    PeerIdentity,
+    InvalidPeerKeys,
     #[error("there is no account {0}")]
     NoAccount(AccountId),
     #[error("there is no user {0} in account {1}")]

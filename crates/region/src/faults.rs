@@ -28,7 +28,7 @@ impl Faults {
 
     /// Delays or fails a request according to the oldest fault that matches `operation`.
     pub async fn inject(&self, operation: &str) -> Result<(), Error> {
-        let Some(fault) = self.take(operation) else { return Ok(()) };
+        let Some(fault) = self.take_matching(operation) else { return Ok(()) };
         tokio::time::sleep(fault.delay).await;
         match fault.error {
             None => Ok(()),
@@ -37,7 +37,7 @@ impl Faults {
         }
     }
 
-    fn take(&self, operation: &str) -> Option<Fault> {
+    fn take_matching(&self, operation: &str) -> Option<Fault> {
         let mut list = self.lock();
         let at = list.iter().position(|one| one.operation.is_none_or(|name| name == operation))?;
         match list[at].remaining_requests.map(|times| NonZeroU32::new(times.get() - 1)) {

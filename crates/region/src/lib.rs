@@ -1,6 +1,5 @@
 //! One Region on a node: its state, keys and accounts, and the services that requests share.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod access_key;
 pub mod accounts;

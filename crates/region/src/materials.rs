@@ -53,7 +53,7 @@ impl RegionServer {
         usage: KeyUsage,
     ) -> Result<proto::MaterialRecord, Error> {
         let generate = move || KeyMaterial::generate(spec);
-        let material = if spec::of(spec).is_slow {
+        let material = if spec::lookup(spec).is_slow {
             self.key_generation_pool.run(account, generate).await?
         } else {
             generate()
@@ -122,7 +122,6 @@ impl RegionServer {
         Ok(())
     }
 
-    /// Generates and wraps new material for an existing key.
     pub async fn new_material_for_key(
         &self,
         view: &View,

@@ -12,7 +12,6 @@ use metrics::{
 
 use crate::security::UnsafeUse;
 
-/// Registers the descriptions of all metrics with the recorder.
 pub fn describe_all() {
     describe_node();
     describe_activity();
@@ -240,16 +239,14 @@ fn describe_activity() {
     );
 }
 
-/// The values of two labels.
-type Labels = (&'static str, &'static str);
+type LabelPair = (&'static str, &'static str);
 
 thread_local! {
     // Cached, because looking up a counter by its labels costs more than incrementing it.
-    static THROTTLED: RefCell<HashMap<Labels, Counter>> = RefCell::default();
-    static REQUESTS: RefCell<HashMap<Labels, (Counter, Histogram)>> = RefCell::default();
+    static THROTTLED: RefCell<HashMap<LabelPair, Counter>> = RefCell::default();
+    static REQUESTS: RefCell<HashMap<LabelPair, (Counter, Histogram)>> = RefCell::default();
 }
 
-/// Counts a completed request by operation and error code, and records its duration.
 pub fn record_request(operation: &'static str, error: Option<&'static str>, took: Duration) {
     let code = error.unwrap_or("none");
     REQUESTS.with_borrow_mut(|known| {
@@ -264,7 +261,6 @@ pub fn record_request(operation: &'static str, error: Option<&'static str>, took
     });
 }
 
-/// Counts a throttled request by reason and class.
 pub fn count_throttled(reason: &'static str, class: &'static str) {
     THROTTLED.with_borrow_mut(|counters| {
         let register =
@@ -279,10 +275,9 @@ pub fn count_unsafe_use(kind: UnsafeUse) {
 }
 
 fn unsafe_use_counter(kind: UnsafeUse) -> Counter {
-    counter!("keystead_unsafe_uses_total", "kind" => kind.kind())
+    counter!("keystead_unsafe_uses_total", "kind" => kind.metric_label())
 }
 
-/// Counts a call to a custom key store.
 pub fn count_key_store_call(kind: &'static str, succeeded: bool) {
     let result = if succeeded { "ok" } else { "failed" };
     counter!("keystead_key_store_calls_total", "kind" => kind, "result" => result).increment(1);
@@ -301,7 +296,6 @@ pub fn set_region_lag(peer: &Region, entries: u64, age_ms: u64) {
     gauge!("keystead_region_lag_seconds", "peer" => peer.to_string()).set(age_ms as f64 / 1000.0);
 }
 
-/// Sets how long a peer has been unreachable.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
 pub fn set_region_unreachable(peer: &Region, ms: u64) {
     let gauge = gauge!("keystead_region_unreachable_seconds", "peer" => peer.to_string());

@@ -19,7 +19,6 @@ pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
 pub struct PageByteCounter(usize);
 
 impl PageByteCounter {
-    /// Adds the size of an item, and returns whether the page is full.
     pub fn add_and_check_full(&mut self, item: &impl Serialize) -> bool {
         serde_json::to_writer(&mut *self, item).is_err() || self.0 >= MAX_PAGE_BYTES
     }
@@ -36,7 +35,6 @@ impl io::Write for PageByteCounter {
     }
 }
 
-/// One page of items, and the marker for the next page.
 pub struct Page<T> {
     pub items: Vec<T>,
     pub next_marker: Option<String>,
@@ -74,9 +72,6 @@ impl<'a> Paginator<'a> {
     }
 
     /// Builds a page from `items`, which start after the marker. `id` returns an item's id.
-    ///
-    /// # Errors
-    /// The random generator or the cryptographic library failed.
     pub fn page<S, T>(
         &self,
         limit: usize,
@@ -88,9 +83,6 @@ impl<'a> Paginator<'a> {
     }
 
     /// Like [`Self::page`], but for large items: the page ends early at [`MAX_PAGE_BYTES`].
-    ///
-    /// # Errors
-    /// The random generator or the cryptographic library failed.
     pub fn size_limited_page<S, T: Serialize>(
         &self,
         limit: usize,
@@ -107,9 +99,6 @@ impl<'a> Paginator<'a> {
     }
 
     /// Builds a page that ends early when `show` reports that the page is full.
-    ///
-    /// # Errors
-    /// `show`, the random generator or the cryptographic library failed.
     pub fn page_until<S, T, E: From<Error>>(
         &self,
         limit: usize,

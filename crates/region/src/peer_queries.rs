@@ -14,13 +14,9 @@ pub struct ReplicaDetails {
     pub aliases: Vec<String>,
 }
 
-/// Client for queries to peer Regions.
 #[async_trait::async_trait]
 pub trait PeerQueries: Send + Sync {
     /// Returns the peer's replica of `key`, or `None` if the peer's release lacks this query.
-    ///
-    /// # Errors
-    /// A message that explains why the query failed.
     async fn describe_replica(
         &self,
         view: &View,

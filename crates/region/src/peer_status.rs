@@ -14,7 +14,6 @@ pub struct PeerStatus {
     pub last_response: Option<UnixMillis>,
     /// The error of the last exchange, if that exchange failed.
     pub last_error: Option<String>,
-    /// The time since which the peer has been unreachable.
     pub unreachable_since: Option<UnixMillis>,
     /// The applied log index at the first valid response. Older Views lack that response's effects.
     first_response_index: Option<u64>,
@@ -71,14 +70,12 @@ impl PeerTracker {
         is_new
     }
 
-    /// Returns how long a peer has been unreachable, in milliseconds.
     pub fn unreachable_for_ms(&self, region: &Region) -> u64 {
         self.status_of(region)
             .unreachable_since
             .map_or(0, |since| clock::now().0.saturating_sub(since.0))
     }
 
-    /// Returns the last known status of a peer.
     pub fn status_of(&self, region: &Region) -> PeerStatus {
         self.lock().get(region).cloned().unwrap_or_default()
     }

@@ -6,10 +6,10 @@ use keystead_state::{Policy, View};
 /// its unique id, so that a later principal of the same name is not mistaken for it.
 pub fn policy_with_current_names(view: &View, policy: &Policy) -> String {
     let now = |arn: &str| {
-        let id = policy.principals.get(arn)?;
+        let id = policy.principal_ids.get(arn)?;
         Some(view.principal_arn(id).map_or_else(|| id.clone(), |arn| arn.to_string()))
     };
-    if policy.principals.keys().all(|arn| now(arn).as_deref() == Some(arn)) {
+    if policy.principal_ids.keys().all(|arn| now(arn).as_deref() == Some(arn)) {
         return policy.text.clone();
     }
     keystead_policy::rename_principals(&policy.text, now)

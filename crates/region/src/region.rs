@@ -13,7 +13,7 @@ use keystead_oidc::Issuers;
 use keystead_raft::{Node, ProposeError, Unavailable};
 use keystead_state::proto::{command, outcome};
 use keystead_state::{
-    Command, Credential, IdentityUse, Key, KeyUse, Outcome, View, required_version,
+    AccessKey, Command, IdentityUse, Key, KeyUse, Outcome, View, required_version,
 };
 use keystead_types::{KeyArn, KeyId, Region};
 use zeroize::Zeroizing;
@@ -28,7 +28,6 @@ use crate::slow_work::SlowWorkPool;
 use crate::throttle::{RequestQuotas, Throttle};
 use crate::uses::{IdentityUses, KeyUses};
 
-/// The capacity of the cache of unwrapped key material.
 const MATERIAL_CACHE_CAPACITY: usize = 10_000;
 
 /// One Region, as this node serves it.
@@ -61,7 +60,6 @@ pub struct RequestSettings {
     pub dev_faults: Option<Arc<Faults>>,
 }
 
-/// The outcome and log index of an applied command.
 pub struct AppliedCommand {
     pub outcome: Outcome,
     pub index: u64,
@@ -98,7 +96,6 @@ impl RegionServer {
         &self.keyring
     }
 
-    /// Returns the Raft node.
     pub fn node(&self) -> &Node {
         &self.node
     }
@@ -169,9 +166,6 @@ impl RegionServer {
     }
 
     /// Proposes a system command, waits until it is applied, and turns a rejection into an error.
-    ///
-    /// # Errors
-    /// [`RegionError::Unacknowledged`] or [`RegionError::Rejected`].
     pub async fn apply_system(&self, operation: command::Operation) -> Result<(), RegionError> {
         match self.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(no)) => Err(RegionError::Rejected(no.reason())),
@@ -179,8 +173,7 @@ impl RegionServer {
         }
     }
 
-    /// Decrypts the secret of an access key.
-    pub fn decrypt_secret(&self, credential: &Credential) -> Result<Zeroizing<Vec<u8>>, Error> {
+    pub fn decrypt_secret(&self, credential: &AccessKey) -> Result<Zeroizing<Vec<u8>>, Error> {
         self.keyring
             .decrypt_value(
                 Purpose::Credential,
@@ -190,7 +183,6 @@ impl RegionServer {
             .map_err(|_| decryption_error("an access key's secret"))
     }
 
-    /// Seals the secret of an access key.
     pub fn encrypt_secret(&self, access_key_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
         self.keyring
             .encrypt_value(Purpose::Credential, access_key_id.as_bytes(), secret.as_bytes())
@@ -212,7 +204,7 @@ impl RegionServer {
     pub fn last_identity_use(&self, view: &View, id: &str) -> Option<IdentityUse> {
         let (reported, noted) =
             (view.last_identity_use(id).cloned(), self.identity_uses.latest_use(&id.into()));
-        reported.into_iter().chain(noted).max_by_key(|known| known.at)
+        reported.into_iter().chain(noted).max_by_key(|known| known.used_at)
     }
 }
 

@@ -15,7 +15,6 @@ pub struct SecuritySettings {
 pub struct UnsafeSetting {
     /// The setting that enables the check.
     pub setting: &'static str,
-    /// The risk of running without the check.
     pub risk: &'static str,
 }
 
@@ -46,16 +45,15 @@ pub enum UnsafeUse {
 impl UnsafeUse {
     pub const ALL: [Self; 2] = [Self::TokenWithoutProof, Self::PublishWithoutPermission];
 
-    /// Returns the value of the metric label `kind`.
-    pub fn kind(self) -> &'static str {
+    /// Returns the value of the metric label `metric_label`.
+    pub fn metric_label(self) -> &'static str {
         match self {
             Self::TokenWithoutProof => "token_without_proof",
             Self::PublishWithoutPermission => "publish_without_permission",
         }
     }
 
-    /// Returns the warning for the request's audit record.
-    pub fn warning(self) -> &'static str {
+    pub fn audit_warning(self) -> &'static str {
         match self {
             Self::TokenWithoutProof => {
                 "The session token has no proof. security.require_token_proof would refuse this call."

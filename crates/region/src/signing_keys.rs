@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_api::{Error, messages};
 use keystead_sigv4::SigningKey;
-use keystead_state::Credential;
+use keystead_state::AccessKey;
 use keystead_types::AccessKeyId;
 use quick_cache::Equivalent;
 use quick_cache::sync::Cache;
@@ -54,7 +54,7 @@ impl SigningKeys {
     /// Returns the signing key for one day, Region and service. Calls `secret` if it is not cached.
     pub fn get(
         &self,
-        credential: &Credential,
+        credential: &AccessKey,
         [date, region, service]: [&str; 3],
         secret: impl FnOnce() -> Result<Zeroizing<Vec<u8>>, Error>,
     ) -> Result<Arc<SigningKey>, Error> {

@@ -21,13 +21,13 @@ const NICENESS: i32 = 19;
 #[derive(Debug)]
 pub struct SlowWorkPool {
     thread_permits: Arc<FairSemaphore<AccountId>>,
-    in_background: bool,
+    low_priority: bool,
 }
 
 impl SlowWorkPool {
     /// Uses half of the processors (at least one), at the lowest priority.
     pub fn in_background() -> Self {
-        Self { in_background: true, ..Self::with_threads((cpu_count() / 2).max(1)) }
+        Self { low_priority: true, ..Self::with_threads((cpu_count() / 2).max(1)) }
     }
 
     /// Uses all processors, at normal priority.
@@ -36,7 +36,7 @@ impl SlowWorkPool {
     }
 
     fn with_threads(running: usize) -> Self {
-        Self { thread_permits: FairSemaphore::new(running, MAX_WAITING), in_background: false }
+        Self { thread_permits: FairSemaphore::new(running, MAX_WAITING), low_priority: false }
     }
 
     /// Runs `work` for an account. Work that has started runs to completion and keeps its permit,
@@ -57,7 +57,7 @@ impl SlowWorkPool {
             let _thread = thread;
             work()
         };
-        if self.in_background {
+        if self.low_priority {
             run_on_low_priority_thread(work).await
         } else {
             spawn_blocking(work).await.map_err(|_| messages::internal())

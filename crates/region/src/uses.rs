@@ -16,13 +16,10 @@ const SHARDS: usize = 64;
 
 /// One use of a key, access key or role, which may have been deleted since.
 pub trait ResourceUse: Clone + PartialEq {
-    /// The identifier of the resource.
     type Id: Clone + Eq + Hash;
 
-    /// Returns the id of the resource that was used.
     fn id(&self) -> &Self::Id;
 
-    /// Returns the time of the use.
     fn used_at(&self) -> UnixMillis;
 
     /// Returns the time of the last use that `view` records: zero if the resource was never used,
@@ -55,12 +52,13 @@ impl ResourceUse for IdentityUse {
     }
 
     fn used_at(&self) -> UnixMillis {
-        self.at
+        self.used_at
     }
 
     fn last_use_in(&self, view: &View) -> Option<UnixMillis> {
         let last = view.last_identity_use(&self.id);
-        view.has_access_key_or_role(&self.id).then(|| last.map_or(UnixMillis(0), |known| known.at))
+        view.has_access_key_or_role(&self.id)
+            .then(|| last.map_or(UnixMillis(0), |known| known.used_at))
     }
 }
 
@@ -70,7 +68,6 @@ pub struct UsageTracker<U: ResourceUse> {
     hasher: RandomState,
 }
 
-/// The latest uses of keys.
 pub type KeyUses = UsageTracker<KeyUse>;
 
 /// The latest uses of access keys and roles.
@@ -184,7 +181,6 @@ mod tests {
         assert!(!matches!(outcome.result, Some(proto::outcome::Result::Rejected(_))));
     }
 
-    /// Returns a View with one key for each of these numbers.
     fn view_with_keys(keys: std::ops::Range<u16>) -> View {
         let mut view = View::empty();
         let domain_key = Some(proto::DomainKeyRecord { epoch: 1, ..Default::default() });

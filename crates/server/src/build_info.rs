@@ -2,7 +2,6 @@
 
 use std::sync::OnceLock;
 
-/// The version of the program.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 static COMMIT: OnceLock<&str> = OnceLock::new();

@@ -30,7 +30,7 @@ pub(crate) fn refresh(readiness: &Readiness) {
 
 fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     let (status, view) = (server.node().status(), server.view());
-    let voters = status.members.iter().filter(|member| member.voter);
+    let voters = status.members.iter().filter(|member| member.is_voter);
     let unreachable = status.members.iter().filter(|member| member.is_reachable == Some(false));
     let comparison = status.last_state_comparison.as_ref();
     let differing = comparison.map_or(0, |last| last.differing_members().count() as u64);

@@ -88,7 +88,7 @@ impl MonitoringPort {
     async fn serve_connection(self: Arc<Self>, stream: tokio::net::TcpStream, peer: SocketAddr) {
         let service = service_fn(move |request: Request<Incoming>| {
             let port = self.clone();
-            async move { Ok::<_, Infallible>(port.answer(request.uri().path()).await) }
+            async move { Ok::<_, Infallible>(port.respond(request.uri().path()).await) }
         });
         let connection = hyper::server::conn::http1::Builder::new()
             .timer(TokioTimer::new())
@@ -100,7 +100,7 @@ impl MonitoringPort {
         }
     }
 
-    async fn answer(self: Arc<Self>, path: &str) -> Response<Full<Bytes>> {
+    async fn respond(self: Arc<Self>, path: &str) -> Response<Full<Bytes>> {
         match path {
             // Liveness means only that the process responds. It never depends on a quorum.
             "/healthz" => text_response(StatusCode::OK, "ok\n".into()),

@@ -32,20 +32,16 @@ pub struct Readiness {
     draining: watch::Sender<bool>,
 }
 
-/// The reason why a process is not ready.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotReady {
     #[error("starting")]
     Starting,
-    /// The node is waiting to be unsealed.
     #[error("sealed")]
     Sealed,
-    /// A Region's node is still joining its cluster.
     #[error("{0} is not a full member of its cluster yet")]
     Joining(Region),
     #[error("{0}'s node was removed from its cluster")]
     Removed(Region),
-    /// The state of a Region's node differs from the majority's.
     #[error("{0}'s state on this node differs from the majority's; run `keystead cluster repair`")]
     Diverged(Region),
     /// The process is shutting down, and will never accept new requests again.
@@ -62,7 +58,6 @@ pub(crate) enum NotReady {
 }
 
 impl Readiness {
-    /// Creates the readiness of a process that is still starting.
     pub fn starting() -> Self {
         Self {
             regions: OnceLock::new(),
@@ -72,7 +67,6 @@ impl Readiness {
         }
     }
 
-    /// Creates the readiness of a process that serves these Regions.
     pub fn new(regions: Vec<Arc<ServedRegion>>) -> Self {
         Self { regions: OnceLock::from(regions), ..Self::starting() }
     }
@@ -98,7 +92,6 @@ impl Readiness {
         self.audit.as_deref()
     }
 
-    /// Returns the handle that seals and unseals the node.
     pub(crate) fn unseal_gate(&self) -> Option<&Arc<UnsealGate>> {
         self.unseal_gate.as_ref()
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_audit::AuditTrail;
 use keystead_kms::{Kms, KmsOptions};
 use keystead_lifecycle::cluster::Enrolment;
-use keystead_lifecycle::issuer_keys::IssuerKeys;
+use keystead_lifecycle::issuer_keys::FileJwksStore;
 use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_lifecycle::seals::PreparedChanges;
 use keystead_lifecycle::{backup_copies, erasure, key_stores, scheduled_backups, scheduler};
@@ -14,7 +14,6 @@ use keystead_region::region::RegionServer;
 
 /// The settings of a Region's parts. The default suits a node without a configuration.
 #[derive(Default)]
-#[allow(missing_docs, reason = "the types of the fields are documented")]
 pub struct RegionOptions {
     pub kms: KmsOptions,
     pub maintenance: MaintenanceSettings,
@@ -22,7 +21,6 @@ pub struct RegionOptions {
 }
 
 /// One Region with everything that serves it. Each crate's part has only what that crate uses.
-#[allow(missing_docs, reason = "the types of the fields are documented")]
 pub struct ServedRegion {
     pub server: Arc<RegionServer>,
     pub audit: Arc<AuditTrail>,
@@ -34,7 +32,6 @@ pub struct ServedRegion {
 }
 
 impl ServedRegion {
-    /// Creates the parts around a started Region.
     pub fn new(server: RegionServer, audit: Arc<AuditTrail>, options: RegionOptions) -> Arc<Self> {
         let RegionOptions { kms, maintenance, enrolment } = options;
         let (server, prepared) = (Arc::new(server), PreparedChanges::default());
@@ -55,7 +52,7 @@ impl ServedRegion {
     pub async fn run_background_tasks(self: Arc<Self>) {
         let Self { server, maintenance, .. } = &*self;
         let (keyring, data_dir) = (server.keyring(), maintenance.data_dir.as_deref());
-        let issuer_keys = IssuerKeys { keyring, data_dir };
+        let issuer_keys = FileJwksStore { keyring, data_dir };
         let backups = async {
             let Some(schedule) = &maintenance.backups else { return };
             let copies = backup_copies::run_copies(server, schedule);

@@ -31,16 +31,12 @@ pub struct Authorization<'a> {
     pub signature: &'a str,
     /// `X-Amz-Security-Token`, if any.
     pub session_token: Option<&'a str>,
-    /// The request's date.
     pub date: AmzDate,
     /// The number of seconds after `date` for which the signature is valid.
     pub ttl_seconds: i64,
 }
 
 /// Parses the signature data of a request. This is cheap and needs no secret.
-///
-/// # Errors
-/// The `Authorization` header or the date is missing or malformed.
 pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> {
     let header = single_header(request.headers, "authorization", MAX_HEADER_BYTES)?;
     match (request.presigned, header) {
@@ -127,9 +123,6 @@ impl Authorization<'_> {
 
     /// Runs the checks that need no secret: Region, service, scope date, clock, and that long-term
     /// keys (`AKIA…`) have no session token while temporary ones (`ASIA…`) have one.
-    ///
-    /// # Errors
-    /// The first check that fails.
     pub fn check(&self, now: UnixMillis, expect: &ExpectedScope<'_>) -> Result<(), Rejection> {
         if !expect.regions.contains(&self.region) {
             return Err(Rejection::WrongRegion);
@@ -140,9 +133,9 @@ impl Authorization<'_> {
         }
         if self.scope_date != self.date.day() {
             return Err(Rejection::WrongScopeDate {
-                scope: truncate_for_error(self.scope_date),
-                day: self.date.day().to_owned(),
-                date: self.date.text.clone(),
+                scope_day: truncate_for_error(self.scope_date),
+                request_day: self.date.day().to_owned(),
+                request_time: self.date.text.clone(),
             });
         }
         self.check_clock(i64::try_from(now.seconds()).unwrap_or(i64::MAX))?;
@@ -159,7 +152,7 @@ impl Authorization<'_> {
         let (earliest, latest) =
             (now.saturating_sub(self.ttl_seconds), now.saturating_add(MAX_SKEW_SECONDS));
         let signed = || self.date.text.clone();
-        if self.date.seconds < earliest {
+        if self.date.unix_secs < earliest {
             let signed_at = signed();
             let (limit, now) = (format_iso_basic(earliest), format_iso_basic(now));
             return Err(Rejection::Expired {
@@ -169,7 +162,7 @@ impl Authorization<'_> {
                 ttl_seconds: self.ttl_seconds,
             });
         }
-        if self.date.seconds > latest {
+        if self.date.unix_secs > latest {
             let signed_at = signed();
             return Err(Rejection::NotYetCurrent {
                 signed_at,

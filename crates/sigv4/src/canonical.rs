@@ -22,9 +22,6 @@ pub enum PathRule {
 
 /// Builds the canonical request from the signed headers (lower case, sorted) and the body's
 /// hexadecimal hash. Returns bytes, because header values need not be UTF-8.
-///
-/// # Errors
-/// A header of the list is not in the request.
 pub fn canonical_request(
     request: &Request<'_>,
     signed_headers: &[&str],

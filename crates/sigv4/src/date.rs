@@ -8,8 +8,7 @@ use time::{OffsetDateTime, PrimitiveDateTime};
 /// The date of a request, and the header that it came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AmzDate {
-    /// Seconds since 1970-01-01T00:00:00Z.
-    pub seconds: i64,
+    pub unix_secs: i64,
     /// `yyyymmddThhmmssZ`, the second line of the string to sign.
     pub text: String,
     /// Name of the header it came from, which must be signed.
@@ -22,21 +21,21 @@ impl AmzDate {
 
     /// The date to put on a request that is signed now.
     pub fn at(now: UnixMillis) -> Self {
-        let seconds = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
-        Self { seconds, text: format_iso_basic(seconds), header: Self::HEADER }
+        let unix_secs = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
+        Self { unix_secs, text: format_iso_basic(unix_secs), header: Self::HEADER }
     }
 
     /// Reads `X-Amz-Date`, in ISO 8601 basic form only.
     pub(crate) fn from_amz_date(text: &str) -> Option<Self> {
-        let seconds = parse_iso_basic(text)?.unix_timestamp();
-        Some(Self { seconds, text: text.to_owned(), header: Self::HEADER })
+        let unix_secs = parse_iso_basic(text)?.unix_timestamp();
+        Some(Self { unix_secs, text: text.to_owned(), header: Self::HEADER })
     }
 
     /// Parses `Date`, in ISO 8601 basic form or HTTP's form (`Sun, 30 Aug 2015 12:36:00 GMT`).
     pub(crate) fn from_http_date(text: &str) -> Option<Self> {
         let date = parse_iso_basic(text).or_else(|| OffsetDateTime::parse(text, &Rfc2822).ok())?;
-        let seconds = date.unix_timestamp();
-        Some(Self { seconds, text: format_iso_basic(seconds), header: "date" })
+        let unix_secs = date.unix_timestamp();
+        Some(Self { unix_secs, text: format_iso_basic(unix_secs), header: "date" })
     }
 
     /// The day, `yyyymmdd`.
@@ -71,7 +70,7 @@ mod tests {
     fn x_amz_date_and_date_headers_parse_to_the_same_instant() {
         let amz = AmzDate::from_amz_date("20150830T123600Z").unwrap();
         let http = AmzDate::from_http_date("Sun, 30 Aug 2015 12:36:00 GMT").unwrap();
-        assert_eq!((amz.seconds, &amz.text), (http.seconds, &http.text));
+        assert_eq!((amz.unix_secs, &amz.text), (http.unix_secs, &http.text));
         assert_eq!(amz.day(), "20150830");
         assert_eq!(AmzDate::at(UnixMillis(1_440_938_160_999)), amz);
     }

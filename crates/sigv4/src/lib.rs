@@ -9,7 +9,6 @@
 //! 3. the caller's lookup of the secret: [`Rejection::InvalidToken`] if it is unknown;
 //! 4. [`verify`]: unsigned headers, the body's hash, the signature.
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod authorization;
 mod canonical;
@@ -41,7 +40,6 @@ pub const MAX_SKEW_SECONDS: i64 = 5 * 60;
 /// The credential scope and the path rule that a signature must use.
 #[derive(Debug, Clone, Copy)]
 pub struct ExpectedScope<'a> {
-    /// The accepted Regions.
     pub regions: &'a [&'a str],
     /// The signing names of the accepted services, such as `kms`.
     pub services: &'a [&'a str],

@@ -5,14 +5,12 @@ use crate::date::AmzDate;
 use crate::{ALGORITHM, Rejection};
 use keystead_api::query::Params;
 
-/// The maximum lifetime of a presigned request, in seconds.
 const MAX_LIFETIME_SECONDS: i64 = 15 * 60;
 
 /// The action whose signature is valid for `MAX_LIFETIME_SECONDS` regardless of `X-Amz-Expires`. AWS behaves
 /// this way, and token generators rely on it.
 const GET_CALLER_IDENTITY: &str = "GetCallerIdentity";
 
-/// The signature parameters of a query string.
 #[derive(Clone)]
 pub struct QuerySignature {
     pub(crate) credential: String,
@@ -20,18 +18,15 @@ pub struct QuerySignature {
     pub(crate) signature: String,
     pub(crate) session_token: Option<String>,
     pub(crate) date: AmzDate,
-    /// The lifetime of the signature, in seconds.
     pub(crate) ttl_seconds: i64,
 }
 
 impl QuerySignature {
     /// Parses the signature parameters. Returns `None` if there is no signature.
-    ///
-    /// # Errors
-    /// A signature parameter is missing or malformed.
     pub fn parse(params: &Params) -> Result<Option<Self>, Rejection> {
         let Some(signature) = params.get("X-Amz-Signature") else { return Ok(None) };
-        let needed = |name: &'static str| params.get(name).ok_or(Rejection::MissingInQuery(name));
+        let needed =
+            |name: &'static str| params.get(name).ok_or(Rejection::MissingQueryParameter(name));
         let algorithm = needed("X-Amz-Algorithm")?;
         if algorithm != ALGORITHM {
             return Err(Rejection::UnsupportedAlgorithm(super::rejection::truncate_for_error(
@@ -61,6 +56,6 @@ impl QuerySignature {
 /// Shows no fields, because a presigned request works like a password until it expires.
 impl std::fmt::Debug for QuerySignature {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Presigned").finish_non_exhaustive()
+        f.debug_struct("QuerySignature").finish_non_exhaustive()
     }
 }

@@ -16,21 +16,16 @@ pub enum Rejection {
     /// No `Authorization` header.
     #[error("Missing Authentication Token")]
     MissingAuthentication,
-    /// Signed in a header and in the query string.
     #[error("The request is signed in the Authorization header and in the query string.")]
     SignedTwice,
-    /// A signature parameter is missing from the query string.
     #[error(
         "AWS query-string parameters must include '{0}'. Re-examine the query-string parameters."
     )]
-    MissingInQuery(&'static str),
-    /// The request is presigned, which this endpoint does not accept.
+    MissingQueryParameter(&'static str),
     #[error("Presigned requests are not supported. Sign the request with an Authorization header.")]
     Presigned,
-    /// A header that affects the signature occurs more than once.
     #[error("The '{0}' header must be present only once.")]
     RepeatedHeader(&'static str),
-    /// A header that affects the signature is too long or not printable ASCII.
     #[error("The '{0}' header is too long or not printable ASCII.")]
     UnreadableHeader(&'static str),
     /// Another authorisation scheme or signature version.
@@ -42,7 +37,6 @@ pub enum Rejection {
     /// A part of the header lacks `=`. The error omits the header, which contains the signature.
     #[error("Invalid key=value pair (missing equal-sign) in Authorization header.")]
     NotKeyValue,
-    /// The same parameter twice, or one that does not exist.
     #[error("Authorization header has a repeated or unknown parameter: '{0}'.")]
     UnexpectedParameter(String),
     /// Parameters or the date are missing. Holds one error sentence for each missing part.
@@ -55,13 +49,11 @@ pub enum Rejection {
          keyid/date/region/service/term. Check that the access key id is not the secret access key."
     )]
     MalformedCredential,
-    /// A list of signed headers that is not lower case, sorted and free of repetitions.
     #[error(
         "SignedHeaders must be at most {limit} header names, in lower case, sorted, each once.",
         limit = MAX_SIGNED_HEADERS
     )]
     MalformedSignedHeaders,
-    /// A date that cannot be read.
     #[error(
         "Date must be in ISO-8601 'basic format'. Got '{0}'. \
          See http://en.wikipedia.org/wiki/ISO_8601"
@@ -79,32 +71,22 @@ pub enum Rejection {
     /// The scope's day differs from the request's date.
     #[error(
         "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from \
-         HTTP: '{scope}' != '{day}', from '{date}'."
+         HTTP: '{scope_day}' != '{request_day}', from '{request_time}'."
     )]
-    WrongScopeDate {
-        /// The day in the scope.
-        scope: String,
-        /// The day of the request.
-        day: String,
-        /// The request's date and time.
-        date: String,
-    },
+    WrongScopeDate { scope_day: String, request_day: String, request_time: String },
     /// The signature is too old. The three dates are in ISO 8601 basic form.
     #[error("Signature expired: {signed_at} is now earlier than {limit} ({now} - {})", format_duration(*.ttl_seconds))]
     Expired {
-        /// The date of the signature.
         signed_at: String,
         /// The earliest accepted date.
         limit: String,
         /// The verifier's clock.
         now: String,
-        /// The lifetime of the signature, in seconds.
         ttl_seconds: i64,
     },
     /// The signature is dated in the future. The three dates are in ISO 8601 basic form.
     #[error("Signature not yet current: {signed_at} is still later than {limit} ({now} + 5 min.)")]
     NotYetCurrent {
-        /// The date of the signature.
         signed_at: String,
         /// The latest accepted date.
         limit: String,
@@ -114,22 +96,17 @@ pub enum Rejection {
     /// An unknown access key, or a session token that does not belong to the key.
     #[error("The security token included in the request is invalid.")]
     InvalidToken,
-    /// The session has expired.
     #[error("The security token included in the request is expired")]
     ExpiredToken,
-    /// `host` is not among the signed headers.
     #[error("'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.")]
     HostNotSigned,
-    /// A header that must be signed is not.
     #[error("'{0}' must be a 'SignedHeader' in the AWS Authorization.")]
     HeaderNotSigned(String),
-    /// A header named as signed is not in the request.
     #[error("'{0}' is a 'SignedHeader' in the AWS Authorization but not in the request.")]
     SignedHeaderAbsent(String),
     /// `UNSIGNED-PAYLOAD` or a chunked signature.
     #[error("Unsigned and streaming payloads are not supported. Sign the whole body.")]
     PayloadNotSigned,
-    /// The declared hash does not match the body.
     #[error("The provided 'x-amz-content-sha256' header does not match what was computed.")]
     ContentHashMismatch,
     /// The secret is wrong, or the request was changed after signing.
@@ -146,14 +123,11 @@ pub enum Rejection {
 pub struct ErrorCodes {
     /// For AWS JSON, always with status 400.
     pub json: &'static str,
-    /// For the query protocol.
     pub query: &'static str,
-    /// HTTP status that goes with `query`.
     pub query_status: u16,
 }
 
 impl Rejection {
-    /// The error's code in each protocol.
     pub fn codes(&self) -> ErrorCodes {
         let (code, fault) = (self.code(), FaultCode::from(self.code()));
         ErrorCodes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }
@@ -165,7 +139,7 @@ impl Rejection {
             Self::MissingAuthentication => ErrorCode::MissingAuthenticationTokenException,
             Self::Presigned
             | Self::SignedTwice
-            | Self::MissingInQuery(_)
+            | Self::MissingQueryParameter(_)
             | Self::RepeatedHeader(_)
             | Self::UnreadableHeader(_)
             | Self::UnsupportedAlgorithm(_)

@@ -16,13 +16,11 @@ pub struct Request<'a> {
     pub path: &'a str,
     /// Query string without the `?`, as sent: not decoded. Empty when there is none.
     pub query: &'a str,
-    /// All headers.
     pub headers: &'a HeaderMap,
     /// The `:authority` of an HTTP/2 request, which replaces `host`.
     pub authority: Option<&'a str>,
     /// The signature in the query string, if the endpoint accepts presigned requests.
     pub presigned: Option<&'a QuerySignature>,
-    /// The whole body.
     pub body: &'a [u8],
 }
 

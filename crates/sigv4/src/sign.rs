@@ -11,16 +11,13 @@ use crate::{
     canonical_request, string_to_sign,
 };
 
-/// The credentials that sign a request.
 #[derive(Clone, Copy)]
 pub struct Credentials<'a> {
     pub access_key_id: &'a str,
     pub secret_access_key: &'a str,
-    /// Session token of temporary credentials.
     pub session_token: Option<&'a str>,
 }
 
-/// The reason why a request cannot be signed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SignError {
     /// The request has neither a `host` header nor an authority.
@@ -43,9 +40,6 @@ const UNSIGNED_HEADERS: [HeaderName; 6] = [
 
 /// Signs a request for a Region and service, and returns the headers to set on it:
 /// `x-amz-date`, `x-amz-security-token` when there is a token, and `authorization`.
-///
-/// # Errors
-/// The request has no host, or a credential is not a valid header value.
 pub fn sign(
     request: &Request<'_>,
     credentials: &Credentials<'_>,

@@ -16,14 +16,11 @@ pub struct Difference {
     pub kind: &'static str,
     /// The name of the record, for display.
     pub name: String,
-    /// Whether the first state has the record.
     pub in_first: bool,
-    /// Whether the second state has the record.
     pub in_second: bool,
 }
 
 impl View {
-    /// Returns the records in which this state differs from `second`.
     pub fn differences(&self, second: &Self) -> Vec<Difference> {
         let is_record = |(row, _): &(Vec<u8>, Vec<u8>)| rows::chunk_number(row).is_none();
         let mut firsts = self.rows().filter(is_record).peekable();

@@ -16,7 +16,6 @@ use keystead_crypto::digest::sha256;
 pub struct StateDigest(u128);
 
 impl StateDigest {
-    /// Parses the output of [`StateDigest::to_bytes`].
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
     }

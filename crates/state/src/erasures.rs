@@ -15,9 +15,7 @@ use crate::proto;
 /// Records that a key was deleted, or that its imported key material was deleted or expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeletedMaterial {
-    /// The key that lost key material.
     pub key: KeyId,
-    /// The account that owned the key.
     pub account: AccountId,
     /// The log index of the key's most recent loss of key material.
     pub index: u64,
@@ -25,7 +23,7 @@ pub struct DeletedMaterial {
     pub at: UnixMillis,
 }
 
-/// A node's report that it has erased all key material deleted up to log index `through`.
+/// A node's report that it has erased all key material deleted up to `through_index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ErasureReport {
     pub(crate) node: NodeId,
@@ -42,7 +40,6 @@ pub struct Erasures {
 }
 
 impl Erasures {
-    /// Returns the key's most recent loss of key material.
     pub fn last_deletion(&self, key: &KeyId) -> Option<&DeletedMaterial> {
         self.deletions.get(key)
     }
@@ -127,7 +124,7 @@ impl DeletedMaterial {
     pub(crate) fn to_record(self) -> proto::LostMaterialRecord {
         proto::LostMaterialRecord {
             key_id: self.key.bytes().to_vec(),
-            key_multi_region: self.key.multi_region(),
+            key_multi_region: self.key.is_multi_region(),
             account: self.account.number(),
             index: self.index,
             at_ms: self.at.0,

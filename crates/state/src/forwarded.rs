@@ -23,12 +23,11 @@ impl ForwardedCalls {
         self.0.contains(forwarding)
     }
 
-    /// Returns the call with the earliest signing time.
-    pub(crate) fn first(&self) -> Option<ForwardedCall> {
+    pub(crate) fn oldest(&self) -> Option<ForwardedCall> {
         self.0.first().copied()
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = ForwardedCall> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = ForwardedCall> {
         self.0.iter().copied()
     }
 

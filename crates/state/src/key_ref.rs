@@ -6,7 +6,7 @@ use crate::proto::KeyRef;
 
 impl From<KeyId> for KeyRef {
     fn from(id: KeyId) -> Self {
-        Self { id: id.bytes().to_vec(), multi_region: id.multi_region() }
+        Self { id: id.bytes().to_vec(), multi_region: id.is_multi_region() }
     }
 }
 

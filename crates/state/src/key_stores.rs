@@ -8,14 +8,11 @@ use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 pub use crate::proto::key_store_settings::Backend;
 use crate::proto::{Connection, KeyStoreRecord, KeyStoreSettings, StoredKey};
 
-/// A custom key store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyStore {
     /// `cks-` and 17 hexadecimal digits.
     pub id: String,
-    /// The account that owns the key store.
     pub account: AccountId,
-    /// The creation time.
     pub created: UnixMillis,
     /// The name, unique in the account.
     pub name: String,
@@ -23,7 +20,6 @@ pub struct KeyStore {
     pub sealed_secret: Vec<u8>,
     /// The HSM or XKS proxy that holds the keys.
     pub backend: Backend,
-    /// The connection state.
     pub connection: Connection,
     /// AWS's `ConnectionErrorCode`; empty unless the connection has failed.
     pub error_code: String,
@@ -75,7 +71,6 @@ pub struct KeyStores {
 }
 
 impl KeyStores {
-    /// Returns the key store with this id.
     pub fn get(&self, id: &str) -> Option<&Arc<KeyStore>> {
         self.by_id.get(id)
     }

@@ -29,7 +29,7 @@ mod stored;
 mod transition;
 mod view;
 /// Commands, outcomes and stored records, generated from `proto/keystead/state/v1`.
-#[allow(missing_docs, clippy::all, clippy::pedantic)]
+#[allow(clippy::all, clippy::pedantic)]
 pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.state.v1.rs"));
 }
@@ -42,11 +42,11 @@ pub use digest::StateDigest;
 pub use erasures::{DeletedMaterial, Erasures};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
-    Account, Alias, Credential, DiscardedChanges, DomainKey, Grant, GrantConstraints,
+    AccessKey, Account, Alias, DiscardedChanges, DomainKey, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
     MaterialState, MultiRegion, OidcProvider, Permissions, Policy, PolicyVersion, RefusedOffer,
-    RegionIdentity, RegionPeer, RegionStream, RelatedKeysSecret, Replica, Revision, Role, Rotation,
-    User, WrappedRootKey, policy_size,
+    RegionIdentity, RegionPeer, RegionStream, RelatedKeysSecret, Replica, Revision, Role,
+    RotationSchedule, User, WrappedRootKey, policy_size,
 };
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
@@ -58,44 +58,32 @@ pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 pub mod limits {
     /// The maximum number of keys per account, in any key state.
     pub const KEYS_PER_ACCOUNT: usize = 100_000;
-    /// The maximum number of custom key stores per account.
     pub const KEY_STORES_PER_ACCOUNT: usize = 10;
-    /// The maximum number of aliases per key.
     pub const ALIASES_PER_KEY: usize = 50;
-    /// The maximum number of grants per key.
     pub const GRANTS_PER_KEY: usize = 50_000;
     /// The maximum number of on-demand rotations per key.
     pub const MAX_ON_DEMAND_ROTATIONS: usize = 25;
-    /// The maximum number of tags per key.
     pub const TAGS_PER_KEY: usize = 50;
     /// The maximum number of key uses that one command reports.
     pub const KEY_USES_PER_COMMAND: usize = 2_000;
     /// How far a reported use may be ahead of the replicated clock, in milliseconds.
     pub const MAX_KEY_USE_SKEW_MS: u64 = 5 * 60 * 1000;
     /// How long the record of lost key material is kept, in milliseconds.
-    pub const LOST_MATERIAL_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
+    pub const DELETION_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
     /// How long the first result of a request is kept, in milliseconds.
     pub const REQUEST_RETENTION_MS: u64 = 10 * 60 * 1000;
-    /// The maximum number of stored request results.
     pub const MAX_REQUEST_RESULTS: usize = 200_000;
     /// How long after signing a service's call can be exchanged for credentials, in milliseconds.
     /// Nodes allow only half of this time, because their clocks may be wrong.
     pub const FORWARDED_CALL_RETENTION_MS: u64 = 10 * 60 * 1000;
     /// The maximum number of forwarded calls that are stored for replay protection.
     pub const MAX_FORWARDED_CALLS: usize = 1_000_000;
-    /// The maximum number of users per account.
     pub const USERS_PER_ACCOUNT: usize = 5_000;
-    /// The maximum number of groups per account.
     pub const GROUPS_PER_ACCOUNT: usize = 300;
-    /// The maximum number of roles per account.
     pub const ROLES_PER_ACCOUNT: usize = 1_000;
-    /// The maximum number of OIDC providers per account.
     pub const OIDC_PROVIDERS_PER_ACCOUNT: usize = 100;
-    /// The maximum number of client ids per OIDC provider.
     pub const CLIENT_IDS_PER_PROVIDER: usize = 100;
-    /// The maximum number of managed policies per account.
     pub const POLICIES_PER_ACCOUNT: usize = 1_500;
-    /// The maximum number of groups that a user belongs to.
     pub const GROUPS_PER_USER: usize = 10;
     /// The maximum number of managed policies attached to one user, group or role.
     pub const MAX_ATTACHED_POLICIES: usize = 10;

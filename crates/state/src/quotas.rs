@@ -9,11 +9,8 @@ use crate::proto::{Command, ResourceQuotas};
 pub struct Quotas {
     /// The maximum number of keys per account, in any key state, not counting AWS managed keys.
     pub keys_per_account: usize,
-    /// The maximum number of aliases per key.
     pub aliases_per_key: usize,
-    /// The maximum number of grants per key.
     pub grants_per_key: usize,
-    /// The maximum number of tags per key.
     pub tags_per_key: usize,
 }
 
@@ -48,7 +45,7 @@ impl Quotas {
     }
 
     /// Returns a command's quotas. System commands carry none, and have no limit on keys.
-    pub(crate) fn of(command: &Command) -> Self {
+    pub(crate) fn from_command(command: &Command) -> Self {
         let aws = Self::default();
         let Some(given) = command.quotas else {
             return Self { keys_per_account: usize::MAX, ..aws };

@@ -10,7 +10,6 @@ use crate::proto::{RequestChunkRecord, RequestRecord};
 /// smaller chunks mean more rows to read at start.
 const ENTRIES_PER_CHUNK: u64 = 64;
 
-/// Returns the number of the chunk that contains a log index.
 pub(crate) fn chunk_number(index: u64) -> u64 {
     index / ENTRIES_PER_CHUNK
 }
@@ -33,11 +32,11 @@ pub(crate) struct RequestChunk {
 
 impl RequestChunk {
     /// Parses a stored chunk. Returns `None` if it is malformed or does not belong to `number`.
-    pub(crate) fn read(number: u64, record: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(number: u64, record: &[u8]) -> Option<Self> {
         let RequestChunkRecord { requests } = RequestChunkRecord::decode(record).ok()?;
         let mut newest_time = UnixMillis::default();
         for request in requests {
-            let request = RequestResult::read(request)?;
+            let request = RequestResult::from_record(request)?;
             if chunk_number(request.index) != number {
                 return None;
             }
@@ -65,14 +64,14 @@ impl RequestChunk {
 
     /// Returns the chunk's requests in log order.
     pub(crate) fn requests(&self) -> impl Iterator<Item = RequestResult> {
-        // Decoding cannot fail: `read` validated the bytes, or `push` encoded them.
+        // Decoding cannot fail: `from_record` validated the bytes, or `push` encoded them.
         let record = RequestChunkRecord::decode(self.record()).unwrap_or_default();
-        record.requests.into_iter().filter_map(RequestResult::read)
+        record.requests.into_iter().filter_map(RequestResult::from_record)
     }
 }
 
 impl RequestResult {
-    pub(crate) fn read(record: RequestRecord) -> Option<Self> {
+    pub(crate) fn from_record(record: RequestRecord) -> Option<Self> {
         Some(Self {
             id: record.request_id.try_into().ok()?,
             executed_at: UnixMillis(record.at_ms),

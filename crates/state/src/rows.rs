@@ -14,7 +14,6 @@ pub const ROW_TAGS: RangeInclusive<u8> = 0x10..=0xEF;
 /// A row to write, or to delete if `value` is `None`. Values are plaintext; the store encrypts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowChange {
-    /// The row key.
     pub key: Vec<u8>,
     /// The encoded record.
     pub value: Option<Vec<u8>>,
@@ -73,7 +72,7 @@ pub(crate) fn policy(id: &[u8; 32]) -> Vec<u8> {
 }
 
 pub(crate) fn key(id: &KeyId) -> Vec<u8> {
-    row_key(KEY, &[&[u8::from(id.multi_region())], id.bytes()])
+    row_key(KEY, &[&[u8::from(id.is_multi_region())], id.bytes()])
 }
 
 pub(crate) fn alias(account: AccountId, name: &AliasName) -> Vec<u8> {
@@ -81,11 +80,11 @@ pub(crate) fn alias(account: AccountId, name: &AliasName) -> Vec<u8> {
 }
 
 pub(crate) fn grant(key: &KeyId, id: &GrantId) -> Vec<u8> {
-    row_key(GRANT, &[&[u8::from(key.multi_region())], key.bytes(), id.bytes()])
+    row_key(GRANT, &[&[u8::from(key.is_multi_region())], key.bytes(), id.bytes()])
 }
 
 pub(crate) fn key_use(key: &KeyId) -> Vec<u8> {
-    row_key(KEY_USE, &[&[u8::from(key.multi_region())], key.bytes()])
+    row_key(KEY_USE, &[&[u8::from(key.is_multi_region())], key.bytes()])
 }
 
 pub(crate) fn identity_use(id: &str) -> Vec<u8> {
@@ -97,7 +96,7 @@ pub(crate) fn key_store(id: &str) -> Vec<u8> {
 }
 
 pub(crate) fn deleted_material(key: &KeyId) -> Vec<u8> {
-    row_key(DELETED_MATERIAL, &[&[u8::from(key.multi_region())], key.bytes()])
+    row_key(DELETED_MATERIAL, &[&[u8::from(key.is_multi_region())], key.bytes()])
 }
 
 pub(crate) fn erasure_report(node: NodeId, through: u64) -> Vec<u8> {

@@ -18,7 +18,6 @@ use crate::{proto, rows};
 /// A row key, and a function that encodes the row's record on demand.
 type Row<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
 
-/// Describes how one kind of record is stored.
 struct RecordKind {
     /// The first byte of the row keys.
     tag: u8,
@@ -74,7 +73,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::CREDENTIAL,
         name: "credential",
         rows: |view| {
-            let all = view.credentials.values().map(Arc::as_ref);
+            let all = view.access_keys.values().map(Arc::as_ref);
             to_rows(all, |c| rows::credential(&c.id), records::encode_credential)
         },
         load: |into, _, value| {
@@ -143,7 +142,7 @@ const KINDS: [RecordKind; 25] = [
         },
         load: |into, row, value| {
             let number = rows::chunk_number(row)?;
-            into.load_request_chunk(number, RequestChunk::read(number, value)?);
+            into.load_request_chunk(number, RequestChunk::decode(number, value)?);
             Some(())
         },
     },
@@ -230,7 +229,7 @@ const KINDS: [RecordKind; 25] = [
             to_rows(view.erasures.deletions(), row, |lost| lost.to_record().encode_to_vec())
         },
         load: |into, _, value| {
-            into.put_lost_material(DeletedMaterial::from_record(&decode(value)?)?);
+            into.put_deleted_material(DeletedMaterial::from_record(&decode(value)?)?);
             Some(())
         },
     },
@@ -342,7 +341,7 @@ const KINDS: [RecordKind; 25] = [
                 let encode = move || forwarding.to_record().encode_to_vec();
                 (rows::forwarded_call(forwarding.signed_at, &forwarding.digest), Box::new(encode))
             };
-            view.forwarded_calls.all().map(row).collect()
+            view.forwarded_calls.iter().map(row).collect()
         },
         load: |into, _, value| {
             into.put_forwarded_call(ForwardedCall::from_record(&decode(value)?)?);
@@ -406,7 +405,6 @@ fn kind_of(row: &[u8]) -> Option<&'static RecordKind> {
     KINDS.iter().find(|kind| row.first() == Some(&kind.tag))
 }
 
-/// Returns the name of the kind of record in a row.
 pub(crate) fn kind_name(row: &[u8]) -> &'static str {
     kind_of(row).map_or("unknown", |kind| kind.name)
 }

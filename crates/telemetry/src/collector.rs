@@ -19,7 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Why the connection to a collector cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum CollectorError {
-    /// The CA file cannot be read.
     #[error("otlp.ca_file: cannot read PEM certificates from {}", .0.display())]
     CaFile(PathBuf),
     /// The headers file cannot be read. Its name is hidden: the setting may be a header by mistake.
@@ -28,10 +27,8 @@ pub enum CollectorError {
     /// A line of the headers file is malformed. The line is hidden, because it may be a secret.
     #[error("otlp.headers_file: line {1} of {path} is not `Name: value`", path = .0.display())]
     MalformedHeader(PathBuf, usize),
-    /// TLS cannot be set up.
     #[error("cannot set up TLS for the OTLP collector")]
     Tls(#[from] rustls::Error),
-    /// The OTLP exporter cannot be set up.
     #[error("cannot set up OTLP; check the variables that begin with OTEL_")]
     Exporter(#[from] opentelemetry_otlp::ExporterBuildError),
 }

@@ -21,7 +21,6 @@ use crate::trace;
 
 const SERVICE_NAME: &str = "keystead";
 
-/// How long a node waits for the collector during shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of `[otlp]`.
@@ -40,11 +39,7 @@ pub struct OtlpSettings {
 }
 
 impl OtlpSettings {
-    /// Checks that the CA file and the headers file are usable.
-    ///
-    /// # Errors
-    /// A file cannot be used.
-    pub fn check(&self) -> Result<(), CollectorError> {
+    pub fn check_files(&self) -> Result<(), CollectorError> {
         self.collector().map(drop)
     }
 

@@ -11,9 +11,7 @@ pub const PARTITION: &str = "aws";
 /// `arn:partition:service:region:account:resource`, split but not interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arn<'a> {
-    /// The partition, such as `aws`.
     pub partition: &'a str,
-    /// The service, such as `kms`.
     pub service: &'a str,
     /// The Region, such as `us-east-1`; empty for global services.
     pub region: &'a str,
@@ -52,11 +50,8 @@ impl<'a> Arn<'a> {
 /// `arn:aws:kms:<region>:<account>:key/<id>`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyArn {
-    /// The Region of the key.
     pub region: Region,
-    /// The account that owns the key.
     pub account: AccountId,
-    /// The key id.
     pub id: KeyId,
 }
 
@@ -82,9 +77,7 @@ impl FromStr for KeyArn {
 /// `arn:aws:kms:<region>:<account>:alias/<name>`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AliasArn {
-    /// The Region of the alias.
     pub region: Region,
-    /// The account that owns the alias.
     pub account: AccountId,
     /// The alias name, including `alias/`.
     pub name: AliasName,
@@ -118,9 +111,7 @@ fn kms_parts(text: &str) -> Option<(Region, AccountId, &str)> {
 /// The ARN of anything that a request to KMS can name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KmsArn {
-    /// A key.
     Key(KeyArn),
-    /// An alias.
     Alias(AliasArn),
 }
 

@@ -28,7 +28,6 @@ macro_rules! aws_enum {
                 match self { $(Self::$member => $code,)+ }
             }
 
-            /// Returns the variant with this code.
             pub fn from_code(code: u16) -> Option<Self> {
                 match code { $($code => Some(Self::$member),)+ _ => None }
             }
@@ -58,11 +57,8 @@ aws_enum!(
     KeySpec, "key spec" {
         /// AES-256-GCM with a key derived for each message.
         SymmetricDefault = 1, "SYMMETRIC_DEFAULT";
-        /// RSA with a 2,048-bit modulus.
         Rsa2048 = 2, "RSA_2048";
-        /// RSA with a 3,072-bit modulus.
         Rsa3072 = 3, "RSA_3072";
-        /// RSA with a 4,096-bit modulus.
         Rsa4096 = 4, "RSA_4096";
         /// NIST P-256 (secp256r1).
         EccNistP256 = 5, "ECC_NIST_P256";
@@ -72,7 +68,6 @@ aws_enum!(
         EccNistP521 = 7, "ECC_NIST_P521";
         /// SECG secp256k1.
         EccSecgP256k1 = 8, "ECC_SECG_P256K1";
-        /// Ed25519.
         EccNistEdwards25519 = 9, "ECC_NIST_EDWARDS25519";
         /// HMAC with a 28-byte key.
         Hmac224 = 10, "HMAC_224";
@@ -102,15 +97,10 @@ aws_enum!(
 aws_enum!(
     /// What a key may be used for (AWS KMS `KeyUsage`).
     KeyUsage, "key usage" {
-        /// Encrypt and decrypt.
         EncryptDecrypt = 1, "ENCRYPT_DECRYPT";
-        /// Sign and verify.
         SignVerify = 2, "SIGN_VERIFY";
-        /// Generate and verify MACs.
         GenerateVerifyMac = 3, "GENERATE_VERIFY_MAC";
-        /// Derive shared secrets.
         KeyAgreement = 4, "KEY_AGREEMENT";
-        /// Encapsulate and decapsulate shared secrets.
         EncapsulateDecapsulate = 5, "ENCAPSULATE_DECAPSULATE";
     }
 );
@@ -122,9 +112,7 @@ aws_enum!(
         AwsKms = 1, "AWS_KMS";
         /// Imported by its owner.
         External = 2, "EXTERNAL";
-        /// In a CloudHSM key store.
         AwsCloudHsm = 3, "AWS_CLOUDHSM";
-        /// In an external key store.
         ExternalKeyStore = 4, "EXTERNAL_KEY_STORE";
     }
 );
@@ -142,13 +130,9 @@ aws_enum!(
 aws_enum!(
     /// The state of a key (AWS KMS `KeyState`).
     KeyState, "key state" {
-        /// Usable.
         Enabled = 1, "Enabled";
-        /// Disabled by its owner.
         Disabled = 2, "Disabled";
-        /// Waiting for the end of its deletion window.
         PendingDeletion = 3, "PendingDeletion";
-        /// Waiting for material to be imported.
         PendingImport = 4, "PendingImport";
         /// A replica being created.
         Creating = 5, "Creating";
@@ -164,43 +148,25 @@ aws_enum!(
 aws_enum!(
     /// An operation that a grant may allow (AWS KMS `GrantOperation`).
     GrantOperation, "grant operation" {
-        /// Decrypt.
         Decrypt = 1, "Decrypt";
-        /// Encrypt.
         Encrypt = 2, "Encrypt";
-        /// Generate data keys.
         GenerateDataKey = 3, "GenerateDataKey";
-        /// Generate data keys in encrypted form only.
         GenerateDataKeyWithoutPlaintext = 4, "GenerateDataKeyWithoutPlaintext";
-        /// Re-encrypt ciphertexts of this key.
         ReEncryptFrom = 5, "ReEncryptFrom";
-        /// Re-encrypt under the key.
         ReEncryptTo = 6, "ReEncryptTo";
-        /// Sign.
         Sign = 7, "Sign";
-        /// Verify signatures.
         Verify = 8, "Verify";
-        /// Read the public key.
         GetPublicKey = 9, "GetPublicKey";
         /// Create grants that allow no more than this grant.
         CreateGrant = 10, "CreateGrant";
-        /// Retire the grant.
         RetireGrant = 11, "RetireGrant";
-        /// Read the key's metadata.
         DescribeKey = 12, "DescribeKey";
-        /// Generate data key pairs.
         GenerateDataKeyPair = 13, "GenerateDataKeyPair";
-        /// Generate data key pairs with encrypted private keys only.
         GenerateDataKeyPairWithoutPlaintext = 14, "GenerateDataKeyPairWithoutPlaintext";
-        /// Generate MACs.
         GenerateMac = 15, "GenerateMac";
-        /// Verify MACs.
         VerifyMac = 16, "VerifyMac";
-        /// Derive shared secrets.
         DeriveSharedSecret = 17, "DeriveSharedSecret";
-        /// Encapsulate shared secrets.
         Encapsulate = 18, "Encapsulate";
-        /// Decapsulate shared secrets.
         Decapsulate = 19, "Decapsulate";
     }
 );
@@ -208,33 +174,20 @@ aws_enum!(
 aws_enum!(
     /// An operation that counts as a use of a key (AWS KMS `KeyLastUsageTrackingOperation`).
     CryptographicOperation, "cryptographic operation" {
-        /// Decrypt.
         Decrypt = 1, "Decrypt";
-        /// Derive a shared secret.
         DeriveSharedSecret = 2, "DeriveSharedSecret";
-        /// Encrypt.
         Encrypt = 3, "Encrypt";
-        /// Generate a data key.
         GenerateDataKey = 4, "GenerateDataKey";
-        /// Generate a data key pair.
         GenerateDataKeyPair = 5, "GenerateDataKeyPair";
-        /// Generate a data key pair with an encrypted private key only.
         GenerateDataKeyPairWithoutPlaintext = 6, "GenerateDataKeyPairWithoutPlaintext";
-        /// Generate a data key in encrypted form only.
         GenerateDataKeyWithoutPlaintext = 7, "GenerateDataKeyWithoutPlaintext";
-        /// Generate a MAC.
         GenerateMac = 8, "GenerateMac";
         /// Re-encrypt from or to the key.
         ReEncrypt = 9, "ReEncrypt";
-        /// Sign.
         Sign = 10, "Sign";
-        /// Verify a signature.
         Verify = 11, "Verify";
-        /// Verify a MAC.
         VerifyMac = 12, "VerifyMac";
-        /// Encapsulate a shared secret.
         Encapsulate = 13, "Encapsulate";
-        /// Decapsulate a shared secret.
         Decapsulate = 14, "Decapsulate";
     }
 );
@@ -320,7 +273,6 @@ aws_enum!(
     MessageType, "message type" {
         /// The whole message.
         Raw = 1, "RAW";
-        /// The digest of the message.
         Digest = 2, "DIGEST";
         /// ML-DSA's message representative mu (FIPS 204, algorithm 7, line 6).
         ExternalMu = 3, "EXTERNAL_MU";

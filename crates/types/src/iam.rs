@@ -18,7 +18,6 @@ macro_rules! unique_id {
         pub struct $name([u8; ID_SUFFIX_LEN]);
 
         impl $name {
-            /// The prefix of every id of this kind.
             pub const PREFIX: &'static str = $prefix;
             /// The smallest id in sort order, from which a listing starts.
             pub const MIN: Self = Self([b'0'; ID_SUFFIX_LEN]);
@@ -64,12 +63,7 @@ unique_id!(
     "AIDA",
     "user id"
 );
-unique_id!(
-    /// The unique id of a group.
-    GroupId,
-    "AGPA",
-    "group id"
-);
+unique_id!(GroupId, "AGPA", "group id");
 unique_id!(
     /// The unique id of a role. It is never reused, even for a role with the same name.
     RoleId,
@@ -128,24 +122,9 @@ macro_rules! iam_name {
     };
 }
 
-iam_name!(
-    /// The name of a user.
-    UserName,
-    64,
-    "user name"
-);
-iam_name!(
-    /// The name of a group.
-    GroupName,
-    128,
-    "group name"
-);
-iam_name!(
-    /// The name of a role.
-    RoleName,
-    64,
-    "role name"
-);
+iam_name!(UserName, 64, "user name");
+iam_name!(GroupName, 128, "group name");
+iam_name!(RoleName, 64, "role name");
 iam_name!(
     /// The name of a managed or an inline policy.
     PolicyName,
@@ -157,7 +136,6 @@ iam_name!(
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamPath(Arc<str>);
 
-/// The default path is `/`.
 impl Default for IamPath {
     fn default() -> Self {
         Self("/".into())
@@ -181,17 +159,13 @@ impl FromStr for IamPath {
     }
 }
 
-/// The ARN prefix of AWS managed policies.
 const AWS_POLICY_ARN_PREFIX: &str = "arn:aws:iam::aws:policy/";
 
 /// The kind and name of the entity in an IAM ARN.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IamResource {
-    /// A user.
     User(UserName),
-    /// A group.
     Group(GroupName),
-    /// A role.
     Role(RoleName),
     /// A managed policy.
     Policy(PolicyName),
@@ -200,16 +174,12 @@ pub enum IamResource {
 /// `arn:aws:iam::<account>:<user|group|role|policy><path><name>`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamArn {
-    /// The account of the entity.
     pub account: AccountId,
-    /// The path of the entity.
     pub path: IamPath,
-    /// The kind and name of the entity.
     pub resource: IamResource,
 }
 
 impl IamArn {
-    /// Returns the user name, if this is the ARN of a user.
     pub fn user_name(&self) -> Option<&UserName> {
         match &self.resource {
             IamResource::User(name) => Some(name),
@@ -217,7 +187,6 @@ impl IamArn {
         }
     }
 
-    /// Returns the role name, if this is the ARN of a role.
     pub fn role_name(&self) -> Option<&RoleName> {
         match &self.resource {
             IamResource::Role(name) => Some(name),

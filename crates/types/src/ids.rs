@@ -4,7 +4,6 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// The error for a string that is not a valid identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid {kind}: {text:?}")]
 pub struct InvalidIdentifier {
@@ -23,7 +22,6 @@ impl InvalidIdentifier {
 macro_rules! text_type {
     ($name:ident) => {
         impl $name {
-            /// Returns the whole text.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -116,7 +114,6 @@ pub struct KeyId {
 }
 
 impl KeyId {
-    /// Creates an id from its 16 bytes.
     pub fn new(bytes: [u8; 16], multi_region: bool) -> Self {
         Self { bytes, multi_region }
     }
@@ -127,13 +124,12 @@ impl KeyId {
         Self { bytes, multi_region }
     }
 
-    /// The 16 bytes.
     pub fn bytes(&self) -> &[u8; 16] {
         &self.bytes
     }
 
     /// Whether the key is a multi-Region key (its text form starts with `mrk-`).
-    pub fn multi_region(&self) -> bool {
+    pub fn is_multi_region(&self) -> bool {
         self.multi_region
     }
 }
@@ -168,12 +164,10 @@ macro_rules! hex_id {
         pub struct $name([u8; 32]);
 
         impl $name {
-            /// Creates an id from its 32 bytes.
             pub fn new(bytes: [u8; 32]) -> Self {
                 Self(bytes)
             }
 
-            /// The 32 bytes.
             pub fn bytes(&self) -> &[u8; 32] {
                 &self.0
             }
@@ -197,11 +191,7 @@ macro_rules! hex_id {
     };
 }
 
-hex_id!(
-    /// The id of one key material.
-    MaterialId,
-    "key material id"
-);
+hex_id!(MaterialId, "key material id");
 hex_id!(
     /// The random id of a grant.
     GrantId,
@@ -213,7 +203,6 @@ hex_id!(
 pub struct AliasName(Arc<str>);
 
 impl AliasName {
-    /// The prefix of every alias name.
     pub const PREFIX: &'static str = "alias/";
     /// The prefix of the names that are reserved for AWS managed keys.
     pub const RESERVED_PREFIX: &'static str = "alias/aws/";
@@ -223,7 +212,6 @@ impl AliasName {
         Self("alias/-".into())
     }
 
-    /// Whether the name is reserved for AWS-managed keys.
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with(Self::RESERVED_PREFIX)
     }
@@ -277,7 +265,6 @@ macro_rules! uuid_type {
         pub struct $name([u8; 16]);
 
         impl $name {
-            /// Creates an id from its 16 bytes.
             pub const fn new(bytes: [u8; 16]) -> Self {
                 Self(bytes)
             }
@@ -288,7 +275,6 @@ macro_rules! uuid_type {
                 Self(bytes)
             }
 
-            /// The 16 bytes.
             pub fn bytes(&self) -> &[u8; 16] {
                 &self.0
             }
@@ -354,7 +340,6 @@ fn set_uuid_v4_bits(bytes: &mut [u8; 16]) {
 
 const LOWER_HEX: &[u8; 16] = b"0123456789abcdef";
 
-/// Encodes bytes as lower-case hexadecimal.
 pub fn lower_hex(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(2 * bytes.len());
     for byte in bytes {
@@ -364,14 +349,13 @@ pub fn lower_hex(bytes: &[u8]) -> String {
     text
 }
 
-/// The positions of the hyphens in the text form of a UUID.
-const HYPHEN_POSITIONS: [usize; 4] = [8, 13, 18, 23];
+const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
 fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let mut text = [b'-'; 36];
     let mut at = 0;
     for byte in bytes {
-        if HYPHEN_POSITIONS.contains(&at) {
+        if UUID_HYPHENS.contains(&at) {
             at += 1;
         }
         text[at] = LOWER_HEX[usize::from(byte >> 4)];
@@ -383,11 +367,11 @@ fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
 
 fn parse_uuid(text: &str) -> Option<[u8; 16]> {
     let text: &[u8; 36] = text.as_bytes().try_into().ok()?;
-    if HYPHEN_POSITIONS.iter().any(|&at| text[at] != b'-') {
+    if UUID_HYPHENS.iter().any(|&at| text[at] != b'-') {
         return None;
     }
     let mut digits = [0; 32];
-    let mut rest = text.iter().enumerate().filter(|(at, _)| !HYPHEN_POSITIONS.contains(at));
+    let mut rest = text.iter().enumerate().filter(|(at, _)| !UUID_HYPHENS.contains(at));
     for digit in &mut digits {
         *digit = *rest.next()?.1;
     }

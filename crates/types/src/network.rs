@@ -10,7 +10,6 @@ use crate::InvalidIdentifier;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     address: IpAddr,
-    /// The prefix length in bits.
     prefix_len: u32,
 }
 

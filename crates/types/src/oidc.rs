@@ -39,7 +39,6 @@ impl Issuer {
         &self.0
     }
 
-    /// Returns the text of `as_str` as a shared string.
     pub fn to_arc(&self) -> Arc<str> {
         self.0.clone()
     }
@@ -77,7 +76,6 @@ impl FromStr for Issuer {
 pub struct OidcProviderArn {
     /// The account that trusts the provider.
     pub account: AccountId,
-    /// The issuer of the provider's tokens.
     pub issuer: Issuer,
 }
 

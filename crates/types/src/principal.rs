@@ -11,9 +11,7 @@ use crate::{AccountId, Arn, IamArn, InvalidIdentifier, PARTITION, RoleName, Serv
 pub enum Principal {
     /// The account itself: its root credential.
     Root(AccountId),
-    /// A user of the account.
     User {
-        /// The account.
         account: AccountId,
         /// Path and name without a leading slash, such as `alice` or `team/alice`.
         name: Arc<str>,
@@ -22,7 +20,6 @@ pub enum Principal {
     },
     /// A session of a role of the account.
     Session {
-        /// The account of the role.
         account: AccountId,
         /// Path and name of the role without a leading slash.
         role: Arc<str>,
@@ -33,7 +30,6 @@ pub enum Principal {
     },
     /// A federated user, whose credentials a user of the account requested.
     Federated {
-        /// The account.
         account: AccountId,
         /// The name that the requesting user gave the federated user.
         name: Arc<str>,
@@ -52,7 +48,6 @@ pub enum Principal {
 }
 
 impl Principal {
-    /// The account that the principal belongs to.
     pub fn account(&self) -> AccountId {
         match self {
             Self::Root(account)
@@ -74,7 +69,6 @@ impl Principal {
         }
     }
 
-    /// Returns the unique id if the principal is a user.
     pub fn user_id(&self) -> Option<&str> {
         match self {
             Self::User { id, .. } => Some(id),
@@ -111,7 +105,6 @@ impl Principal {
         }
     }
 
-    /// Returns the ARN of the role if the principal is a role session.
     pub fn role_arn(&self) -> Option<String> {
         match self {
             Self::Session { account, role, .. } => {
@@ -140,7 +133,6 @@ impl Principal {
         }
     }
 
-    /// Returns the service name if the principal is a service.
     pub fn service(&self) -> Option<&ServiceName> {
         match self {
             Self::Service { name, .. } => Some(name),
@@ -190,7 +182,6 @@ impl fmt::Display for Principal {
 pub struct SessionName(Arc<str>);
 
 impl SessionName {
-    /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -212,11 +203,8 @@ impl FromStr for SessionName {
 /// role's path. The role need not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionArn {
-    /// The account of the role.
     pub account: AccountId,
-    /// The role.
     pub role: RoleName,
-    /// The name of the session.
     pub session: SessionName,
 }
 
@@ -238,12 +226,10 @@ impl FromStr for SessionArn {
 pub enum PrincipalArn {
     /// The account itself.
     Root(AccountId),
-    /// A user.
     User(IamArn),
 }
 
 impl PrincipalArn {
-    /// The account that the principal belongs to.
     pub fn account(&self) -> AccountId {
         match self {
             Self::Root(account) => *account,

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::ids::text_type;
 use crate::{InvalidIdentifier, Region};
 
-/// The domain of AWS's own services.
 const AWS_DOMAIN: &str = ".amazonaws.com";
 
 /// The name of a service principal, such as `s3.amazonaws.com`: a lower-case DNS name with at least

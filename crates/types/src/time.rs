@@ -13,8 +13,7 @@ use crate::InvalidIdentifier;
 pub struct UnixMillis(pub u64);
 
 impl UnixMillis {
-    /// One day in milliseconds.
-    pub const DAY: u64 = 24 * 60 * 60 * 1000;
+    pub const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
     /// Adds milliseconds, saturating on overflow.
     #[must_use]

@@ -2,7 +2,6 @@
 //! are clients of this API, and `keystead xks` is a server.
 
 #![forbid(unsafe_code)]
-#![allow(missing_docs, reason = "the names are those of the specification")]
 
 mod error;
 mod messages;
@@ -13,7 +12,7 @@ pub use messages::*;
 /// The service name in the SigV4 credential scope.
 pub const SERVICE: &str = "kms-xks-proxy";
 /// The base path of the API, after an optional prefix.
-pub const PATH: &str = "/kms/xks/v1";
+pub const BASE_PATH: &str = "/kms/xks/v1";
 pub const AES_GCM: &str = "AES_GCM";
 pub const AES_256: &str = "AES_256";
 pub const SHA_256: &str = "SHA_256";

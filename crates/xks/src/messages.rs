@@ -66,7 +66,7 @@ pub struct Encrypt {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Encrypted {
+pub struct EncryptResponse {
     #[serde(flatten)]
     pub parts: Ciphertext,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,7 +85,7 @@ pub struct Decrypt {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Decrypted {
+pub struct DecryptResponse {
     pub plaintext: Blob,
 }
 

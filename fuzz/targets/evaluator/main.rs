@@ -8,7 +8,7 @@ mod stir;
 mod support;
 
 use keystead_policy::{
-    DecidedBy, Document, Effect, Grant, Kind, Policies, Verdict, decide, explain, may_retire,
+    DecidedBy, Document, Effect, Grant, Kind, Policies, Verdict, decide, decide_retirement, explain,
 };
 use libfuzzer_sys::arbitrary::Unstructured;
 use libfuzzer_sys::fuzz_target;
@@ -173,7 +173,7 @@ fn only_who_is_meant_retires(case: &Case) {
     CompiledCase::new(case).with_query(case, |query, policies| {
         for grant in policies.grants {
             let retire = |policies: &Policies<'_>, issuer| {
-                may_retire(query, policies, grant, None, issuer).is_allow()
+                decide_retirement(query, policies, grant, None, issuer).is_allow()
             };
             let (owner, stranger) = (query.owner, "999999999999".parse().unwrap());
             let bare = Policies { resource: None, grants: &[], ..*policies };

@@ -32,7 +32,7 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
     let mut content = vec![VERSION, flags];
     content.extend_from_slice(&session.id);
     content.extend_from_slice(&session.account.number().to_be_bytes());
-    for time in [session.issued, session.issued_by_replicated_clock, session.expires] {
+    for time in [session.issued_at, session.replicated_issue_time, session.expires_at] {
         content.extend_from_slice(&time.0.to_be_bytes());
     }
     match &session.holder {
@@ -59,7 +59,7 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
             content.extend_from_slice(&[0; 8]);
         }
     }
-    let provider = session.provider.as_ref();
+    let provider = session.oidc_provider.as_ref();
     let provider = provider.map(|Provider { id, arn }| format!("{id} {arn}")).unwrap_or_default();
     for part in [&session.source_identity, &provider, &session.subject] {
         write_string(&mut content, part)?;
@@ -81,7 +81,7 @@ fn write_source_access_key(content: &mut Vec<u8>, issuer: &SourceAccessKey) -> O
 /// Encodes the policies and tags: the part of a session whose size the caller controls.
 pub(super) fn encode_policies_and_tags(session: &Session) -> Option<Vec<u8>> {
     let mut content = Vec::new();
-    write_string(&mut content, &session.policy)?;
+    write_string(&mut content, &session.inline_policy)?;
     content.push(u8::try_from(session.managed_policies.len()).ok()?);
     for id in &session.managed_policies {
         write_string(&mut content, &id.to_string())?;
@@ -104,13 +104,13 @@ fn write_string(content: &mut Vec<u8>, text: &str) -> Option<()> {
 /// Decodes a session. Returns `None` if the bytes are malformed.
 pub(super) fn decode(content: &[u8]) -> Option<Session> {
     let mut rest = Reader(content);
-    let [VERSION, flags] = rest.array()? else { return None };
+    let [VERSION, flags] = rest.read_array()? else { return None };
     let chained = parse_flag(flags & !FORWARDED_FLAG, CHAINED_FLAG)?;
-    let id = rest.array()?;
+    let id = rest.read_array()?;
     let account = AccountId::from_number(rest.read_u64()?)?;
-    let (issued, issued_by_replicated_clock, expires) =
+    let (issued_at, replicated_issue_time, expires_at) =
         (rest.read_time()?, rest.read_time()?, rest.read_time()?);
-    let holder = match rest.byte()? {
+    let holder = match rest.read_u8()? {
         HOLDER_ROOT => Holder::Root,
         HOLDER_USER => Holder::User(rest.read_string()?.parse().ok()?),
         HOLDER_FEDERATED => {
@@ -129,7 +129,7 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         id => Some(SourceAccessKey { id: id.parse().ok()?, version }),
     };
     let source_identity = rest.read_string()?.to_owned();
-    let provider = match rest.read_string()? {
+    let oidc_provider = match rest.read_string()? {
         "" => None,
         text => {
             let (id, arn) = text.split_once(' ')?;
@@ -148,13 +148,13 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
             Some(ViaService { service, access_key: issuer })
         }
     };
-    let policy = rest.read_string()?.to_owned();
+    let inline_policy = rest.read_string()?.to_owned();
     let managed_policies =
-        (0..rest.byte()?).map(|_| rest.read_string()?.parse().ok()).collect::<Option<_>>()?;
+        (0..rest.read_u8()?).map(|_| rest.read_string()?.parse().ok()).collect::<Option<_>>()?;
     let mut tags = BTreeMap::new();
-    for _ in 0..rest.byte()? {
+    for _ in 0..rest.read_u8()? {
         let (key, value) = (rest.read_string()?.to_owned(), rest.read_string()?.to_owned());
-        let transitive = parse_flag(rest.byte()?, TRANSITIVE_FLAG)?;
+        let transitive = parse_flag(rest.read_u8()?, TRANSITIVE_FLAG)?;
         tags.insert(key, SessionTag { value, transitive });
     }
     let session = Session {
@@ -162,14 +162,14 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         account,
         holder,
         source_access_key: issuer,
-        issued,
-        issued_by_replicated_clock,
-        expires,
+        issued_at,
+        replicated_issue_time,
+        expires_at,
         chained,
         source_identity,
-        provider,
+        oidc_provider,
         subject,
-        policy,
+        inline_policy,
         managed_policies,
         tags,
         via_service: via,
@@ -185,18 +185,18 @@ fn parse_flag(byte: u8, bit: u8) -> Option<bool> {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+    fn read_array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (array, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(*array)
     }
 
-    fn byte(&mut self) -> Option<u8> {
-        self.array().map(|[byte]| byte)
+    fn read_u8(&mut self) -> Option<u8> {
+        self.read_array().map(|[byte]| byte)
     }
 
     fn read_u64(&mut self) -> Option<u64> {
-        self.array().map(u64::from_be_bytes)
+        self.read_array().map(u64::from_be_bytes)
     }
 
     fn read_time(&mut self) -> Option<UnixMillis> {
@@ -204,7 +204,7 @@ impl<'a> Reader<'a> {
     }
 
     fn read_string(&mut self) -> Option<&'a str> {
-        let length = self.array().map(u16::from_be_bytes)?;
+        let length = self.read_array().map(u16::from_be_bytes)?;
         let (text, rest) = self.0.split_at_checked(length.into())?;
         self.0 = rest;
         std::str::from_utf8(text).ok()

@@ -31,20 +31,20 @@ pub struct Session {
     /// a certificate identified the caller.
     pub source_access_key: Option<SourceAccessKey>,
     /// The issue time, by the later of the node's clock and the replicated clock.
-    pub issued: UnixMillis,
+    pub issued_at: UnixMillis,
     /// The issue time by the replicated clock only, for comparison with revocation times.
-    pub issued_by_replicated_clock: UnixMillis,
-    pub expires: UnixMillis,
+    pub replicated_issue_time: UnixMillis,
+    pub expires_at: UnixMillis,
     /// Whether another role session created this one (role chaining).
     pub chained: bool,
     /// The value of `aws:SourceIdentity`; empty if not set.
     pub source_identity: String,
     /// The OIDC provider that authenticated the caller, even through a chain of sessions.
-    pub provider: Option<Provider>,
+    pub oidc_provider: Option<Provider>,
     /// The subject of the OIDC provider's token; empty without a provider.
     pub subject: String,
     /// The text of the inline session policy; empty if there is none.
-    pub policy: String,
+    pub inline_policy: String,
     pub managed_policies: Vec<PolicyId>,
     pub tags: BTreeMap<String, SessionTag>,
     /// The service that uses this session on behalf of its holder.
@@ -110,8 +110,7 @@ enum SessionDocument {
 }
 
 impl SessionPolicy {
-    /// Returns the policy in the form that the evaluator takes.
-    pub fn as_attached_policy(&self) -> NamedDocument<'_> {
+    pub fn as_document(&self) -> NamedDocument<'_> {
         let document = match &self.document {
             SessionDocument::Inline(document) => document,
             SessionDocument::Managed(policy) => &policy.document,
@@ -123,7 +122,6 @@ impl SessionPolicy {
 /// The id of role sessions for client certificates, which have no token.
 pub(crate) const CERTIFICATE_SESSION_ID: [u8; 16] = [0; 16];
 
-/// The session tag that holds the URI of the client certificate.
 pub(crate) const CERTIFICATE_URI_TAG: &str = "x509SAN/URI";
 
 impl Session {
@@ -142,7 +140,7 @@ impl Session {
 
     /// Returns the OIDC provider that authenticated this session directly, without role chaining.
     pub fn direct_oidc_provider(&self) -> Option<&OidcProviderArn> {
-        let provider = self.provider.as_ref().filter(|_| !self.chained);
+        let provider = self.oidc_provider.as_ref().filter(|_| !self.chained);
         provider.map(|provider| &provider.arn)
     }
 
@@ -152,7 +150,7 @@ impl Session {
     /// [`Rejection::ExpiredToken`] if the session has expired; [`Rejection::InvalidToken`] if it
     /// was revoked, or if its principal, access key, OIDC provider or a managed policy is gone.
     pub fn principal(&self, view: &View, now: UnixMillis) -> Result<Principal, Rejection> {
-        if self.expires <= now {
+        if self.expires_at <= now {
             return Err(Rejection::ExpiredToken);
         }
         let principal =
@@ -164,11 +162,10 @@ impl Session {
     fn dependencies_are_valid(&self, view: &View) -> bool {
         let active = |id: AccountId| {
             let account = view.account(id).filter(|account| !account.suspended);
-            account
-                .is_some_and(|account| self.issued_by_replicated_clock >= account.suspension_cutoff)
+            account.is_some_and(|account| self.replicated_issue_time >= account.suspension_cutoff)
         };
         let issued_by = |issuer: &SourceAccessKey| {
-            let key = view.credential(&issuer.id);
+            let key = view.access_key(&issuer.id);
             key.is_some_and(|key| {
                 key.active && key.version == issuer.version && active(key.account)
             })
@@ -179,17 +176,17 @@ impl Session {
                 .via_service
                 .as_ref()
                 .is_none_or(|via| issued_by(&via.access_key) && self.service_is_valid(view, via))
-            && self.provider.as_ref().is_none_or(|one| view.oidc_provider(&one.id).is_some())
+            && self.oidc_provider.as_ref().is_none_or(|one| view.oidc_provider(&one.id).is_some())
             && self.managed_policies.iter().all(|id| view.managed_policy(id).is_some())
     }
 
     /// Checks that the service has not revoked its forward access sessions since this one began.
     fn service_is_valid(&self, view: &View, via: &ViaService) -> bool {
-        let key = view.credential(&via.access_key.id);
+        let key = view.access_key(&via.access_key.id);
         let account = key.and_then(|key| view.account(key.account));
         account.is_some_and(|account| {
             account.service.as_ref() == Some(&via.service)
-                && self.issued_by_replicated_clock >= account.sessions_valid_after
+                && self.replicated_issue_time >= account.sessions_valid_after
         })
     }
 
@@ -225,21 +222,21 @@ impl Session {
                 (principal, role.sessions_valid_after)
             }
         };
-        (self.issued_by_replicated_clock >= valid_after).then_some(principal)
+        (self.replicated_issue_time >= valid_after).then_some(principal)
     }
 
     /// Returns the session policies in force in a View; empty if the session has none. A federated
     /// user without a session policy has no permissions.
     pub fn policies(&self, view: &View) -> Vec<SessionPolicy> {
         if matches!(self.holder, Holder::Federated { .. })
-            && self.policy.is_empty()
+            && self.inline_policy.is_empty()
             && self.managed_policies.is_empty()
         {
-            let document = SessionDocument::Inline(Document::allowing_nothing(Kind::Identity));
+            let document = SessionDocument::Inline(Document::allow_nothing(Kind::Identity));
             return vec![SessionPolicy { name: "session".to_owned(), document }];
         }
-        let inline = (!self.policy.is_empty()).then(|| {
-            let document = Document::parse(Kind::Identity, &self.policy);
+        let inline = (!self.inline_policy.is_empty()).then(|| {
+            let document = Document::parse(Kind::Identity, &self.inline_policy);
             let document = document.unwrap_or_else(|_| Document::deny_all(Kind::Identity));
             SessionPolicy {
                 name: "session".to_owned(),

@@ -116,14 +116,14 @@ mod tests {
                 id: "AKIAIOSFODNN7EXAMPLE".parse().unwrap(),
                 version: 9,
             }),
-            issued: UnixMillis(1),
-            issued_by_replicated_clock: UnixMillis(2),
-            expires: UnixMillis(3),
+            issued_at: UnixMillis(1),
+            replicated_issue_time: UnixMillis(2),
+            expires_at: UnixMillis(3),
             chained: true,
             source_identity: "alice".to_owned(),
-            provider: None,
+            oidc_provider: None,
             subject: String::new(),
-            policy: "{}".to_owned(),
+            inline_policy: "{}".to_owned(),
             managed_policies: vec!["ANPAQ3EGVXKZ7N2YH5W40".parse().unwrap()],
             tags: BTreeMap::from([
                 ("team".to_owned(), tag("blue", true)),
@@ -157,7 +157,7 @@ mod tests {
         let user = Holder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
         let plain = Session { source_access_key: None, chained: false, ..session(Holder::Root) };
         let subject = "system:serviceaccount:a:b".to_owned();
-        let federated = Session { provider: longest_provider(), subject, ..role_session() };
+        let federated = Session { oidc_provider: longest_provider(), subject, ..role_session() };
         for session in [role_session(), session(user), plain, federated, forwarded_session()] {
             let made = issue_credentials(&keyring, &session).unwrap();
             let (opened, secret) = decrypt(&keyring, &made.token).unwrap().unwrap();
@@ -217,9 +217,9 @@ mod tests {
             *session = name.parse().unwrap();
         }
         session.source_identity = name;
-        (session.provider, session.subject) = (longest_provider(), "s".repeat(255));
-        let rest = session.packed_policy_len().unwrap() - session.policy.len();
-        session.policy = "x".repeat(MAX_PACKED_POLICY_BYTES - rest);
+        (session.oidc_provider, session.subject) = (longest_provider(), "s".repeat(255));
+        let rest = session.packed_policy_len().unwrap() - session.inline_policy.len();
+        session.inline_policy = "x".repeat(MAX_PACKED_POLICY_BYTES - rest);
         assert_eq!(session.packed_policy_len(), Some(MAX_PACKED_POLICY_BYTES));
         let made = issue_credentials(&keyring(), &session).unwrap();
         assert!(made.token.len() <= MAX_TOKEN_LEN);

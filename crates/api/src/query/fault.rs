@@ -13,27 +13,22 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Creates an error with a message.
     pub fn new(code: FaultCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// Returns the error code.
     pub fn code(&self) -> FaultCode {
         self.code
     }
 
-    /// Returns the message.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// The HTTP status.
     pub fn http_status(&self) -> u16 {
         self.code.http_status()
     }
 
-    /// Whether the client caused the error (a status below 500).
     pub fn is_client_error(&self) -> bool {
         self.http_status() < 500
     }
@@ -67,7 +62,6 @@ macro_rules! fault_codes {
         pub enum FaultCode { $(#[doc = $doc] $name,)+ }
 
         impl FaultCode {
-            /// Every code.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
             /// Returns the code as AWS spells it.
@@ -75,7 +69,6 @@ macro_rules! fault_codes {
                 match self { $(Self::$name => stringify!($name),)+ }
             }
 
-            /// The HTTP status.
             pub fn http_status(self) -> u16 {
                 match self { $(Self::$name => $http,)+ }
             }

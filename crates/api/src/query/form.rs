@@ -41,30 +41,30 @@ impl<'a> FormNode<'a> {
     }
 
     /// Returns the value of a node that has no children.
-    fn leaf(self) -> Result<&'a str, Malformed> {
+    fn leaf(self) -> Result<&'a str, ShapeMismatch> {
         match self.text {
             Some(text) if self.descendants.is_empty() => Ok(text),
-            _ => Err(Malformed(None)),
+            _ => Err(ShapeMismatch(None)),
         }
     }
 
     /// Returns the items of a list. An empty list is sent as a parameter without a value.
-    fn items(self) -> Result<Vec<FormNode<'a>>, Malformed> {
+    fn items(self) -> Result<Vec<FormNode<'a>>, ShapeMismatch> {
         match self.text {
             Some("") if self.descendants.is_empty() => return Ok(Vec::new()),
-            Some(_) => return Err(Malformed(None)),
+            Some(_) => return Err(ShapeMismatch(None)),
             None => {}
         }
         let mut children = self.children();
         let members = children.remove("member").filter(|_| children.is_empty());
         let mut items = BTreeMap::new();
-        for (index, item) in members.ok_or(Malformed(Some(NOT_A_LIST)))?.children() {
-            items.insert(parse_index(index).ok_or(Malformed(Some(NOT_A_LIST)))?, item);
+        for (index, item) in members.ok_or(ShapeMismatch(Some(NOT_A_LIST)))?.children() {
+            items.insert(parse_index(index).ok_or(ShapeMismatch(Some(NOT_A_LIST)))?, item);
         }
         // No item is missing if the highest index equals the number of items.
         match items.keys().next_back() {
             Some(last) if *last == items.len() => Ok(items.into_values().collect()),
-            _ => Err(Malformed(Some(NOT_A_LIST))),
+            _ => Err(ShapeMismatch(Some(NOT_A_LIST))),
         }
     }
 }
@@ -79,23 +79,23 @@ fn parse_index(text: &str) -> Option<usize> {
 
 /// The parameters do not match the message. Holds the reason, or `None` for a type mismatch.
 #[derive(Debug)]
-pub(super) struct Malformed(pub(super) Option<&'static str>);
+pub(super) struct ShapeMismatch(pub(super) Option<&'static str>);
 
-impl fmt::Display for Malformed {
+impl fmt::Display for ShapeMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.unwrap_or("unexpected type"))
     }
 }
 
-impl std::error::Error for Malformed {}
+impl std::error::Error for ShapeMismatch {}
 
-impl de::Error for Malformed {
+impl de::Error for ShapeMismatch {
     fn custom<T: fmt::Display>(_: T) -> Self {
         Self(None)
     }
 }
 
-impl<'de> IntoDeserializer<'de, Malformed> for FormNode<'de> {
+impl<'de> IntoDeserializer<'de, ShapeMismatch> for FormNode<'de> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -106,22 +106,22 @@ impl<'de> IntoDeserializer<'de, Malformed> for FormNode<'de> {
 /// Defines deserializer methods that parse a leaf as the expected type.
 macro_rules! parse_leaves {
     ($($method:ident => $visit:ident,)+) => {
-        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
-            visitor.$visit(self.leaf()?.parse().map_err(|_| Malformed(None))?)
+        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
+            visitor.$visit(self.leaf()?.parse().map_err(|_| ShapeMismatch(None))?)
         })+
     };
 }
 
 impl<'de> Deserializer<'de> for FormNode<'de> {
-    type Error = Malformed;
+    type Error = ShapeMismatch;
 
     /// Reads a timestamp, the only type that has several formats.
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         let text = self.leaf()?;
         if let Ok(seconds) = text.parse() {
             return visitor.visit_i64(seconds);
         }
-        let date = OffsetDateTime::parse(text, &Rfc3339).map_err(|_| Malformed(None))?;
+        let date = OffsetDateTime::parse(text, &Rfc3339).map_err(|_| ShapeMismatch(None))?;
         visitor.visit_i64(date.unix_timestamp())
     }
 
@@ -130,32 +130,35 @@ impl<'de> Deserializer<'de> for FormNode<'de> {
         deserialize_i32 => visit_i32,
     }
 
-    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         visitor.visit_borrowed_str(self.leaf()?)
     }
 
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         self.deserialize_str(visitor)
     }
 
     /// A parameter that is present is always `Some`.
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         visitor.visit_some(self)
     }
 
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         visitor.visit_seq(SeqDeserializer::new(self.items()?.into_iter()))
     }
 
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         if self.text.is_some() {
-            return Err(Malformed(None));
+            return Err(ShapeMismatch(None));
         }
         let members = self.children().into_iter().map(|(name, node)| (NameSegment(name), node));
         visitor.visit_map(MapDeserializer::new(members))
     }
 
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
+    fn deserialize_ignored_any<V: Visitor<'de>>(
+        self,
+        visitor: V,
+    ) -> Result<V::Value, ShapeMismatch> {
         visitor.visit_unit()
     }
 
@@ -165,11 +168,10 @@ impl<'de> Deserializer<'de> for FormNode<'de> {
     }
 }
 
-/// One segment of a dotted name.
 struct NameSegment<'a>(&'a str);
 
-impl<'de> IntoDeserializer<'de, Malformed> for NameSegment<'de> {
-    type Deserializer = StrDeserializer<'de, Malformed>;
+impl<'de> IntoDeserializer<'de, ShapeMismatch> for NameSegment<'de> {
+    type Deserializer = StrDeserializer<'de, ShapeMismatch>;
 
     fn into_deserializer(self) -> Self::Deserializer {
         self.0.into_deserializer()

@@ -5,17 +5,14 @@ use std::fmt::Display;
 
 use super::{Fault, FaultCode};
 
-/// A user that does not exist.
 pub fn user_not_found(name: impl Display) -> Fault {
     not_found(format!("The user with name {name} cannot be found."))
 }
 
-/// A group that does not exist.
 pub fn group_not_found(name: impl Display) -> Fault {
     not_found(format!("The group with name {name} cannot be found."))
 }
 
-/// A role that does not exist.
 pub fn role_not_found(name: impl Display) -> Fault {
     not_found(format!("The role with name {name} cannot be found."))
 }
@@ -25,22 +22,18 @@ pub fn access_key_not_found(id: impl Display) -> Fault {
     not_found(format!("The Access Key with id {id} cannot be found."))
 }
 
-/// The user has no such inline policy.
 pub fn user_policy_not_found(name: impl Display) -> Fault {
     not_found(format!("The user policy with name {name} cannot be found."))
 }
 
-/// The group has no such inline policy.
 pub fn group_policy_not_found(name: impl Display) -> Fault {
     not_found(format!("The group policy with name {name} cannot be found."))
 }
 
-/// The role has no such inline policy.
 pub fn role_policy_not_found(name: impl Display) -> Fault {
     not_found(format!("The role policy with name {name} cannot be found."))
 }
 
-/// An OIDC provider that does not exist.
 pub fn oidc_provider_not_found(arn: impl Display) -> Fault {
     not_found(format!("OpenIDConnect Provider not found for arn {arn}"))
 }
@@ -50,65 +43,54 @@ pub fn policy_not_found(arn: impl Display) -> Fault {
     not_found(format!("Policy {arn} was not found."))
 }
 
-/// The managed policy to attach does not exist.
 pub fn policy_not_attachable(arn: impl Display) -> Fault {
     not_found(format!("Policy {arn} does not exist or is not attachable."))
 }
 
-/// A version that a managed policy does not have.
 pub fn policy_version_not_found(arn: impl Display, version: impl Display) -> Fault {
     let text = format!("Policy {arn} version {version} does not exist or is not attachable.");
     not_found(text)
 }
 
-/// A user whose name is taken.
 pub fn user_exists(name: impl Display) -> Fault {
     already_exists(format!("User with name {name} already exists."))
 }
 
-/// A group whose name is taken.
 pub fn group_exists(name: impl Display) -> Fault {
     already_exists(format!("Group with name {name} already exists."))
 }
 
-/// A role whose name is taken.
 pub fn role_exists(name: impl Display) -> Fault {
     already_exists(format!("Role with name {name} already exists."))
 }
 
-/// The issuer already has an OIDC provider.
 pub fn oidc_provider_exists(url: impl Display) -> Fault {
     already_exists(format!("Provider with url {url} already exists."))
 }
 
-/// A managed policy whose name is taken.
 pub fn policy_exists(name: impl Display) -> Fault {
     already_exists(format!(
         "A policy called {name} already exists. Duplicate names are not allowed."
     ))
 }
 
-/// The user cannot be deleted while it has access keys.
-pub fn has_access_keys() -> Fault {
+pub fn user_has_access_keys() -> Fault {
     delete_conflict("Cannot delete entity, must delete access keys first.")
 }
 
-/// The user, group or role cannot be deleted while it has inline policies.
-pub fn has_inline_policies() -> Fault {
+pub fn entity_has_policies() -> Fault {
     delete_conflict("Cannot delete entity, must delete policies first.")
 }
 
-/// The user, group or role cannot be deleted while managed policies are attached to it.
-pub fn has_attached_policies() -> Fault {
+pub fn entity_has_attachments() -> Fault {
     delete_conflict("Cannot delete entity, must detach all policies first.")
 }
 
 /// The group still has users, or the user is still in groups, and so cannot be deleted.
-pub fn has_memberships() -> Fault {
+pub fn entity_has_memberships() -> Fault {
     delete_conflict("Cannot delete entity, must remove users from group first.")
 }
 
-/// An AWS managed policy, which cannot be changed.
 pub fn aws_policy_unmodifiable(arn: impl Display) -> Fault {
     let text = format!("Policy {arn} is managed by AWS and cannot be changed.");
     Fault::new(FaultCode::UnmodifiableEntity, text)
@@ -120,7 +102,6 @@ pub fn invalid_encoded_message() -> Fault {
     Fault::new(FaultCode::InvalidAuthorizationMessageException, text)
 }
 
-/// The caller of `GetFederationToken` is not a user with an access key.
 pub fn federation_requires_user() -> Fault {
     let text = "Only a user with an access key can call GetFederationToken.";
     Fault::new(FaultCode::AccessDenied, text)
@@ -132,17 +113,14 @@ pub fn unsupported(what: impl Display) -> Fault {
     Fault::new(FaultCode::UnsupportedOperation, text)
 }
 
-/// A policy to simulate is invalid.
 pub fn invalid_simulated_policy(reason: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidInput, format!("Invalid policy: {reason}."))
 }
 
-/// The managed policy cannot be deleted while it is attached.
 pub fn policy_attached() -> Fault {
     delete_conflict("Cannot delete a policy attached to entities.")
 }
 
-/// The managed policy cannot be deleted while it has versions other than the default.
 pub fn policy_has_versions() -> Fault {
     delete_conflict(
         "This policy has more than one version. Before you delete a policy, you must delete the \
@@ -150,7 +128,6 @@ pub fn policy_has_versions() -> Fault {
     )
 }
 
-/// The default version of a managed policy cannot be deleted.
 pub fn cannot_delete_default_version() -> Fault {
     delete_conflict("Cannot delete the default version of a policy.")
 }
@@ -160,7 +137,6 @@ pub fn quota_exceeded(quota: &str, limit: impl Display) -> Fault {
     limit_exceeded(format!("Cannot exceed quota for {quota}: {limit}"))
 }
 
-/// The managed policy would have too many versions.
 pub fn too_many_versions(limit: impl Display) -> Fault {
     limit_exceeded(format!(
         "A managed policy can have up to {limit} versions. Before you create a new version, you \
@@ -173,17 +149,14 @@ pub fn inline_policies_too_large(entity: impl Display, limit: impl Display) -> F
     limit_exceeded(format!("Maximum policy size of {limit} bytes exceeded for {entity}"))
 }
 
-/// The user, role or policy would have too many tags.
 pub fn too_many_tags() -> Fault {
     limit_exceeded("The number of tags has reached the maximum limit.".to_owned())
 }
 
-/// Two tags have the same key, ignoring case.
 pub fn duplicate_tags() -> Fault {
     invalid_input("Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 }
 
-/// A tag key has the reserved prefix `aws:`.
 pub fn reserved_tag() -> Fault {
     invalid_input("Tag keys that start with 'aws:' are reserved.")
 }
@@ -199,13 +172,11 @@ pub fn invalid_name(member: &str) -> Fault {
     )
 }
 
-/// An access key cannot be set to this status.
 pub fn invalid_status(status: &str) -> Fault {
     let text = format!("The status {status} cannot be set.");
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// The path is invalid.
 pub fn invalid_path() -> Fault {
     let text = "The specified value for path is invalid. It must begin and end with / and contain \
                 only visible ASCII characters.";
@@ -217,7 +188,6 @@ pub fn invalid_arn(arn: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidInput, format!("ARN {arn} is not valid."))
 }
 
-/// The policy document is rejected for `reason`.
 pub fn malformed_policy(reason: impl Display) -> Fault {
     Fault::new(FaultCode::MalformedPolicyDocument, reason.to_string())
 }
@@ -238,35 +208,29 @@ pub fn user_name_required() -> Fault {
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// The service does not know or does not implement the action.
 pub fn invalid_action(action: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidAction, format!("Could not find operation {action:.128}"))
 }
 
-/// An internal failure that the caller did not cause.
 pub fn internal() -> Fault {
     let text = "An internal error occurred. The request may be retried.";
     Fault::new(FaultCode::InternalFailure, text)
 }
 
-/// The root user of an account may not assume a role.
 pub fn root_cannot_assume_role() -> Fault {
     Fault::new(FaultCode::AccessDenied, "Roles may not be assumed by root accounts.")
 }
 
-/// A request that a service forwarded cannot be authenticated.
 pub fn invalid_forwarded_request(why: impl Display) -> Fault {
     let text = format!("The forwarded request is not authentic: {why}");
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
 
-/// The forwarded request is a replay.
 pub fn forwarded_request_replayed() -> Fault {
     let text = "This call was made before. Each counts once: sign in it what no other call has.";
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
 
-/// The caller forwards a request, but is not a service.
 pub fn forward_requires_service(principal: impl Display) -> Fault {
     let text = format!(
         "User: {principal} is not authorized to perform: sts:GetForwardAccessToken because it is \
@@ -275,8 +239,7 @@ pub fn forward_requires_service(principal: impl Display) -> Fault {
     Fault::new(FaultCode::AccessDenied, text)
 }
 
-/// `GetSessionToken` was called with temporary credentials.
-pub fn session_cannot_get_session_token() -> Fault {
+pub fn long_term_key_required() -> Fault {
     let text = "Cannot call GetSessionToken with session credentials";
     Fault::new(FaultCode::AccessDenied, text)
 }
@@ -287,37 +250,31 @@ pub fn mfa_failed() -> Fault {
     Fault::new(FaultCode::AccessDenied, text)
 }
 
-/// The role ARN is invalid.
 pub fn invalid_role_arn(arn: impl Display) -> Fault {
     Fault::new(FaultCode::ValidationError, format!("{arn} is invalid"))
 }
 
-/// A session that would last longer than the role allows.
 pub fn session_too_long() -> Fault {
     let text = "The requested DurationSeconds exceeds the MaxSessionDuration set for this role.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// The session would last longer than role chaining allows.
 pub fn chained_session_too_long() -> Fault {
     let text = "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed \
                 by role chaining.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// Two session tags have the same key.
-pub fn repeated_session_tag() -> Fault {
+pub fn duplicate_session_tags() -> Fault {
     let text = "Duplicate tag keys found. Please note that Tag keys are case insensitive.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A transitive tag key without a tag.
 pub fn transitive_tag_absent() -> Fault {
     let text = "The specified transitive tag key must be included in the requested tags.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A session tag conflicts with a transitive tag of the calling session.
 pub fn transitive_tag_conflict() -> Fault {
     let text = "One of the specified transitive tag keys can't be set because it conflicts with a \
                 transitive tag key from the calling session.";
@@ -331,30 +288,25 @@ pub fn packed_policy_too_large(percent: impl Display) -> Fault {
     Fault::new(FaultCode::PackedPolicyTooLarge, text)
 }
 
-/// A session policy is not a managed policy of the role's account.
 pub fn session_policy_not_found(arn: impl Display) -> Fault {
     let text = format!("PolicyArns: {arn} is no managed policy of the role's account.");
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// The issuer URL is invalid.
 pub fn invalid_issuer() -> Fault {
     let text = "Invalid Open ID Connect Provider URL: it must begin with https:// and have neither \
                 a query nor a fragment.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// The thumbprints are not hexadecimal digests, or there are too many.
 pub fn invalid_thumbprints() -> Fault {
     invalid_input("Thumbprint list must be at most five SHA-1 digests in hexadecimal digits.")
 }
 
-/// The web identity token is malformed or cannot be accepted.
 pub fn invalid_identity_token(why: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidIdentityToken, why.to_string())
 }
 
-/// The web identity token has expired.
 pub fn identity_token_expired() -> Fault {
     Fault::new(FaultCode::ExpiredTokenException, "Token expired: the current time is past its exp")
 }
@@ -366,7 +318,6 @@ pub fn issuer_keys_missing() -> Fault {
     Fault::new(FaultCode::IDPCommunicationError, text)
 }
 
-/// The request has a `ProviderId`, which is only for OAuth 2.0 access tokens.
 pub fn provider_id_not_supported() -> Fault {
     let text = "ProviderId is for OAuth 2.0 access tokens, of which none are taken.";
     Fault::new(FaultCode::ValidationError, text)

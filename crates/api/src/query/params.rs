@@ -11,12 +11,10 @@ use thiserror::Error;
 const MAX_BODY_BYTES: usize = 1024 * 1024;
 /// The maximum number of parameters. A list of 50 tags needs 100.
 const MAX_PARAMS: usize = 1000;
-/// Longest name of a parameter, in bytes.
 const MAX_NAME_BYTES: usize = 256;
 /// The maximum number of characters of a name that an error quotes.
 const MAX_QUOTED_CHARS: usize = 64;
 
-/// Why a body is not a valid form.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum FormError {
     /// The body, a name or the number of parameters exceeds its limit.
@@ -29,12 +27,10 @@ pub enum FormError {
     /// that is not UTF-8.
     #[error("The request's form is not URL-encoded UTF-8.")]
     Encoding,
-    /// A parameter occurs twice.
     #[error("The request's form has the parameter '{0}' more than once.")]
-    Repeated(String),
+    Duplicate(String),
 }
 
-/// The parameters of a request, by name.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Params(BTreeMap<String, String>);
 
@@ -89,7 +85,7 @@ pub fn parse(body: &[u8]) -> Result<Params, FormError> {
         match params.entry(name) {
             Entry::Vacant(slot) => slot.insert(decode_component(value)?),
             Entry::Occupied(slot) => {
-                return Err(FormError::Repeated(
+                return Err(FormError::Duplicate(
                     slot.key().chars().take(MAX_QUOTED_CHARS).collect(),
                 ));
             }
@@ -143,7 +139,7 @@ mod tests {
 
     #[test]
     fn ambiguous_or_malformed_forms_are_rejected() {
-        assert_eq!(parse(b"A=1&B=2&%41=3"), Err(FormError::Repeated("A".into())));
+        assert_eq!(parse(b"A=1&B=2&%41=3"), Err(FormError::Duplicate("A".into())));
         for body in [&b"A"[..], b"=1", b"A=1&", b"&A=1", b"A=1&&B=2"] {
             assert_eq!(parse(body), Err(FormError::NotAPair), "{body:?}");
         }

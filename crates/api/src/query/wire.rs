@@ -22,7 +22,7 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
     let message: M = match read_object(FormNode::root(params), &mut violations) {
         Ok(message) => message,
         Err(malformed) => {
-            let text = violations.into_decode_error_or(malformed.0);
+            let text = violations.into_decode_message_or(malformed.0);
             return Err(Fault::new(FaultCode::MalformedInput, text));
         }
     };
@@ -60,7 +60,6 @@ fn has_result_element<M: Message>() -> bool {
     !shape.members.is_empty() || EMPTY_RESULT_RESPONSES.contains(&shape.name)
 }
 
-/// The response format that the client asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResponseFormat {
     /// XML, which AWS's SDKs read.
@@ -116,7 +115,6 @@ impl ResponseFormat {
         }
     }
 
-    /// Encodes an error response.
     pub fn encode_fault(self, fault: &Fault, namespace: &str, request_id: &str) -> String {
         match self {
             Self::Xml => fault.to_xml(namespace, request_id),
@@ -129,7 +127,6 @@ impl ResponseFormat {
         }
     }
 
-    /// Returns the content type of responses.
     pub fn content_type(self) -> &'static str {
         match self {
             Self::Xml => "text/xml",

@@ -104,7 +104,6 @@ impl Value for BTreeMap<String, String> {
     }
 }
 
-/// The shape of a list's items.
 fn item_shape(shape: &ValueShape) -> &ValueShape {
     match shape.kind {
         Kind::List(item) => item,

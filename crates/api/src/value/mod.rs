@@ -26,15 +26,9 @@ pub trait Members: Sized + Default {
     fn shape() -> &'static MessageShape;
 
     /// Calls the visitor for every member, in order.
-    ///
-    /// # Errors
-    /// The error of the visitor.
     fn visit<V: MemberVisitor>(&self, visit: &mut V) -> Result<(), V::Error>;
 
     /// Calls the visitor with mutable access to the member at `index` in the table.
-    ///
-    /// # Errors
-    /// The error of the visitor.
     fn visit_member_mut<A: MemberVisitorMut>(
         &mut self,
         index: usize,
@@ -44,13 +38,8 @@ pub trait Members: Sized + Default {
 
 /// A visitor that reads every member of a message.
 pub trait MemberVisitor {
-    /// The visitor's error type.
     type Error;
 
-    /// Visits one member.
-    ///
-    /// # Errors
-    /// Defined by the implementation.
     fn member<F: Field>(
         &mut self,
         shape: &'static MemberShape,
@@ -60,13 +49,8 @@ pub trait MemberVisitor {
 
 /// A visitor that changes one member of a message.
 pub trait MemberVisitorMut: Sized {
-    /// The visitor's error type.
     type Error;
 
-    /// Visits the member.
-    ///
-    /// # Errors
-    /// Defined by the implementation.
     fn member<F: Field>(
         self,
         shape: &'static MemberShape,
@@ -74,9 +58,6 @@ pub trait MemberVisitorMut: Sized {
     ) -> Result<(), Self::Error>;
 
     /// Handles an index that matches no member.
-    ///
-    /// # Errors
-    /// Defined by the implementation.
     fn unknown_member(self) -> Result<(), Self::Error>;
 }
 
@@ -93,9 +74,6 @@ pub trait Value: Sized {
     ) -> Result<Self, D::Error>;
 
     /// Serializes the value as JSON.
-    ///
-    /// # Errors
-    /// The error of the serializer.
     fn write<S: Serializer>(&self, shape: &ValueShape, serializer: S) -> Result<S::Ok, S::Error>;
 
     /// Writes the value as the content of an XML element.
@@ -116,7 +94,6 @@ pub trait Value: Sized {
 
 /// A member, which may be absent.
 pub trait Field {
-    /// The type of the member's value.
     type Value: Value;
 
     /// The value, if it is set; lists and maps are set if they have items.
@@ -125,7 +102,6 @@ pub trait Field {
     /// Returns the value of an absent list or map, for members that are written even if empty.
     fn value_if_absent(&self) -> Option<&Self::Value>;
 
-    /// Sets or clears the member.
     fn set(&mut self, value: Option<Self::Value>);
 
     /// See [`Value::normalise`].

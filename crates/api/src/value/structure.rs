@@ -37,7 +37,6 @@ pub(crate) fn write_elements<M: Members>(message: &M, xml: &mut Xml) {
     let Ok(()) = message.visit(&mut ElementWriter(xml));
 }
 
-/// Records every violation in a message.
 pub(crate) fn validate<M: Members>(message: &M, violations: &mut Violations) {
     let Ok(()) = message.visit(&mut Validator(violations));
 }

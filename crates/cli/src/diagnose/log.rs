@@ -11,7 +11,7 @@ use keystead_config::redact::{self, REDACTED};
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::program::output_of;
+use super::program::stdout_of;
 
 const MAX_LINES: usize = 1000;
 
@@ -38,7 +38,7 @@ pub fn from_file(path: &Path) -> Result<Value> {
 pub async fn from_journal() -> Result<Value> {
     let mut command = Command::new("journalctl");
     command.args(["--unit=keystead.service", "--output=cat", &format!("--lines={MAX_LINES}")]);
-    let text = output_of(&mut command).await.context("run journalctl (or use --log)")?;
+    let text = stdout_of(&mut command).await.context("run journalctl (or use --log)")?;
     Ok(last_lines(&text[..])?)
 }
 

@@ -19,7 +19,7 @@ use tokio::process::Command;
 
 use crate::output;
 use crate::server::ConfigArguments;
-use program::{output_of, within_timeout};
+use program::{stdout_of, within_timeout};
 
 /// Arguments of `keystead diagnose`.
 #[derive(Args)]
@@ -31,7 +31,6 @@ pub struct DiagnoseArguments {
     log: Option<PathBuf>,
 }
 
-/// Runs `keystead diagnose`.
 pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     let path = arguments.config.path();
     // An unreadable configuration means the wrong user or directory, so there is nothing to report.
@@ -91,7 +90,7 @@ async fn node_report(config: &Config) -> Value {
 async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
     let mut own = Command::new("/proc/self/exe");
     own.args(command.split(' ')).args(["--output", "json", "--data-dir"]).arg(data_dir);
-    Ok(serde_json::from_slice(&output_of(&mut own).await?)?)
+    Ok(serde_json::from_slice(&stdout_of(&mut own).await?)?)
 }
 
 /// Fetches a page from the operations port, and returns its lines without comments.

@@ -8,14 +8,12 @@ use tokio::process::Command;
 /// The timeout for each part of a report.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Waits for one part of a report.
 pub async fn within_timeout<T>(part: impl Future<Output = T>) -> Result<T> {
     let result = tokio::time::timeout(TIMEOUT, part).await;
     result.ok().with_context(|| format!("no answer within {TIMEOUT:?}"))
 }
 
-/// Returns a command's standard output. Fails if the command fails or times out.
-pub async fn output_of(command: &mut Command) -> Result<Vec<u8>> {
+pub async fn stdout_of(command: &mut Command) -> Result<Vec<u8>> {
     let output = within_timeout(command.kill_on_drop(true).output()).await??;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(output.stdout)

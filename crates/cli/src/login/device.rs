@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use crate::output::escaped;
+use crate::output::escape_controls;
 
 const DEVICE_CODE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The default polling interval (RFC 8628, section 3.2), and the increase after `slow_down`
@@ -27,7 +27,7 @@ const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// An issuer and the endpoints from its discovery document.
 pub struct Issuer {
-    name: String,
+    url: String,
     device_authorization_endpoint: Uri,
     token_endpoint: Uri,
 }
@@ -47,7 +47,7 @@ impl Issuer {
         let document: Value =
             serde_json::from_slice(&body).with_context(|| format!("read {at}"))?;
         let issuer = json_string_field(&document, "issuer");
-        ensure!(issuer == url, "{at} describes issuer {:?}, not {url:?}", escaped(issuer));
+        ensure!(issuer == url, "{at} describes issuer {:?}, not {url:?}", escape_controls(issuer));
         let endpoint = |name: &str| {
             let Some(endpoint) = document[name].as_str() else {
                 bail!(
@@ -58,7 +58,7 @@ impl Issuer {
             parse_secure_url(endpoint)
         };
         Ok(Self {
-            name: url.to_owned(),
+            url: url.to_owned(),
             device_authorization_endpoint: endpoint("device_authorization_endpoint")?,
             token_endpoint: endpoint("token_endpoint")?,
         })
@@ -76,7 +76,7 @@ impl Issuer {
         let client = || client.into_iter().chain(secret);
         let asked = client().chain([("scope", scope)]);
         let (status, device) = post(&self.device_authorization_endpoint, asked).await?;
-        ensure!(status == 200, "{} refuses: {}", self.name, error_message(&device));
+        ensure!(status == 200, "{} refuses: {}", self.url, error_message(&device));
         let code = Zeroizing::new(required_string(&device, "device_code")?.to_owned());
         print_sign_in_instructions(&device)?;
         let seconds = |name: &str| device[name].as_u64().map(Duration::from_secs);
@@ -97,9 +97,9 @@ impl Issuer {
                 (200, _) => return id_token(&answer),
                 (_, "authorization_pending") => {}
                 (_, "slow_down") => interval += POLL_INTERVAL,
-                (_, "access_denied") => bail!("the sign-in was refused at {}", self.name),
+                (_, "access_denied") => bail!("the sign-in was refused at {}", self.url),
                 (_, "expired_token") => bail!("the sign-in timed out; run the command again"),
-                _ => bail!("{} refuses: {}", self.name, error_message(&answer)),
+                _ => bail!("{} refuses: {}", self.url, error_message(&answer)),
             }
         }
     }
@@ -118,9 +118,14 @@ fn print_sign_in_instructions(device: &Value) -> Result<()> {
     let (at, code) =
         (required_string(device, "verification_uri")?, required_string(device, "user_code")?);
     let mut to = std::io::stderr();
-    writeln!(to, "To sign in, open {} and enter the code {}.", escaped(at), escaped(code))?;
+    writeln!(
+        to,
+        "To sign in, open {} and enter the code {}.",
+        escape_controls(at),
+        escape_controls(code)
+    )?;
     if let Some(complete) = device["verification_uri_complete"].as_str() {
-        writeln!(to, "Or open {} and compare the code.", escaped(complete))?;
+        writeln!(to, "Or open {} and compare the code.", escape_controls(complete))?;
     }
     Ok(())
 }
@@ -142,7 +147,10 @@ async fn post<'a>(
 fn parse_secure_url(url: &str) -> Result<Uri> {
     match keystead_oidc::parse_secure_url(url) {
         Some(url) => Ok(url),
-        None => bail!("{:?} must be an https URL, or http on the loopback address", escaped(url)),
+        None => bail!(
+            "{:?} must be an https URL, or http on the loopback address",
+            escape_controls(url)
+        ),
     }
 }
 
@@ -154,7 +162,9 @@ fn required_string<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
 fn error_message(answer: &Value) -> String {
     match (json_string_field(answer, "error"), json_string_field(answer, "error_description")) {
         ("", _) => "it does not say why".into(),
-        (error, "") => escaped(error),
-        (error, description) => format!("{}: {}", escaped(error), escaped(description)),
+        (error, "") => escape_controls(error),
+        (error, description) => {
+            format!("{}: {}", escape_controls(error), escape_controls(description))
+        }
     }
 }

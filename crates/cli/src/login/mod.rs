@@ -36,7 +36,6 @@ pub struct LoginArguments {
     profile: String,
 }
 
-/// Runs `keystead login`.
 pub async fn run(arguments: LoginArguments) -> Result<()> {
     // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;

@@ -9,7 +9,7 @@ use proto::region_incident::What;
 use serde_json::{Value, json};
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, print_line};
+use crate::output::{self, OutputFormat, print_line};
 use crate::secret::confirm;
 
 /// Arguments of `keystead region fail-over`.
@@ -28,7 +28,7 @@ pub struct FailOverArguments {
     yes: bool,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
-    output: Output,
+    output: OutputFormat,
 }
 
 /// Shows what a failover changes and may lose, and performs it after confirmation.
@@ -125,8 +125,7 @@ pub(super) async fn report_incidents(arguments: ShowRegionArguments) -> Result<(
     output::print_rows(output, "Events", &columns, rows.collect())
 }
 
-/// Describes the changes that a former primary key discarded.
-fn describe_discarded_changes(given_up: proto::GivenUp, format: Output) -> Value {
+fn describe_discarded_changes(given_up: proto::GivenUp, format: OutputFormat) -> Value {
     let proto::GivenUp { key_material_ids, rotation_period_in_days, replicas } = given_up;
     if format == Output::Json {
         return json!({

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::output::{self, Output, print_line};
+use crate::output::{self, OutputFormat, print_line};
 
 /// `keystead region`
 #[derive(Subcommand)]
@@ -72,7 +72,6 @@ struct Card {
     authority: String,
 }
 
-/// Runs `keystead region …`.
 pub async fn run(command: RegionCommand) -> Result<()> {
     match command {
         RegionCommand::Card(arguments) => print_card(arguments).await,

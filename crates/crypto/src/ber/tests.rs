@@ -159,7 +159,6 @@ proptest! {
     }
 }
 
-/// Returns a `PrivateKeyInfo` with the given second field.
 fn pkcs8_with_second_field(second: &[u8]) -> Vec<u8> {
     tlv(SEQUENCE, &[&[0x02, 1, 0], second, &[OCTET_STRING, 2, 0x30, 0]].concat())
 }

@@ -14,7 +14,7 @@ use crate::secret::Key32;
 pub struct Ed25519Key {
     seed: Key32,
     pair: Ed25519KeyPair,
-    public: PublicKey,
+    public_key: PublicKey,
 }
 
 impl Ed25519Key {
@@ -26,14 +26,14 @@ impl Ed25519Key {
     pub(crate) fn from_seed(seed: Key32) -> Result<Self, MaterialError> {
         let pair =
             Ed25519KeyPair::from_seed_unchecked(seed.expose()).map_err(|_| CryptoError::Library)?;
-        let public = pair.public_key().as_der().map_err(|_| CryptoError::Library)?;
-        let public = PublicKey::parse(KeySpec::EccNistEdwards25519, public.as_ref())
+        let public_key = pair.public_key().as_der().map_err(|_| CryptoError::Library)?;
+        let public_key = PublicKey::parse(KeySpec::EccNistEdwards25519, public_key.as_ref())
             .map_err(|_| CryptoError::Library)?;
-        Ok(Self { seed, pair, public })
+        Ok(Self { seed, pair, public_key })
     }
 
-    pub(crate) fn public(&self) -> &PublicKey {
-        &self.public
+    pub(crate) fn public_key(&self) -> &PublicKey {
+        &self.public_key
     }
 
     pub(crate) fn secret(&self) -> &[u8] {

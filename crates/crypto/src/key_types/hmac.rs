@@ -41,7 +41,7 @@ impl HmacKey {
     }
 
     pub(crate) fn mac(&self, algorithm: MacAlgorithm, message: &[u8]) -> Vec<u8> {
-        hmac::sign(&self.key(algorithm), message).as_ref().to_vec()
+        hmac::sign(&self.hmac_key(algorithm), message).as_ref().to_vec()
     }
 
     /// Verifies a MAC in constant time. A MAC of another length is always invalid.
@@ -51,10 +51,11 @@ impl HmacKey {
         message: &[u8],
         mac: &[u8],
     ) -> Result<(), OperationError> {
-        hmac::verify(&self.key(algorithm), message, mac).map_err(|_| OperationError::InvalidMac)
+        hmac::verify(&self.hmac_key(algorithm), message, mac)
+            .map_err(|_| OperationError::InvalidMac)
     }
 
-    fn key(&self, algorithm: MacAlgorithm) -> hmac::Key {
+    fn hmac_key(&self, algorithm: MacAlgorithm) -> hmac::Key {
         let algorithm = match algorithm {
             MacAlgorithm::HmacSha224 => hmac::HMAC_SHA224,
             MacAlgorithm::HmacSha256 => hmac::HMAC_SHA256,
@@ -67,7 +68,7 @@ impl HmacKey {
 
 /// Returns the length of a generated key, or `None` if `spec` is not an HMAC spec.
 fn key_len(spec: KeySpec) -> Option<usize> {
-    match spec::of(spec).usages {
+    match spec::lookup(spec).usages {
         [Usage::GenerateVerifyMac([mac])] => Some(mac.key_len),
         _ => None,
     }

@@ -5,17 +5,11 @@ use keystead_types::{AccountId, KeyId, KeySpec, KeyUsage, MaterialId, Origin};
 /// The immutable attributes of a key, to which its wrapped key material is bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaterialBinding {
-    /// The account that owns the key.
     pub account: AccountId,
-    /// The key.
     pub key_id: KeyId,
-    /// The id of the key material.
     pub material_id: MaterialId,
-    /// The key spec.
     pub spec: KeySpec,
-    /// The key usage.
     pub usage: KeyUsage,
-    /// The origin of the key material.
     pub origin: Origin,
 }
 
@@ -26,7 +20,7 @@ impl MaterialBinding {
         let mut bytes = [0; 63];
         bytes[..8].copy_from_slice(&self.account.number().to_be_bytes());
         bytes[8..24].copy_from_slice(self.key_id.bytes());
-        bytes[24] = u8::from(self.key_id.multi_region());
+        bytes[24] = u8::from(self.key_id.is_multi_region());
         bytes[25..57].copy_from_slice(self.material_id.bytes());
         bytes[57..59].copy_from_slice(&self.spec.code().to_be_bytes());
         bytes[59..61].copy_from_slice(&self.usage.code().to_be_bytes());

@@ -26,17 +26,12 @@ const ID_LABEL: &str = "keystead.v1.material-id";
 pub enum KeyMaterial {
     /// The 256 bits of a `SYMMETRIC_DEFAULT` key.
     Symmetric(Key32),
-    /// The secret of an HMAC key.
     Hmac(HmacKey),
-    /// An RSA private key.
     Rsa(RsaKey),
     /// A private key of a NIST curve or of secp256k1.
     Ec(EcKey),
-    /// An Ed25519 private key.
     Ed25519(Ed25519Key),
-    /// An ML-DSA private key.
     MlDsa(MlDsaKey),
-    /// An ML-KEM private key.
     MlKem(MlKemKey),
 }
 
@@ -53,9 +48,6 @@ mod kind {
 
 impl KeyMaterial {
     /// Generates random key material. RSA takes from tenths of a second to seconds of CPU time.
-    ///
-    /// # Errors
-    /// [`MaterialError::Unsupported`] or [`MaterialError::Crypto`].
     pub fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         match kind_of(spec)? {
             kind::SYMMETRIC => Ok(Self::Symmetric(Key32::generate()?)),
@@ -69,7 +61,7 @@ impl KeyMaterial {
     }
 
     /// Imports key material in AWS's formats: 32 bytes for a symmetric key; for HMAC, at least the
-    /// length of the hash and at most [`MAX_HMAC_KEY_LEN`](crate::spec::MAX_HMAC_KEY) bytes; PKCS#8, in
+    /// length of the hash and at most [`MAX_HMAC_KEY_LEN`](crate::spec::MAX_HMAC_KEY_LEN) bytes; PKCS#8, in
     /// BER or DER, for RSA and for elliptic curves (RFC 5915 with a named curve). Other specs
     /// cannot be imported.
     pub fn import(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
@@ -98,7 +90,6 @@ impl KeyMaterial {
         }
     }
 
-    /// Whether key material of this spec can be imported.
     pub fn is_importable(spec: KeySpec) -> bool {
         let kind = kind_of(spec);
         matches!(kind, Ok(kind::SYMMETRIC | kind::HMAC | kind::RSA | kind::EC))
@@ -115,9 +106,6 @@ impl KeyMaterial {
     }
 
     /// Decodes the output of [`encode`](Self::encode), which must be key material of `spec`.
-    ///
-    /// # Errors
-    /// [`DecryptError`] for every failure.
     pub fn decode(spec: KeySpec, bytes: &[u8]) -> Result<Self, DecryptError> {
         let (&kind, secret) = bytes.split_first().ok_or(DecryptError)?;
         if kind_of(spec) != Ok(kind) {
@@ -126,14 +114,13 @@ impl KeyMaterial {
         Self::from_secret(spec, kind, secret).map_err(|_| DecryptError)
     }
 
-    /// Returns the key spec.
     pub fn spec(&self) -> KeySpec {
         match self {
             Self::Symmetric(_) => KeySpec::SymmetricDefault,
             Self::Hmac(key) => key.spec(),
             Self::Rsa(key) => key.public().spec(),
             Self::Ec(key) => key.public().spec(),
-            Self::Ed25519(key) => key.public().spec(),
+            Self::Ed25519(key) => key.public_key().spec(),
             Self::MlDsa(key) => key.public().spec(),
             Self::MlKem(key) => key.public_key().spec(),
         }
@@ -148,7 +135,7 @@ impl KeyMaterial {
         if self.spec() != spec {
             return Err(MaterialError::Unsupported(spec));
         }
-        let flags = [u8::from(key_id.multi_region())];
+        let flags = [u8::from(key_id.is_multi_region())];
         let context: [&[u8]; 3] = [key_id.bytes(), &flags, &spec.code().to_be_bytes()];
         let mut id = [0; 32];
         match self {
@@ -172,7 +159,7 @@ impl KeyMaterial {
             Self::Symmetric(_) | Self::Hmac(_) => None,
             Self::Rsa(key) => Some(key.public()),
             Self::Ec(key) => Some(key.public()),
-            Self::Ed25519(key) => Some(key.public()),
+            Self::Ed25519(key) => Some(key.public_key()),
             Self::MlDsa(key) => Some(key.public()),
             Self::MlKem(key) => Some(key.public_key()),
         }

@@ -35,7 +35,7 @@ impl KeyMaterial {
         algorithm: EncryptionAlgorithm,
         ciphertext: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, OperationError> {
-        spec::of(self.spec()).encryption(algorithm).ok_or(OperationError::Unsupported)?;
+        spec::lookup(self.spec()).encryption(algorithm).ok_or(OperationError::Unsupported)?;
         match self {
             Self::Rsa(key) => key.decrypt(algorithm, ciphertext),
             _ => Err(OperationError::Unsupported),
@@ -46,14 +46,14 @@ impl KeyMaterial {
     /// AWS's format: DER for ECDSA, raw bytes for all other algorithms.
     ///
     /// # Errors
-    /// [`OperationError::Unsupported`] or [`OperationError::Length`], as [`spec`] says.
+    /// [`OperationError::Unsupported`] or [`OperationError::InvalidLength`], as [`spec`] says.
     pub fn sign(
         &self,
         algorithm: SigningAlgorithm,
         message_type: MessageType,
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        spec::of(self.spec()).check_signing_input(algorithm, message_type, message.len())?;
+        spec::lookup(self.spec()).check_signing_input(algorithm, message_type, message.len())?;
         match self {
             Self::Rsa(key) => key.sign(algorithm, message_type, message),
             Self::Ec(key) => key.sign(algorithm, message_type, message),
@@ -78,12 +78,8 @@ impl KeyMaterial {
         key.verify(algorithm, message_type, message, signature)
     }
 
-    /// Computes the MAC of a message.
-    ///
-    /// # Errors
-    /// [`OperationError::Unsupported`].
     pub fn mac(&self, algorithm: MacAlgorithm, message: &[u8]) -> Result<Vec<u8>, OperationError> {
-        spec::of(self.spec()).mac(algorithm).ok_or(OperationError::Unsupported)?;
+        spec::lookup(self.spec()).mac(algorithm).ok_or(OperationError::Unsupported)?;
         match self {
             Self::Hmac(key) => Ok(key.mac(algorithm, message)),
             _ => Err(OperationError::Unsupported),
@@ -100,7 +96,7 @@ impl KeyMaterial {
         message: &[u8],
         mac: &[u8],
     ) -> Result<(), OperationError> {
-        spec::of(self.spec()).mac(algorithm).ok_or(OperationError::Unsupported)?;
+        spec::lookup(self.spec()).mac(algorithm).ok_or(OperationError::Unsupported)?;
         match self {
             Self::Hmac(key) => key.verify(algorithm, message, mac),
             _ => Err(OperationError::Unsupported),
@@ -117,7 +113,7 @@ impl KeyMaterial {
         algorithm: KeyAgreementAlgorithm,
         peer: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, OperationError> {
-        spec::of(self.spec()).agreement(algorithm).ok_or(OperationError::Unsupported)?;
+        spec::lookup(self.spec()).agreement(algorithm).ok_or(OperationError::Unsupported)?;
         match self {
             Self::Ec(key) => key.agree(peer),
             _ => Err(OperationError::Unsupported),
@@ -146,7 +142,7 @@ impl KeyMaterial {
         algorithm: EncapsulationAlgorithm,
         ciphertext: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, OperationError> {
-        let spec = spec::of(self.spec());
+        let spec = spec::lookup(self.spec());
         let entry = spec.encapsulation(algorithm).ok_or(OperationError::Unsupported)?;
         match self {
             Self::MlKem(key) => key.decapsulate(entry.ciphertext_len, ciphertext),

@@ -25,7 +25,7 @@ impl DataKeyPair {
     /// [`MaterialError::Crypto`].
     pub fn generate(key_spec: KeySpec) -> Result<Self, MaterialError> {
         let unsupported = MaterialError::Unsupported(key_spec);
-        if !spec::of(key_spec).has_data_key_pair {
+        if !spec::lookup(key_spec).allows_data_key_pair {
             return Err(unsupported);
         }
         let material = KeyMaterial::generate(key_spec)?;

@@ -31,7 +31,6 @@ pub struct RegionPublicKeys {
 }
 
 impl RegionIdentity {
-    /// Generates an identity.
     pub fn generate() -> Result<Self, CryptoError> {
         Ok(Self {
             classical: generate_key_material(CLASSICAL_SPEC)?,
@@ -50,9 +49,6 @@ impl RegionIdentity {
     }
 
     /// Decodes the output of [`encode`](Self::encode).
-    ///
-    /// # Errors
-    /// [`DecryptError`] for every failure.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecryptError> {
         let (classical, post_quantum) = split_prefixed(bytes).ok_or(DecryptError)?;
         Ok(Self {
@@ -74,9 +70,6 @@ impl RegionIdentity {
     /// Signs `statement`, a message of type `label`. Returns `u16 length ‖ DER ECDSA signature ‖
     /// ML-DSA signature`. Both sign the SHA-384 of
     /// `"keystead.v1.region." ‖ label ‖ 0x00 ‖ statement`.
-    ///
-    /// # Errors
-    /// [`OperationError`] if the library failed.
     pub fn sign(&self, label: &str, statement: &[u8]) -> Result<Vec<u8>, OperationError> {
         let digest = digest::sha384(&signing_input(label, statement));
         let classical =
@@ -88,10 +81,6 @@ impl RegionIdentity {
 }
 
 impl RegionPublicKeys {
-    /// Parses the public keys of a Region.
-    ///
-    /// # Errors
-    /// [`OperationError::InvalidPublicKey`].
     pub fn parse(bytes: &[u8]) -> Result<Self, OperationError> {
         let invalid = OperationError::InvalidPublicKey;
         let (classical, post_quantum) = split_prefixed(bytes).ok_or(invalid)?;
@@ -127,7 +116,7 @@ impl RegionPublicKeys {
 
 impl fmt::Debug for RegionPublicKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("RegionKeys(..)")
+        f.write_str("RegionPublicKeys(..)")
     }
 }
 

@@ -29,7 +29,7 @@ const CURVE_KEY_LEN: usize = 120;
 const HEADER: [u8; 4] = [0x52, 0x01, 0, 0];
 
 const KEY_LABEL: &str = "keystead.v1.letter-key";
-const LABEL: &str = "keystead.v1.letter";
+const AEAD_LABEL: &str = "keystead.v1.letter";
 
 /// The single-use keys for receiving one sealed message.
 pub struct ReceiverKeys {
@@ -39,7 +39,6 @@ pub struct ReceiverKeys {
 }
 
 impl ReceiverKeys {
-    /// Generates the keys.
     pub fn generate() -> Result<Self, CryptoError> {
         let (kem, curve) = (generate_key_material(KEM)?, generate_key_material(CURVE)?);
         let public = join_prefixed(public_key_der(&kem)?, public_key_der(&curve)?)
@@ -71,13 +70,13 @@ impl ReceiverKeys {
         if !sealed.starts_with(&HEADER) {
             return Err(DecryptError);
         }
-        committing_aead::decrypt(key.expose(), LABEL, HEADER.len(), aad, sealed)
+        committing_aead::decrypt(key.expose(), AEAD_LABEL, HEADER.len(), aad, sealed)
     }
 }
 
 impl fmt::Debug for ReceiverKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Receiver(..)")
+        f.write_str("ReceiverKeys(..)")
     }
 }
 
@@ -98,7 +97,7 @@ pub fn encrypt_message(
     let (ciphertext, sender) = (&encapsulated.ciphertext, public_key_der(&own)?);
     let transcript: [&[u8]; 3] = [receiver, ciphertext, sender];
     let key = message_key(&encapsulated.shared_secret, &agreed, &transcript)?;
-    let sealed = committing_aead::encrypt(key.expose(), LABEL, &HEADER, aad, plaintext)?;
+    let sealed = committing_aead::encrypt(key.expose(), AEAD_LABEL, &HEADER, aad, plaintext)?;
     Ok([ciphertext, sender, &sealed].concat())
 }
 

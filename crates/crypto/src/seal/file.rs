@@ -12,9 +12,6 @@ const KEY_LEN: u64 = 32;
 const MODE: u32 = 0o400;
 
 /// Creates a seal file, which must not exist yet, and returns its seal once the file is on disk.
-///
-/// # Errors
-/// [`SealError::File`] or [`SealError::Crypto`].
 pub fn create(path: &Path) -> Result<Seal, SealError> {
     let seal = Seal::new(Kind::File, Vec::new(), Key32::generate()?)?;
     write_new(path, seal.key.expose())
@@ -24,9 +21,6 @@ pub fn create(path: &Path) -> Result<Seal, SealError> {
 
 /// Opens a seal file: 32 bytes, mode exactly 0400, owned by this process's user or by root.
 /// Symbolic links are followed, and the rules apply to their target.
-///
-/// # Errors
-/// [`SealError::File`], [`SealError::Refused`] or [`SealError::Crypto`].
 pub fn open(path: &Path) -> Result<Seal, SealError> {
     let failed = |cause| SealError::File { path: path.to_owned(), cause };
     let mut options = OpenOptions::new();
@@ -34,7 +28,7 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     options.read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
     let mut file = options.open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
-    if let Some(problem) = problem_with(&metadata) {
+    if let Some(problem) = metadata_problem(&metadata) {
         return Err(SealError::InvalidFile { path: path.to_owned(), problem });
     }
     let key = Key32::fill_with(|key| file.read_exact(key).map_err(failed))?;
@@ -43,9 +37,6 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
 
 /// Opens a seal file for first use as a new seal. Rejects a key that does not look random, because
 /// a file of zeros or text would give no protection.
-///
-/// # Errors
-/// As [`open`].
 pub fn open_for_new_seal(path: &Path) -> Result<Seal, SealError> {
     let seal = open(path)?;
     if looks_random(seal.key.expose()) {
@@ -65,7 +56,7 @@ fn looks_random(key: &[u8; 32]) -> bool {
     repeated < 16 && !counts_up && !is_text
 }
 
-fn problem_with(metadata: &fs::Metadata) -> Option<String> {
+fn metadata_problem(metadata: &fs::Metadata) -> Option<String> {
     let (owner, us) = (metadata.uid(), rustix::process::geteuid().as_raw());
     let mode = metadata.permissions().mode() & 0o7777;
     if !metadata.is_file() {

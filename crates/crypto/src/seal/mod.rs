@@ -76,21 +76,16 @@ impl fmt::Display for Kind {
 /// The root key wrapped by one seal. It contains no secret, so it may be stored and sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WrappedRootKey {
-    /// The id of the seal that wrapped the root key.
     pub seal_id: String,
     /// Public data that the seal needs to recover its key. The format depends on the kind.
     pub parameters: Vec<u8>,
     /// 16 bytes, derived from the seal's key, that identify the seal.
     pub check_value: Vec<u8>,
-    /// The wrapped root key.
     pub blob: Vec<u8>,
 }
 
 impl WrappedRootKey {
     /// Returns the epoch of the root key, which is not authenticated until the key is unwrapped.
-    ///
-    /// # Errors
-    /// [`DecryptError`] if `blob` is not an envelope.
     pub fn epoch(&self) -> Result<u32, DecryptError> {
         envelope::epoch(&self.blob)
     }
@@ -101,7 +96,6 @@ pub fn newest_epoch(sealed: &[WrappedRootKey]) -> u32 {
     sealed.iter().filter_map(|root| root.epoch().ok()).max().unwrap_or_default()
 }
 
-/// Why a seal could not be created or opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
     /// The root key was wrapped by another seal.
@@ -116,24 +110,16 @@ pub enum SealError {
         /// The seals that were tried.
         tried: String,
     },
-    /// The wrapped root key is damaged or belongs to another cluster.
     #[error("cannot open the root key with seal {0}: it is damaged or belongs to another cluster")]
     Damaged(String),
-    /// There is no seal to try.
     #[error("no seal is available to open the root key")]
     NoSeal,
     /// The seal file cannot be read or written.
     #[error("seal file {}: {cause}", path.display())]
-    File {
-        /// The path of the seal file.
-        path: PathBuf,
-        /// The I/O error.
-        cause: io::Error,
-    },
+    File { path: PathBuf, cause: io::Error },
     /// The seal file has the wrong type, owner, mode, length or contents.
     #[error("seal file {} {problem}", path.display())]
     InvalidFile {
-        /// The path of the seal file.
         path: PathBuf,
         /// What is wrong and what to do.
         problem: String,
@@ -141,16 +127,12 @@ pub enum SealError {
     /// The external service or token that holds the seal's key did not provide it.
     #[error("{0}")]
     External(String),
-    /// The passphrase is wrong.
     #[error("wrong passphrase for seal {0}")]
     WrongPassphrase(String),
-    /// The passphrase is too short.
-    #[error("a passphrase must have at least {} characters", passphrase::MIN_CHARACTERS)]
+    #[error("a passphrase must have at least {} characters", passphrase::MIN_PASSPHRASE_CHARS)]
     WeakPassphrase,
-    /// A share that cannot be used.
     #[error(transparent)]
     Share(#[from] shares::ShareError),
-    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
@@ -212,7 +194,6 @@ impl Seal {
         &self.id
     }
 
-    /// Returns where the seal's key is kept.
     pub fn kind(&self) -> Kind {
         self.kind
     }
@@ -222,7 +203,6 @@ impl Seal {
         constant_time_eq(&sealed.check_value, &self.check_value)
     }
 
-    /// Wraps the root key of a cluster.
     pub fn wrap(&self, root: &RootKey, cluster: ClusterId) -> Result<WrappedRootKey, CryptoError> {
         let binding = associated_data(cluster, &self.id);
         // The envelope records the root key's epoch. A seal has no epoch, as its key never changes.

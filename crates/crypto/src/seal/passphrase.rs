@@ -19,8 +19,7 @@ use crate::error::CryptoError;
 use crate::random;
 use crate::secret::Key32;
 
-/// The shortest passphrase, in characters.
-pub const MIN_CHARACTERS: usize = 12;
+pub const MIN_PASSPHRASE_CHARS: usize = 12;
 const VERSION: u8 = 1;
 /// The recommendation of RFC 9106, section 4, for limited memory: 64 MiB, 3 passes, 4 lanes.
 const COST: Cost = Cost { memory_kib: 64 * 1024, passes: 3, lanes: 4 };
@@ -37,11 +36,8 @@ struct Cost {
 }
 
 /// Creates a seal from a passphrase. Takes about 0.1 s and 64 MiB.
-///
-/// # Errors
-/// [`SealError::WeakPassphrase`] or [`SealError::Crypto`].
 pub fn create(passphrase: &str) -> Result<Seal, SealError> {
-    if passphrase.chars().count() < MIN_CHARACTERS {
+    if passphrase.chars().count() < MIN_PASSPHRASE_CHARS {
         return Err(SealError::WeakPassphrase);
     }
     let salt: [u8; SALT_LEN] = random::bytes()?;
@@ -53,9 +49,6 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
 }
 
 /// Derives the seal that wrapped `sealed` from its passphrase. Takes as long as [`create`].
-///
-/// # Errors
-/// [`SealError::WrongPassphrase`], [`SealError::Damaged`] or [`SealError::Crypto`].
 pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
     let (cost, salt) = parse_parameters(&sealed.parameters)
         .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;

@@ -32,7 +32,6 @@ const CHECK_LEN: usize = 16;
 const CHECKSUM_LEN: usize = 4;
 const KEY_LEN: usize = 32;
 
-/// A share that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
     /// The text is not a share, or has been mistyped.
@@ -43,21 +42,14 @@ pub enum ShareError {
     OtherSeal(String),
     /// The share differs from the one that was issued with this number.
     #[error("share {number} is wrong for seal {seal_id}")]
-    Wrong {
-        /// The id of the seal.
-        seal_id: String,
-        /// The number of the share.
-        number: u8,
-    },
+    Wrong { seal_id: String, number: u8 },
     /// Too few distinct shares were given.
     #[error("{given} of {needed} shares were entered")]
     TooFew {
         /// The number of distinct shares given.
         given: usize,
-        /// The number of shares needed.
         needed: usize,
     },
-    /// The threshold or the number of shares is invalid.
     #[error(
         "invalid number of shares: at least 2 must be needed, and at most as many as exist (255 or \
         fewer)"
@@ -74,9 +66,6 @@ pub struct Share {
 
 impl Share {
     /// Parses the output of [`Share::to_text`]. Ignores white space.
-    ///
-    /// # Errors
-    /// [`SealError::Share`] or [`SealError::Crypto`].
     pub fn parse(text: &str) -> Result<Self, SealError> {
         let text = Zeroizing::new(text.split_whitespace().collect::<String>().to_lowercase());
         let (head, digits) = text.rsplit_once('-').ok_or(ShareError::Malformed)?;
@@ -110,7 +99,6 @@ impl Share {
         text
     }
 
-    /// Returns the id of the share's seal.
     pub fn seal_id(&self) -> &str {
         &self.seal_id
     }
@@ -121,9 +109,6 @@ impl Share {
     }
 
     /// Checks that this share was issued for `sealed`.
-    ///
-    /// # Errors
-    /// [`ShareError`] or [`SealError::Crypto`].
     pub fn verify(&self, sealed: &WrappedRootKey) -> Result<(), SealError> {
         let (seal_id, number) = (self.seal_id.clone(), self.number);
         if sealed.seal_id != seal_id {
@@ -148,25 +133,20 @@ impl fmt::Debug for Share {
 /// The threshold and the number of shares of a seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShareScheme<'a> {
-    /// How many shares are needed.
-    pub needed: u8,
-    /// How many shares exist.
+    pub threshold: u8,
     pub count: u8,
     check_values: &'a [u8],
 }
 
 impl<'a> ShareScheme<'a> {
     /// Parses the parameters of a shares seal.
-    ///
-    /// # Errors
-    /// [`SealError::Damaged`].
     pub fn parse(sealed: &'a WrappedRootKey) -> Result<Self, SealError> {
         match sealed.parameters.as_slice() {
             [VERSION, needed, count, check_values @ ..]
                 if (2..=*count).contains(needed)
                     && check_values.len() == usize::from(*count) * CHECK_LEN =>
             {
-                Ok(Self { needed: *needed, count: *count, check_values })
+                Ok(Self { threshold: *needed, count: *count, check_values })
             }
             _ => Err(SealError::Damaged(sealed.seal_id.clone())),
         }
@@ -174,9 +154,6 @@ impl<'a> ShareScheme<'a> {
 }
 
 /// Creates a seal and `count` shares, any `needed` of which recover its key. No copy is kept.
-///
-/// # Errors
-/// [`ShareError::InvalidThreshold`] or [`SealError::Crypto`].
 pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
     if needed < 2 || needed > count {
         return Err(ShareError::InvalidThreshold.into());
@@ -196,12 +173,8 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
 }
 
 /// Recovers a seal from its shares.
-///
-/// # Errors
-/// [`SealError::Share`] if there are too few or one is wrong, [`SealError::Damaged`],
-/// [`SealError::Crypto`].
 pub fn combine(shares: &[Share], sealed: &WrappedRootKey) -> Result<Seal, SealError> {
-    let needed = usize::from(ShareScheme::parse(sealed)?.needed);
+    let needed = usize::from(ShareScheme::parse(sealed)?.threshold);
     let mut used: Vec<&Share> = Vec::new();
     for share in shares {
         share.verify(sealed)?;

@@ -56,7 +56,7 @@ fn lengths_outside_the_limits_are_rejected() {
     for plaintext in [vec![], vec![0; MAX_PLAINTEXT_LEN + 1]] {
         let result =
             blob::encrypt(&material(1), &key_id, &id, &CanonicalContext::empty(), &plaintext);
-        assert_eq!(result, Err(EncryptError::Length));
+        assert_eq!(result, Err(EncryptError::InvalidLength));
     }
     let mut bytes = encrypt(1, key_id, &CanonicalContext::empty(), &[0; MAX_PLAINTEXT_LEN]);
     bytes.push(0);

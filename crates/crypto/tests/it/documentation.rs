@@ -41,13 +41,13 @@ fn render_table() -> String {
          |---|---|---|---|---|---|---|\n",
     );
     for &key_spec in KeySpec::ALL {
-        let spec = spec::of(key_spec);
+        let spec = spec::lookup(key_spec);
         if !spec.is_supported() {
             writeln!(table, "| `{key_spec}` | – | not supported | – | – | – | – |").unwrap();
         }
         for (usage, algorithm, input, output) in spec.usages.iter().flat_map(rows_for_usage) {
             let (public_key, pairs) =
-                (yes_or_no(spec.has_public_key), yes_or_no(spec.has_data_key_pair));
+                (yes_or_no(spec.has_public_key), yes_or_no(spec.allows_data_key_pair));
             let Spec { key_spec, .. } = spec;
             writeln!(
                 table,
@@ -63,7 +63,7 @@ fn render_table() -> String {
 type Row = (&'static str, &'static str, String, String);
 
 fn rows_for_usage(of: &Usage) -> Vec<Row> {
-    let usage = of.usage().as_str();
+    let usage = of.key_usage().as_str();
     let row = |algorithm, input, output| (usage, algorithm, input, output);
     match of {
         Usage::EncryptDecrypt(all) => {

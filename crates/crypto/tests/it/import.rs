@@ -98,7 +98,7 @@ fn wrap_and_unwrap_round_trip() {
 #[test]
 fn default_algorithm_can_wrap_every_importable_spec() {
     for &spec in KeySpec::ALL.iter().filter(|spec| KeyMaterial::is_importable(**spec)) {
-        let algorithm = WrappingAlgorithm::for_material(spec);
+        let algorithm = WrappingAlgorithm::default_for(spec);
         for wrapping in [KeySpec::Rsa2048, KeySpec::Rsa3072, KeySpec::Rsa4096] {
             assert!(algorithm.can_wrap(wrapping, spec), "{spec}");
         }

@@ -97,7 +97,7 @@ proptest! {
             let _ = material.decrypt(EncryptionAlgorithm::RsaesOaepSha256, &bytes);
             let _ = material.decapsulate(EncapsulationAlgorithm::MlKem, &bytes);
             for &algorithm in SigningAlgorithm::ALL {
-                let entry = spec::of(material.spec()).signing(algorithm);
+                let entry = spec::lookup(material.spec()).signing(algorithm);
                 for message in entry.map_or(&[][..], |entry| entry.message_rules) {
                     let input = vec![7; message.length.unwrap_or(10)];
                     let verified = material.verify(algorithm, message.message_type, &input, &bytes);

@@ -119,7 +119,7 @@ fn share_threshold_must_be_between_2_and_the_share_count() {
         assert!(matches!(error, SealError::Share(ShareError::InvalidThreshold)));
     }
     let (shares, root, sealed) = new_shares(255, 255);
-    assert_eq!(ShareScheme::parse(&sealed).unwrap().needed, 255);
+    assert_eq!(ShareScheme::parse(&sealed).unwrap().threshold, 255);
     assert_opens(&shares::combine(&shares, &sealed).unwrap(), &sealed, &root);
 }
 

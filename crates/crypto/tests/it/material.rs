@@ -13,7 +13,7 @@ use keystead_types::{
 
 /// Key material of each spec, generated once because RSA keys are slow to generate.
 static MATERIALS: LazyLock<Vec<KeyMaterial>> = LazyLock::new(|| {
-    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).is_supported());
+    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::lookup(spec).is_supported());
     supported.map(|&spec| KeyMaterial::generate(spec).unwrap()).collect()
 });
 
@@ -66,7 +66,7 @@ fn debug_shows_no_secret() {
 #[test]
 fn public_key_parsing_requires_the_right_spec_and_exact_encoding() {
     for material in MATERIALS.iter() {
-        let spec = spec::of(material.spec());
+        let spec = spec::lookup(material.spec());
         assert_eq!(material.public_key().is_some(), spec.has_public_key, "{spec:?}");
         let Some(key) = material.public_key() else { continue };
         for &other in KeySpec::ALL {
@@ -92,7 +92,7 @@ fn sign_and_verify_follow_the_spec_table() {
     for material in MATERIALS.iter() {
         for &algorithm in SigningAlgorithm::ALL {
             for &message_type in MessageType::ALL {
-                let entry = spec::of(material.spec()).signing(algorithm);
+                let entry = spec::lookup(material.spec()).signing(algorithm);
                 match entry.and_then(|entry| Some((entry, entry.message_rule(message_type)?))) {
                     Some((entry, message)) => {
                         let message = vec![7; message.length.unwrap_or(100)];
@@ -183,7 +183,7 @@ fn key_material_can_be_used_concurrently() {
 
 fn run_each_operation(material: &KeyMaterial) {
     let der = material.public_key().unwrap().der();
-    for entry in spec::of(material.spec()).usages {
+    for entry in spec::lookup(material.spec()).usages {
         match entry {
             Usage::EncryptDecrypt(all) => {
                 let ciphertext = material.encrypt(all[0].algorithm, b"plaintext").unwrap();
@@ -224,7 +224,7 @@ fn ed25519_and_ed25519ph_are_different_algorithms() {
 fn rsa_encrypts_up_to_the_maximum_plaintext_length() {
     for material in MATERIALS.iter() {
         for &algorithm in EncryptionAlgorithm::ALL {
-            let entry = spec::of(material.spec()).encryption(algorithm);
+            let entry = spec::lookup(material.spec()).encryption(algorithm);
             let KeyMaterial::Rsa(_) = material else {
                 assert!(material.encrypt(algorithm, b"x").is_err());
                 assert!(material.decrypt(algorithm, &[0; 256]).is_err());
@@ -273,7 +273,7 @@ fn all_invalid_rsa_ciphertexts_return_the_same_error() {
 fn macs_have_the_specified_length_and_truncated_macs_are_rejected() {
     for material in MATERIALS.iter() {
         for &algorithm in MacAlgorithm::ALL {
-            let Some(entry) = spec::of(material.spec()).mac(algorithm) else {
+            let Some(entry) = spec::lookup(material.spec()).mac(algorithm) else {
                 let unsupported = OperationError::Unsupported;
                 assert_eq!(material.mac(algorithm, b"").unwrap_err(), unsupported);
                 assert_eq!(material.verify_mac(algorithm, b"", b"").unwrap_err(), unsupported);
@@ -297,7 +297,7 @@ fn ecdh_derives_a_shared_secret_and_rejects_invalid_peer_keys() {
     let ecdh = KeyAgreementAlgorithm::Ecdh;
     let public = |material: &KeyMaterial| material.public_key().unwrap().der().to_vec();
     for material in MATERIALS.iter() {
-        let Some(entry) = spec::of(material.spec()).agreement(ecdh) else {
+        let Some(entry) = spec::lookup(material.spec()).agreement(ecdh) else {
             assert_eq!(
                 material.derive_shared_secret(ecdh, b"").unwrap_err(),
                 OperationError::Unsupported
@@ -326,7 +326,7 @@ fn ecdh_derives_a_shared_secret_and_rejects_invalid_peer_keys() {
 fn ml_kem_recovers_the_secret_only_with_the_right_key_and_ciphertext() {
     let ml_kem = EncapsulationAlgorithm::MlKem;
     for material in MATERIALS.iter() {
-        let Some(entry) = spec::of(material.spec()).encapsulation(ml_kem) else {
+        let Some(entry) = spec::lookup(material.spec()).encapsulation(ml_kem) else {
             assert_eq!(material.encapsulate(ml_kem).unwrap_err(), OperationError::Unsupported);
             assert_eq!(material.decapsulate(ml_kem, b"").unwrap_err(), OperationError::Unsupported);
             continue;
@@ -359,7 +359,7 @@ fn data_key_pairs_are_generated_only_for_supported_specs() {
         if matches!(spec, KeySpec::Rsa3072 | KeySpec::Rsa4096) {
             continue;
         }
-        if !spec::of(spec).has_data_key_pair {
+        if !spec::lookup(spec).allows_data_key_pair {
             assert_eq!(DataKeyPair::generate(spec).unwrap_err(), MaterialError::Unsupported(spec));
             continue;
         }

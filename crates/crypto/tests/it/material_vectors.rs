@@ -77,7 +77,7 @@ fn check_output(material: &KeyMaterial, made: &Value) {
 /// Generates key material of every spec except the symmetric one, which has its own vectors. Adds
 /// an HMAC key that is longer than the hash, as an imported key may be.
 fn generate_materials() -> Vec<KeyMaterial> {
-    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).is_supported());
+    let supported = KeySpec::ALL.iter().filter(|&&spec| spec::lookup(spec).is_supported());
     let others = supported.filter(|&&spec| spec != KeySpec::SymmetricDefault);
     let mut materials: Vec<_> = others.map(|&spec| KeyMaterial::generate(spec).unwrap()).collect();
     materials.push(KeyMaterial::import(KeySpec::Hmac256, &[0x5c; 128]).unwrap());
@@ -94,7 +94,7 @@ pub(crate) fn material_vectors() -> Vec<Value> {
             "encoded": hex::encode(&*material.encode()),
             "id": material.id(&key_id.parse().unwrap(), spec).unwrap().to_string(),
             "public_key": material.public_key().map(|key| hex::encode(key.der())),
-            "made": spec::of(spec).usages.iter().flat_map(|one| make_outputs(&material, one)).collect::<Vec<_>>(),
+            "made": spec::lookup(spec).usages.iter().flat_map(|one| make_outputs(&material, one)).collect::<Vec<_>>(),
         })
     };
     generate_materials().into_iter().enumerate().map(vector).collect()
@@ -185,7 +185,7 @@ pub(crate) fn wrapped_material_vector() -> Value {
             "key_id": KEY_IDS[0],
             "material_id": material.id(&KEY_IDS[0].parse().unwrap(), spec).unwrap().to_string(),
             "spec": spec.as_str(),
-            "usage": spec::of(spec).usages[0].usage().as_str(),
+            "usage": spec::lookup(spec).usages[0].key_usage().as_str(),
             "origin": "AWS_KMS",
             "encoded": hex::encode(&*material.encode()),
         });

@@ -39,7 +39,7 @@ impl ClientCredentials {
             }
             Self::AccessKey { region } => {
                 let client = Client::from_environment(Some(&node.to_string())).await?;
-                let client = client.in_region(region.as_ref().map(Region::as_str));
+                let client = client.with_region(region.as_ref().map(Region::as_str));
                 let output = client.call(operation, &serde_json::to_value(input)?).await?;
                 Ok(keystead_api::decode(Wire::AwsJson, &serde_json::to_vec(&output)?)?)
             }

@@ -31,7 +31,7 @@ const KEY_ID_SEPARATOR: char = '#';
 
 pub struct Plugin {
     client: FailoverClient,
-    key: String,
+    kms_key: String,
     context: BTreeMap<String, String>,
     timeout: Duration,
     /// The key id of the last probe, if that succeeded.
@@ -39,9 +39,9 @@ pub struct Plugin {
 }
 
 impl Plugin {
-    pub fn new(nodes: FailoverClient, key: String, cluster: String, timeout: Duration) -> Self {
+    pub fn new(nodes: FailoverClient, kms_key: String, cluster: String, timeout: Duration) -> Self {
         let context = BTreeMap::from([(CLUSTER_CONTEXT_KEY.to_owned(), cluster)]);
-        Self { client: nodes, key, context, timeout, healthy_key_id: Mutex::default() }
+        Self { client: nodes, kms_key, context, timeout, healthy_key_id: Mutex::default() }
     }
 
     pub fn into_service(self: Arc<Self>) -> Routes {
@@ -83,12 +83,12 @@ impl Plugin {
     ) -> Result<v2::EncryptResponse, Status> {
         check_length("plaintext", plaintext.len(), MAX_PLAINTEXT_BYTES)?;
         let input = kms::EncryptRequest {
-            key_id: Some(self.key.clone()),
+            key_id: Some(self.kms_key.clone()),
             plaintext: Some(plaintext.into()),
             encryption_context: self.context.clone(),
             ..Default::default()
         };
-        let log_failure = |status| log_failure("kms:Encrypt", &self.key, &uid, &status);
+        let log_failure = |status| log_failure("kms:Encrypt", &self.kms_key, &uid, &status);
         let output: kms::EncryptResponse =
             self.client.call(&input, deadline).await.map_err(log_failure)?;
         // The key material id comes from the ciphertext, so it is correct even during a rotation.

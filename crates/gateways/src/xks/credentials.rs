@@ -39,7 +39,7 @@ impl Credentials {
     }
 
     /// Whether one of the credentials signed the request. AWS may call from any Region.
-    pub fn verify(&self, request: &sigv4::Request<'_>) -> bool {
+    pub fn is_authentic(&self, request: &sigv4::Request<'_>) -> bool {
         let Ok(claim) = sigv4::parse(request) else { return false };
         let regions = [claim.region];
         let expect = ExpectedScope::new(&regions, &[keystead_xks::SERVICE]);

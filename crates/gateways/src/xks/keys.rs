@@ -21,7 +21,7 @@ use super::kms::{Kms, to_xks_error};
 const HMAC_KEY_SPEC: &str = "HMAC_256";
 const DERIVATION_LABEL: &[u8] = b"keystead.v1.xks\0";
 /// The format version, which is the first byte of the ciphertext metadata.
-const VERSION: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 
 type XksResult<T> = Result<T, ErrorResponse>;
 
@@ -85,7 +85,11 @@ impl XksApi {
         Ok(xks::KeyMetadata { key_spec: spec.into(), key_usage: usage, key_status: status.into() })
     }
 
-    pub async fn encrypt(&self, key: &str, request: xks::Encrypt) -> XksResult<xks::Encrypted> {
+    pub async fn encrypt(
+        &self,
+        key: &str,
+        request: xks::Encrypt,
+    ) -> XksResult<xks::EncryptResponse> {
         let (plaintext, aad) =
             (request.plaintext.0, request.additional_authenticated_data.unwrap_or_default().0);
         check_request(&request.encryption_algorithm, &plaintext, &aad)?;
@@ -96,7 +100,7 @@ impl XksApi {
         )?;
         let mut metadata =
             random::bytes::<{ xks::MAX_METADATA_BYTES }>().or(Err(InternalException))?;
-        metadata[0] = VERSION;
+        metadata[0] = FORMAT_VERSION;
         let (aes, mut text) = (self.derive_aes_key(key, &metadata).await?, plaintext.clone());
         let (iv, tag) =
             gcm::encrypt(&aes, &gcm_aad(&aad, &metadata), &mut text).or(Err(InternalException))?;
@@ -112,10 +116,14 @@ impl XksApi {
         decrypt_parts(&aes, &aad, &parts)
             .filter(|opened| *opened == plaintext)
             .ok_or(InternalException)?;
-        Ok(xks::Encrypted { parts, ciphertext_data_integrity_value: integrity })
+        Ok(xks::EncryptResponse { parts, ciphertext_data_integrity_value: integrity })
     }
 
-    pub async fn decrypt(&self, key: &str, request: xks::Decrypt) -> XksResult<xks::Decrypted> {
+    pub async fn decrypt(
+        &self,
+        key: &str,
+        request: xks::Decrypt,
+    ) -> XksResult<xks::DecryptResponse> {
         let (parts, aad) =
             (request.parts, request.additional_authenticated_data.unwrap_or_default().0);
         check_request(&request.encryption_algorithm, &parts.ciphertext.0, &aad)?;
@@ -128,7 +136,7 @@ impl XksApi {
         )?;
         let aes = self.derive_aes_key(key, parts.metadata()).await?;
         let plaintext = decrypt_parts(&aes, &aad, &parts).ok_or(InvalidCiphertextException)?;
-        Ok(xks::Decrypted { plaintext: Blob(plaintext) })
+        Ok(xks::DecryptResponse { plaintext: Blob(plaintext) })
     }
 
     async fn describe(&self, key: &str) -> XksResult<Value> {

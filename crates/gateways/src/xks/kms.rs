@@ -14,7 +14,6 @@ use tokio::sync::Mutex;
 /// Longer than AWS's 250 ms timeout, so that a slow call can finish and the next call can reuse its
 /// connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The error codes for credentials that no longer work.
 const STALE_CREDENTIAL_ERRORS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 

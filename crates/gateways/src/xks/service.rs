@@ -43,17 +43,17 @@ impl Service for XksService {
         Box::pin(async move {
             // The health check needs no signature, because load balancers cannot sign requests.
             if request.uri().path() == "/healthz" {
-                return respond(200, &json!({}));
+                return json_response(200, &json!({}));
             }
             if request.method() != Method::POST {
                 let mut response =
-                    respond(405, &json!(ValidationException.with_message("use POST")));
+                    json_response(405, &json!(ValidationException.with_message("use POST")));
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
                 return response;
             }
             match self.handle(request, peer).await {
-                Ok(output) => respond(200, &output),
-                Err(error) => respond(error.error_name.status(), &json!(error)),
+                Ok(output) => json_response(200, &output),
+                Err(error) => json_response(error.error_name.status(), &json!(error)),
             }
         })
     }
@@ -77,7 +77,7 @@ impl XksService {
             presigned: None,
             body: &body,
         };
-        if !self.credentials.verify(&signed) {
+        if !self.credentials.is_authentic(&signed) {
             return Err(AuthenticationFailedException.into());
         }
         let xks::Request { request_metadata: metadata, members: () } = parse(&body)?;
@@ -126,7 +126,7 @@ impl XksService {
 
 async fn read_body(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
     body::read(request, xks::MAX_BODY_BYTES, BODY_TIMEOUT).await.map_err(|error| match error {
-        BodyError::NoMemory => ThrottlingException.into(),
+        BodyError::BudgetExhausted => ThrottlingException.into(),
         _ => ValidationException.with_message("the body is incomplete, or longer than 64 KiB"),
     })
 }
@@ -140,7 +140,7 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
     })
 }
 
-fn respond(status: u16, body: &Value) -> Response<Body> {
+fn json_response(status: u16, body: &Value) -> Response<Body> {
     let mut response = Response::new(Body::new(Full::<Bytes>::from(body.to_string())));
     *response.status_mut() = status.try_into().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

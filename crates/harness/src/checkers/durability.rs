@@ -47,7 +47,6 @@ struct KeyHistory {
     last_disables: LastMutations,
 }
 
-/// The times of the last mutations of one kind.
 #[derive(Default)]
 struct LastMutations {
     /// The latest time at which a mutation of this kind can have taken effect.
@@ -86,7 +85,7 @@ impl KeyHistory {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{history_after_create, saw_state, succeeded, unknown_outcome};
+    use super::super::example::{history_after_create, observed_state, succeeded, unknown_outcome};
     use super::*;
     use crate::history::OperationKind::{Create, Describe, Disable, Enable};
 
@@ -97,7 +96,7 @@ mod tests {
     }
 
     fn final_read(node: usize, state: KeyState) -> Operation {
-        Operation { node, ..saw_state(Describe, 1000, 1001, state) }
+        Operation { node, ..observed_state(Describe, 1000, 1001, state) }
     }
 
     #[test]

@@ -9,7 +9,7 @@ pub(crate) fn operation(
     returned: u64,
     observed: ObservedResult,
 ) -> Operation {
-    let (client, node, index, attempts) = (0, 0, None, 1);
+    let (client, node, log_index, attempts) = (0, 0, None, 1);
     Operation {
         client,
         node,
@@ -18,23 +18,21 @@ pub(crate) fn operation(
         invoked_at: invoked,
         returned_at: returned,
         observed,
-        index,
+        log_index,
         attempts,
     }
 }
 
-/// Returns an operation that succeeded.
 pub(crate) fn succeeded(kind: OperationKind, invoked: u64, returned: u64) -> Operation {
     operation(kind, invoked, returned, ObservedResult::Success)
 }
 
-/// Returns an operation whose outcome is unknown.
 pub(crate) fn unknown_outcome(kind: OperationKind, invoked: u64) -> Operation {
     operation(kind, invoked, invoked + 1, ObservedResult::Unknown)
 }
 
 /// Returns an operation whose response reported the key's state.
-pub(crate) fn saw_state(
+pub(crate) fn observed_state(
     kind: OperationKind,
     invoked: u64,
     returned: u64,

@@ -12,11 +12,11 @@ pub fn check(history: &[Operation]) -> Verdict {
     let mut verdict = Verdict::default();
     let mutations = history.iter().filter(|operation| operation.known_effect().is_some());
     let acknowledged = PrefixMax::new(
-        mutations.filter_map(|operation| Some((operation.returned_at, operation.index?))),
+        mutations.filter_map(|operation| Some((operation.returned_at, operation.log_index?))),
     );
     let mut sessions = BTreeMap::<usize, Vec<(&Operation, u64)>>::new();
     for operation in history {
-        let Some(index) = operation.index else { continue };
+        let Some(index) = operation.log_index else { continue };
         let least = acknowledged.max_before(operation.invoked_at).unwrap_or(0);
         verdict.check_case(index >= least, || {
             format!("{operation}, though index {least} had been acknowledged before")
@@ -38,12 +38,12 @@ pub fn check(history: &[Operation]) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{saw_state, succeeded};
+    use super::super::example::{observed_state, succeeded};
     use super::*;
     use crate::history::{KeyState, OperationKind};
 
     fn with_client_and_index(client: usize, index: u64, operation: Operation) -> Operation {
-        Operation { client, index: Some(index), ..operation }
+        Operation { client, log_index: Some(index), ..operation }
     }
 
     fn violation_count(history: &[Operation]) -> usize {
@@ -62,7 +62,7 @@ mod tests {
         let refused = with_client_and_index(
             2,
             6,
-            saw_state(OperationKind::Encrypt, 21, 50, KeyState::Disabled),
+            observed_state(OperationKind::Encrypt, 21, 50, KeyState::Disabled),
         );
         assert_eq!(violation_count(&[disabled, refused]), 1, "an error has an index, too");
     }

@@ -94,7 +94,7 @@ impl Configuration {
         self.linearised & bit(slot) != 0
     }
 
-    fn with_slot(self, slot: usize, state: KeyState) -> Self {
+    fn with_linearised(self, slot: usize, state: KeyState) -> Self {
         Self { state, linearised: self.linearised | bit(slot) }
     }
 
@@ -190,7 +190,7 @@ impl<'a> Search<'a> {
         }
         for (slot, operation) in next {
             if let Some(state) = state_after(configuration.state, operation) {
-                to.push(self.linearise_matching_reads(configuration.with_slot(slot, state)));
+                to.push(self.linearise_matching_reads(configuration.with_linearised(slot, state)));
             }
         }
     }
@@ -201,7 +201,9 @@ impl<'a> Search<'a> {
             operation.kind.effect().is_none()
                 && state_after(configuration.state, operation).is_some()
         });
-        fitting.fold(configuration, |so_far, (slot, _)| so_far.with_slot(slot, configuration.state))
+        fitting.fold(configuration, |so_far, (slot, _)| {
+            so_far.with_linearised(slot, configuration.state)
+        })
     }
 
     fn in_flight(&self) -> impl Iterator<Item = (usize, &'a Operation)> {

@@ -12,7 +12,6 @@ pub mod revocation;
 #[cfg(test)]
 pub(crate) mod example;
 
-/// The result of a checker.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// The number of cases checked. If it is zero, the verdict proves nothing.

@@ -11,28 +11,22 @@ pub struct Race {
     pub kind: &'static str,
     /// When the first attempt to revoke began.
     pub invoked_at: u64,
-    /// When the revocation was acknowledged.
     pub acknowledged_at: u64,
     /// The log index in the acknowledgement.
     pub index: Option<u64>,
-    /// The uses of the key that were attempted during the race.
     pub uses: Vec<KeyUse>,
 }
 
 /// One request that uses the key, sent without retries.
 #[derive(Debug)]
 pub struct KeyUse {
-    /// The name of the KMS operation.
     pub operation: &'static str,
-    /// Whether the operation changes the state.
     pub is_mutation: bool,
     /// The node that received the request.
     pub node: usize,
-    /// When the request began.
     pub invoked_at: u64,
     /// When the response arrived, or the client gave up.
     pub returned_at: u64,
-    /// The outcome that the client observed.
     pub outcome: UseOutcome,
     /// The log index in the response.
     pub index: Option<u64>,
@@ -41,7 +35,6 @@ pub struct KeyUse {
 /// The outcome of a use, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UseOutcome {
-    /// The request succeeded.
     Succeeded,
     /// The request was rejected because the caller has no right to use the key.
     Refused,
@@ -56,7 +49,6 @@ pub struct Findings {
     pub violations: Vec<String>,
     /// Mutations that are violations unless they may have been resent to a second leader.
     pub suspects: Vec<SuspectMutation>,
-    /// The numbers of uses that were checked.
     pub counts: Counts,
 }
 
@@ -64,9 +56,7 @@ pub struct Findings {
 /// correct: a mutation resent to a second leader returns its first result with a new index.
 #[derive(Debug)]
 pub struct SuspectMutation {
-    /// When the request began.
     pub invoked_at: u64,
-    /// When the response arrived.
     pub returned_at: u64,
     /// The violation to report if nothing explains the index.
     pub violation: String,
@@ -79,21 +69,16 @@ pub struct Counts {
     pub before_ack: usize,
     /// Uses in `before` that overlap the revocation, so that either outcome is valid.
     pub overlapping: usize,
-    /// Uses in `overlapping` that were rejected.
     pub overlapping_refused: usize,
     /// Uses invoked after the revocation was acknowledged.
     pub after_ack: usize,
-    /// Uses in `after` that were rejected.
     pub refused_after_ack: usize,
-    /// Uses in `after` that succeeded.
     pub succeeded_after_ack: usize,
     /// Mutations that were acknowledged.
     pub mutations_succeeded: usize,
-    /// Mutations that were rejected.
     pub mutations_refused: usize,
 }
 
-/// Checks one race for violations.
 pub fn check(race: &Race) -> Findings {
     let mut found = Findings::default();
     // If a use was rejected at some index, the revocation had been applied by that index.
@@ -132,8 +117,7 @@ pub fn check(race: &Race) -> Findings {
 }
 
 impl Findings {
-    /// Merges in the findings of another race.
-    pub fn add(&mut self, other: Self) {
+    pub fn merge(&mut self, other: Self) {
         self.violations.extend(other.violations);
         self.suspects.extend(other.suspects);
         self.counts += other.counts;
@@ -293,9 +277,9 @@ mod tests {
     #[test]
     fn uses_are_counted_by_timing_and_outcome() {
         let mut found = check(&race(1, 5, UseOutcome::Succeeded, 90));
-        found.add(check(&with_mutation(race(15, 30, UseOutcome::Refused, 100))));
-        found.add(check(&race(21, 30, UseOutcome::Refused, 101)));
-        found.add(check(&race(21, 30, UseOutcome::Unknown, 101)));
+        found.merge(check(&with_mutation(race(15, 30, UseOutcome::Refused, 100))));
+        found.merge(check(&race(21, 30, UseOutcome::Refused, 101)));
+        found.merge(check(&race(21, 30, UseOutcome::Unknown, 101)));
         let (before, overlapping, overlapping_refused) = (2, 1, 1);
         let (after, after_refused, after_done) = (2, 1, 0);
         let (mutations_done, mutations_refused) = (0, 1);

@@ -51,7 +51,7 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{history_after_create, saw_state, succeeded, unknown_outcome};
+    use super::super::example::{history_after_create, observed_state, succeeded, unknown_outcome};
     use super::*;
     use crate::history::OperationKind::{Decrypt, Disable, Enable, Encrypt};
 
@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(
             violation_count(&[
                 succeeded(Disable, 10, 20),
-                saw_state(Encrypt, 21, 30, KeyState::Disabled)
+                observed_state(Encrypt, 21, 30, KeyState::Disabled)
             ]),
             0
         );
@@ -93,7 +93,7 @@ mod tests {
         assert_eq!(with(succeeded(Enable, 5, 11)), 0, "it overlaps the DisableKey");
         assert_eq!(with(succeeded(Enable, 5, 9)), 1, "it is older");
         assert_eq!(with(succeeded(Enable, 51, 60)), 1, "it is younger than the use");
-        assert_eq!(with(saw_state(Enable, 25, 30, KeyState::Absent)), 1, "it was refused");
+        assert_eq!(with(observed_state(Enable, 25, 30, KeyState::Absent)), 1, "it was refused");
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let kills = kill_at_random(&mut node, options, &progress).await?;
     let mut seen = Observations::default();
     for worker in workers {
-        seen.add(worker.await??);
+        seen.merge(worker.await??);
     }
     let mut outcome = Outcome::default();
     check_durability(&node, &seen, &mut outcome).await?;
@@ -70,7 +70,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         seen.interrupted_requests,
         trail.line_count,
         trail.truncated_lines,
-        scanner.count(),
+        scanner.secret_count(),
         seen.data_key_count,
         seen.aliases.len(),
         seen.ciphertexts.len(),
@@ -84,7 +84,6 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 #[derive(Default)]
 struct Progress {
     replies: AtomicUsize,
-    /// The number of times the node has been killed.
     kills: AtomicU64,
     workers_done: AtomicUsize,
 }
@@ -123,7 +122,7 @@ struct Observations {
 }
 
 impl Observations {
-    fn add(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         self.request_ids.extend(other.request_ids);
         self.interrupted_requests += other.interrupted_requests;
         self.secrets.extend(other.secrets);
@@ -138,15 +137,15 @@ struct Worker {
     rng: Rng,
     number: usize,
     progress: Arc<Progress>,
-    key: String,
+    key_id: String,
     alias_count: usize,
     observations: Observations,
 }
 
 impl Worker {
     fn new(target: Target, rng: Rng, number: usize, progress: Arc<Progress>) -> Self {
-        let (client, key, seen) = (Client::new(target), String::new(), Observations::default());
-        Self { client, rng, number, progress, key, alias_count: 0, observations: seen }
+        let (client, key_id, seen) = (Client::new(target), String::new(), Observations::default());
+        Self { client, rng, number, progress, key_id, alias_count: 0, observations: seen }
     }
 
     async fn run(mut self, requests: usize) -> Result<Observations> {
@@ -165,13 +164,13 @@ impl Worker {
                 11..15 => self.generate_data_key().await?,
                 15..17 => self.create_alias().await?,
                 17 => {
-                    self.call("DescribeKey", json!({ "KeyId": self.key })).await?;
+                    self.call("DescribeKey", json!({ "KeyId": self.key_id })).await?;
                 }
                 18 => {
-                    self.call("ListAliases", json!({ "KeyId": self.key, "Limit": 10 })).await?;
+                    self.call("ListAliases", json!({ "KeyId": self.key_id, "Limit": 10 })).await?;
                 }
                 _ => {
-                    let input = json!({ "KeyId": self.key, "Plaintext": "not base64" });
+                    let input = json!({ "KeyId": self.key_id, "Plaintext": "not base64" });
                     self.call("Encrypt", input).await?;
                 }
             }
@@ -185,7 +184,7 @@ impl Worker {
             if let Some(reply) = self.call("CreateKey", input).await? {
                 let output = reply.output()?;
                 let id = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
-                self.key = id.to_owned();
+                self.key_id = id.to_owned();
                 return Ok(());
             }
         }
@@ -199,7 +198,7 @@ impl Worker {
         }
         let text = STANDARD.encode(&plaintext);
         self.observations.secrets.push(plaintext);
-        let input = json!({ "KeyId": self.key, "Plaintext": text, "EncryptionContext": encryption_context() });
+        let input = json!({ "KeyId": self.key_id, "Plaintext": text, "EncryptionContext": encryption_context() });
         let Some(reply) = self.call("Encrypt", input).await? else { return Ok(()) };
         let blob = reply.output()?["CiphertextBlob"].as_str().context("no ciphertext")?.to_owned();
         self.observations.ciphertexts.push((blob, text));
@@ -220,7 +219,7 @@ impl Worker {
     }
 
     async fn generate_data_key(&mut self) -> Result<()> {
-        let input = json!({ "KeyId": self.key, "KeySpec": "AES_256", "EncryptionContext": encryption_context() });
+        let input = json!({ "KeyId": self.key_id, "KeySpec": "AES_256", "EncryptionContext": encryption_context() });
         let Some(reply) = self.call("GenerateDataKey", input).await? else { return Ok(()) };
         let output = reply.output()?;
         let text = |name: &str| output[name].as_str().map(str::to_owned).context("no data key");
@@ -237,7 +236,7 @@ impl Worker {
         }
         self.alias_count += 1;
         let name = format!("alias/worker-{}/{}", self.number, self.alias_count);
-        let input = json!({ "AliasName": name, "TargetKeyId": self.key });
+        let input = json!({ "AliasName": name, "TargetKeyId": self.key_id });
         if let Some(reply) = self.call("CreateAlias", input).await? {
             reply.output()?;
             self.observations.aliases.push(name);
@@ -311,7 +310,6 @@ fn scanner_for(node: &Node, seen: &Observations) -> Result<SecretScanner> {
     Ok(scanner)
 }
 
-/// A summary of the audit trail.
 struct AuditSummary {
     line_count: usize,
     truncated_lines: usize,

@@ -61,9 +61,6 @@ pub struct BareServerOptions {
 }
 
 /// Measures the bare server, AWS JSON and gRPC in turn.
-///
-/// # Errors
-/// A server or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let encrypt = EncryptCall::prepare(node.target()).await?;
@@ -135,9 +132,6 @@ async fn cpu_time_per_call(node: &Node, encrypt: &EncryptCall, options: &Options
 }
 
 /// Prints the listening address, then serves a fixed response for ever.
-///
-/// # Errors
-/// There is no free port.
 pub async fn serve_bare(options: &BareServerOptions) -> Result<()> {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
     writeln!(std::io::stdout(), "{}", listener.local_addr()?)?;

@@ -33,7 +33,6 @@ use crate::tls::{ClientTls, Identity, TestCa};
 /// How long to measure the latency of the read barrier (ReadIndex).
 const READ_BARRIER_BENCH_TIME: Duration = Duration::from_secs(5);
 const NODES: usize = 3;
-/// How long a cluster may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The length of each written value, in characters: the maximum for a tag value.
@@ -90,13 +89,9 @@ enum WriteRoute {
 
 /// A cluster whose write throughput is measured.
 trait Cluster {
-    /// Returns the processes of the nodes.
     fn processes(&self) -> &[Process];
 
     /// Returns the number of the leader.
-    ///
-    /// # Errors
-    /// There is no leader, or the nodes cannot be reached.
     async fn leader(&self) -> Result<usize>;
 
     /// Returns a client that writes to `node`.
@@ -119,9 +114,6 @@ struct Bench<'a> {
 }
 
 /// Measures disk syncs, both systems' write throughput, and Encrypt with and without writers.
-///
-/// # Errors
-/// A cluster did not start or has no leader.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let fixture = Fixture::new(&options.folder)?;
     let keystead = match options.only {
@@ -164,7 +156,7 @@ impl Bench<'_> {
     ) -> Result<()> {
         let took = disk::median_sync_ms(fixture.dir.path())?;
         print_progress(&format!("fdatasync of 4 KiB: p50 {took:.2} ms"));
-        self.measurements.record_sync(took);
+        self.measurements.record_fdatasync(took);
         for route in WriteRoute::ALL {
             if let Some(cluster) = keystead {
                 self.measure_writes(System::Keystead, cluster, route).await?;
@@ -219,21 +211,22 @@ impl Bench<'_> {
             encrypts.await?
         };
         let cpu = cpu_time(cluster.processes())?.since(&before);
-        let latency = Latency::of(&load, leader);
+        let latency = Latency::from_run(&load, leader);
         print_progress(&format!(
             "{what}: {:.0}/s, {latency} ms; {}",
             load.rate(),
             cpu.format_usage(self.duration)
         ));
         self.report_violations(what, cluster, leader, &load).await?;
-        self.measurements.record_latency(busy, latency);
+        self.measurements.record_encrypt(busy, latency);
         Ok(())
     }
 
     fn writers(&self, cluster: &impl Cluster, leader: usize, route: WriteRoute) -> Vec<LoadClient> {
         let seed = self.options.common.seed;
-        let writer =
-            |number| cluster.writer(number, route.node(leader, number), worker_rng(seed, number));
+        let writer = |number| {
+            cluster.writer(number, route.node_for_writer(leader, number), worker_rng(seed, number))
+        };
         (0..self.options.writers).map(writer).collect()
     }
 
@@ -275,8 +268,7 @@ impl WriteRoute {
         }
     }
 
-    /// Returns the node that `writer` sends its requests to.
-    fn node(self, leader: usize, writer: usize) -> usize {
+    fn node_for_writer(self, leader: usize, writer: usize) -> usize {
         match self {
             Self::Leader => leader,
             Self::Follower => (leader + 1) % NODES,
@@ -312,7 +304,6 @@ impl Fixture {
         self.dir.path().join(name)
     }
 
-    /// Returns the target for calling the node at `address`.
     fn target(&self, address: SocketAddr) -> Result<Target> {
         // Use one TLS config per node: sessions are cached by IP, and a node resumes only its own.
         let tls = ClientTls::new(&self.server_ca, "h2", Some(&self.client))?;
@@ -345,7 +336,6 @@ impl CpuTime {
     }
 }
 
-/// Returns a random value of the maximum length for a tag value.
 fn random_value(rng: &mut Rng) -> String {
     std::iter::repeat_with(|| rng.alphanumeric()).take(VALUE_LEN).collect()
 }

@@ -50,9 +50,6 @@ pub struct Options {
 }
 
 /// Forms a cluster, injects faults under load, and checks the history and the final state.
-///
-/// # Errors
-/// The cluster did not form, or a client of the harness itself failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-chaos-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
@@ -66,7 +63,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
     let (restart_time, final_check) = match kill_and_restart_all(&mut cluster).await {
         Ok(restart_time) => {
-            let checker = FinalChecker { cluster: &cluster, run_start, next_client: CLIENTS };
+            let checker =
+                FinalChecker { cluster: &cluster, run_start, next_client_number: CLIENTS };
             (Ok(restart_time), checker.run(&log).await?)
         }
         Err(error) => (Err(error), FinalCheckResult::default()),

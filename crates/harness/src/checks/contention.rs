@@ -31,9 +31,6 @@ pub struct Options {
 }
 
 /// Tags one key, alternating between one caller and several.
-///
-/// # Errors
-/// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
     let key = Client::new(node.target().clone()).create_key(&json!({})).await?;

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use keystead_policy::{Caller, Context, Document, Kind, Policies, Query, Rules, decide};
 use serde_json::{Value, json};
 
-const DECISIONS: u32 = 200_000;
+const DECISION_COUNT: u32 = 200_000;
 
 /// Returns a policy of ten similar statements, of which only the last matches the request.
 pub(super) fn ten_statement_policy(account: &str) -> Value {
@@ -52,8 +52,8 @@ pub(super) fn nanoseconds_per_decision(account: &str) -> Result<f64> {
     };
     let policies = Policies { resource: Some(&document), ..Policies::default() };
     let start = Instant::now();
-    for _ in 0..DECISIONS {
+    for _ in 0..DECISION_COUNT {
         ensure!(decide(black_box(&query), black_box(&policies)).is_allow(), "it is not allowed");
     }
-    Ok(start.elapsed().as_secs_f64() * 1e9 / f64::from(DECISIONS))
+    Ok(start.elapsed().as_secs_f64() * 1e9 / f64::from(DECISION_COUNT))
 }

@@ -44,9 +44,6 @@ pub struct Options {
 }
 
 /// Measures Encrypt with and without the greedy account's load, in turn.
-///
-/// # Errors
-/// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let (quota, asked) = (options.quota, options.quota * options.times);
     let extra_config =
@@ -96,7 +93,6 @@ pub(super) struct FixedRateLoad {
     seconds: u32,
 }
 
-/// The latency and the counts of one run of the load.
 pub(super) struct LoadStats {
     pub(super) p99_ms: f64,
     succeeded: u64,

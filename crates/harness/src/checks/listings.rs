@@ -29,9 +29,6 @@ pub struct Options {
 }
 
 /// Creates the keys, pages through the listings during concurrent changes, and restarts the node.
-///
-/// # Errors
-/// The node or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let most = options.keys * 2 + 1000;
     let extra_config = format!("[quotas]\nkeys_per_account = {}\n", most.min(1_000_000));

@@ -38,9 +38,6 @@ pub struct Options {
 }
 
 /// Creates keys and measures memory before and after a restart of the node.
-///
-/// # Errors
-/// The node or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
     create_keys(node.target(), options.from).await?;

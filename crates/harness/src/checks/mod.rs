@@ -44,7 +44,6 @@ pub struct CommonArgs {
     pub seed: u64,
 }
 
-/// The result of a check.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// A one-line summary of the counts and measurements.

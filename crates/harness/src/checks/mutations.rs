@@ -177,15 +177,15 @@ impl Fuzzer {
             // A request depends only on the seed and its number, not on the worker that sends it.
             let mut rng = Rng::with_seed(self.seed ^ (number as u64).rotate_left(32));
             match number % 4 {
-                0 => self.send_mutated(&mut json, &mut rng, operation, &mut counts).await?,
-                1 => self.send_damaged(&mut rng, operation, &mut counts).await?,
+                0 => self.send_mutated_json(&mut json, &mut rng, operation, &mut counts).await?,
+                1 => self.send_damaged_json(&mut rng, operation, &mut counts).await?,
                 2 => self.send_mutated_grpc(&mut grpc, &mut rng, operation, &mut counts).await?,
                 _ => self.send_damaged_grpc(&mut rng, operation, &mut counts).await?,
             }
         }
     }
 
-    async fn send_mutated(
+    async fn send_mutated_json(
         &self,
         client: &mut Client,
         rng: &mut Rng,
@@ -212,7 +212,7 @@ impl Fuzzer {
         Ok(())
     }
 
-    async fn send_damaged(
+    async fn send_damaged_json(
         &self,
         rng: &mut Rng,
         operation: &OperationShape,

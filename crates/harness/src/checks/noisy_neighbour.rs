@@ -38,7 +38,6 @@ pub struct Options {
     most: f64,
 }
 
-/// One kind of heavy load.
 struct HeavyLoad {
     name: &'static str,
     connections: usize,
@@ -74,9 +73,6 @@ fn heavy_loads(key: &str) -> [HeavyLoad; 5] {
 }
 
 /// Measures Encrypt with and without each heavy load, in turn.
-///
-/// # Errors
-/// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let (mut summaries, mut outcome) = (Vec::new(), Outcome::default());
     for number in 0..5 {

@@ -66,16 +66,15 @@ impl PacedLoad {
     }
 }
 
-/// Latency percentiles, in milliseconds.
 pub(super) struct Latencies {
-    pub(super) p50: f64,
-    pub(super) p99: f64,
+    pub(super) p50_ms: f64,
+    pub(super) p99_ms: f64,
 }
 
 impl Latencies {
     fn from_times(mut times: Vec<f64>) -> Self {
         times.sort_by(f64::total_cmp);
         let at = |percent: usize| times.get(times.len() * percent / 100).copied();
-        Self { p50: at(50).unwrap_or(f64::NAN), p99: at(99).unwrap_or(f64::NAN) }
+        Self { p50_ms: at(50).unwrap_or(f64::NAN), p99_ms: at(99).unwrap_or(f64::NAN) }
     }
 }

@@ -29,7 +29,7 @@ use self::race_runner::{RaceRunner, Results};
 use self::right::KINDS;
 use super::{CommonArgs, Outcome};
 use crate::checkers::race::{Counts, SuspectMutation};
-use crate::checks::revocation::keys::TENANT;
+use crate::checks::revocation::keys::OTHER_ACCOUNT;
 use crate::cluster::Cluster;
 
 /// The number of violations of each kind that are shown.
@@ -59,13 +59,10 @@ pub struct Options {
 }
 
 /// Forms a cluster, runs the races while the leader changes, and checks the results.
-///
-/// # Errors
-/// The cluster did not form, or a client of the harness panicked.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-revocation-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
-    let tenant_key = cluster.add_account(TENANT).await?;
+    let tenant_key = cluster.add_account(OTHER_ACCOUNT).await?;
     let (seed, clock) = (options.common.seed, Clock::start());
     let left = Arc::new(AtomicUsize::new(options.races));
     let lane = |number: u16| {
@@ -80,7 +77,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let end = RevocationRun {
         results: results?,
         leader_changes: changes,
-        seconds: clock.elapsed_seconds(),
+        elapsed_seconds: clock.elapsed_seconds(),
     };
     let outcome = end.evaluate(options, &cluster.panics()?);
     drop(cluster);
@@ -105,7 +102,7 @@ async fn join_lanes(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) 
 struct RevocationRun {
     results: Results,
     leader_changes: LeaderChanges,
-    seconds: f64,
+    elapsed_seconds: f64,
 }
 
 impl RevocationRun {
@@ -172,7 +169,7 @@ impl RevocationRun {
             (
                 "changes of leadership",
                 self.leader_changes.forced_count(),
-                ((self.seconds / MAX_SECONDS_PER_LEADER_CHANGE) as usize).max(1),
+                ((self.elapsed_seconds / MAX_SECONDS_PER_LEADER_CHANGE) as usize).max(1),
             ),
         ] {
             outcome.require(times >= least, || format!("coverage: {times} {what}, not {least}"));
@@ -184,7 +181,8 @@ impl RevocationRun {
             race_counts: races, findings, already_deleted_count: already_deleted, ..
         } = &self.results;
         let counts = &findings.counts;
-        let mut text = format!("{} races in {:.0} s", races.values().sum::<usize>(), self.seconds);
+        let mut text =
+            format!("{} races in {:.0} s", races.values().sum::<usize>(), self.elapsed_seconds);
         for (at, (kind, times)) in races.iter().enumerate() {
             let before = if at == 0 { " (" } else { ", " };
             text += &format!("{before}{} {times}", kind.name());

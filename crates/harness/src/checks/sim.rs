@@ -55,9 +55,6 @@ pub struct Options {
 }
 
 /// Runs the seeds, as many at a time as there are processors.
-///
-/// # Errors
-/// A simulation could not be run.
 pub fn run(options: &Options) -> Result<Outcome> {
     let began = Instant::now();
     let reports = run_all_seeds(options)?;

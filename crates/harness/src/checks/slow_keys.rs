@@ -40,9 +40,6 @@ pub struct Options {
 }
 
 /// Measures Encrypt with and without concurrent key creation, in turn.
-///
-/// # Errors
-/// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let load = PacedLoad::prepare(&[node.target().clone()], options.rate).await?;
@@ -55,7 +52,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         created += creators.finish().await?;
     }
     let middle = |of: fn(&(Latencies, Latencies)) -> f64| median(rounds.iter().map(of));
-    let ratio = middle(|(alone, beside)| beside.p99 / alone.p99);
+    let ratio = middle(|(alone, beside)| beside.p99_ms / alone.p99_ms);
     let summary = format!(
         "Encrypt at {}/s, medians of {} rounds of {} calls each: p50/p99 {:.2}/{:.2} ms alone, \
          {:.2}/{:.2} ms while {created} {} keys were created without a pause (ratio of the p99 \
@@ -63,10 +60,10 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         options.rate,
         options.rounds,
         u64::from(options.rate) * options.seconds,
-        middle(|(alone, _)| alone.p50),
-        middle(|(alone, _)| alone.p99),
-        middle(|(_, beside)| beside.p50),
-        middle(|(_, beside)| beside.p99),
+        middle(|(alone, _)| alone.p50_ms),
+        middle(|(alone, _)| alone.p99_ms),
+        middle(|(_, beside)| beside.p50_ms),
+        middle(|(_, beside)| beside.p99_ms),
         options.spec,
     );
     let mut outcome = Outcome { summary, violations: Vec::new() };

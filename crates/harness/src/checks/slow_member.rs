@@ -28,9 +28,6 @@ pub struct Options {
 }
 
 /// Measures Encrypt with three members, with two, and with three again.
-///
-/// # Errors
-/// The cluster does not form, or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-member-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
@@ -46,20 +43,20 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let without = load.measure(options.seconds).await?;
     cluster.heal()?;
     let after = load.measure(options.healthy).await?;
-    let healthy = f64::midpoint(before.p99, after.p99);
-    let ratio = without.p99 / healthy;
+    let healthy = f64::midpoint(before.p99_ms, after.p99_ms);
+    let ratio = without.p99_ms / healthy;
     let summary = format!(
         "Encrypt at {}/s through two nodes, p50/p99: {:.2}/{:.2} ms with three members, {:.2}/{:.2} \
          ms while the third was stopped for {} s, {:.2}/{:.2} ms afterwards (ratio of the p99 \
          {ratio:.2})",
         options.rate,
-        before.p50,
-        before.p99,
-        without.p50,
-        without.p99,
+        before.p50_ms,
+        before.p99_ms,
+        without.p50_ms,
+        without.p99_ms,
         options.seconds,
-        after.p50,
-        after.p99,
+        after.p50_ms,
+        after.p99_ms,
     );
     let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));

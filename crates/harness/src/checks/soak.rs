@@ -14,9 +14,9 @@ use crate::client::{Client, Target};
 use crate::cluster::{Cluster, NODES};
 use crate::node::ACCOUNT;
 
-const CALLERS: u32 = 12;
+const CALLER_COUNT: u32 = 12;
 /// The number of periods. Memory varies with flushes and snapshots, so their peaks are compared.
-const PERIODS: usize = 6;
+const PERIOD_COUNT: usize = 6;
 /// The number of rounds after which a caller opens a new connection.
 const ROUNDS_PER_CONNECTION: usize = 10;
 
@@ -37,27 +37,24 @@ pub struct Options {
 }
 
 /// Runs the load, and samples the resident memory of each node every second.
-///
-/// # Errors
-/// The cluster does not form, or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-soak-").tempdir()?;
     let cluster = Cluster::form(&options.common.binary, folder.path()).await?;
     let seconds = options.minutes * 60;
     let end = Instant::now() + Duration::from_secs(seconds);
     let mut callers = JoinSet::new();
-    for node in (0..NODES).cycle().take(CALLERS as usize) {
-        let ticker = interval(Duration::from_secs(CALLERS.into()) / options.rate);
+    for node in (0..NODES).cycle().take(CALLER_COUNT as usize) {
+        let ticker = interval(Duration::from_secs(CALLER_COUNT.into()) / options.rate);
         callers.spawn(call_until(end, cluster.target(node, Wire::AwsJson), ticker));
     }
-    let (mut peaks, mut calls) = ([[0; PERIODS]; NODES], 0);
+    let (mut peaks, mut calls) = ([[0; PERIOD_COUNT]; NODES], 0);
     let mut each_second = interval(Duration::from_secs(1));
     for second in 0..seconds {
         each_second.tick().await;
         if let Some(ended) = callers.try_join_next() {
             calls += ended??;
         }
-        let period = usize::try_from(second * PERIODS as u64 / seconds)?;
+        let period = usize::try_from(second * PERIOD_COUNT as u64 / seconds)?;
         for (node, peaks) in peaks.iter_mut().enumerate() {
             peaks[period] = peaks[period].max(cluster.resident_bytes(node)? >> 20);
         }
@@ -67,7 +64,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let ratio = peaks.iter().map(growth_ratio).fold(0.0, f64::max);
     let shown = peaks.map(|peaks| peaks.map(|peak| peak.to_string()).join(", ")).join("; ");
     let summary = format!(
-        "{calls} calls in {} minutes; peak MiB of each node in {PERIODS} periods: {shown} (greatest \
+        "{calls} calls in {} minutes; peak MiB of each node in {PERIOD_COUNT} periods: {shown} (greatest \
          ratio of the last third to the time before {ratio:.2})",
         options.minutes
     );
@@ -76,8 +73,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn growth_ratio(peaks: &[u64; PERIODS]) -> f64 {
-    let (before, last) = peaks.split_at(PERIODS * 2 / 3);
+fn growth_ratio(peaks: &[u64; PERIOD_COUNT]) -> f64 {
+    let (before, last) = peaks.split_at(PERIOD_COUNT * 2 / 3);
     let peak = |peaks: &[u64]| peaks.iter().copied().max().unwrap_or_default() as f64;
     peak(last) / peak(before)
 }

@@ -85,7 +85,7 @@ impl Key {
     fn handle_request(&self, request: &Value) -> Result<Value> {
         let done = match text_member(request, "do")? {
             "public_key" => {
-                Ok(bytes_response(self.public().context("it has no public key")?.der()))
+                Ok(bytes_response(self.public_key().context("it has no public key")?.der()))
             }
             "mac" => self
                 .material()?
@@ -117,7 +117,7 @@ impl Key {
         }
     }
 
-    fn public(&self) -> Option<&PublicKey> {
+    fn public_key(&self) -> Option<&PublicKey> {
         match self {
             Self::Material(material) => material.public_key(),
             Self::Public(public) => Some(public),

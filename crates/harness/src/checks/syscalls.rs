@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{CommonArgs, Outcome};
 use crate::client::{Client, Reply};
 use crate::node::{Mode, Node};
-use crate::strace::{self, Call};
+use crate::strace::{self, Syscall};
 
 const TRACE_FILE: &str = "trace";
 const TRACED_SYSCALLS: &str = "trace=write,writev,pwrite64,fsync,fdatasync,sendto,sendmsg";
@@ -31,16 +31,12 @@ pub struct Options {
     expect_unsynced: bool,
 }
 
-/// The request id and the log index of an acknowledged mutation.
 struct AckedMutation {
     request_id: String,
-    index: u64,
+    log_index: u64,
 }
 
 /// Runs mutations under `strace` and checks the order of each one's write, sync and response.
-///
-/// # Errors
-/// The node, `strace` or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node =
         Node::start_with_wrapper(&options.common.binary, Mode::Server, strace_argv).await?;
@@ -125,7 +121,7 @@ fn nth_mutation(number: usize, key: &Value) -> (&'static str, Value) {
 fn parse_acked_mutation(reply: &Reply) -> Result<AckedMutation> {
     Ok(AckedMutation {
         request_id: reply.request_id().context("a reply without its id")?.to_owned(),
-        index: reply.log_index().context("a reply without its index")?,
+        log_index: reply.log_index().context("a reply without its index")?,
     })
 }
 
@@ -154,7 +150,7 @@ enum OrderViolation {
 }
 
 fn check_order(
-    calls: &[Call],
+    calls: &[Syscall],
     mutation: &AckedMutation,
     audit: &str,
 ) -> Result<(), OrderViolation> {
@@ -163,13 +159,13 @@ fn check_order(
         .iter()
         .find(|call| call.file.starts_with("socket:") && contains(&call.data, id))
         .ok_or(OrderViolation::Other("its reply is not in the trace"))?;
-    let recorded = |call: &&Call| call.file == audit && contains(&call.data, id);
+    let recorded = |call: &&Syscall| call.file == audit && contains(&call.data, id);
     let recorded = calls.iter().find(recorded);
     if recorded.is_none_or(|call| call.end_line >= reply.start_line) {
         return Err(OrderViolation::Other("its audit line was not written before its reply"));
     }
     // The key of a log entry's row: one length byte, then the index in eight bytes.
-    let row = [&[8][..], &mutation.index.to_be_bytes()].concat();
+    let row = [&[8][..], &mutation.log_index.to_be_bytes()].concat();
     let written = calls
         .iter()
         .find(|call| is_log_write(call) && contains(&call.data, &row))
@@ -184,11 +180,11 @@ fn check_order(
     if synced { Ok(()) } else { Err(OrderViolation::Unsynced) }
 }
 
-fn is_log_write(call: &Call) -> bool {
+fn is_log_write(call: &Syscall) -> bool {
     call.file.ends_with(".log") && call.name.contains("write")
 }
 
-fn is_log_sync(call: &Call) -> bool {
+fn is_log_sync(call: &Syscall) -> bool {
     matches!(call.name.as_str(), "fsync" | "fdatasync") && call.file.ends_with(".log")
 }
 

@@ -31,10 +31,6 @@ pub struct Options {
     policy: String,
 }
 
-/// Changes the policy.
-///
-/// # Errors
-/// The directory cannot be opened, or the state rejects the policy.
 pub fn run(options: Options) -> Result<()> {
     let store = RocksStore::open(&options.data.join(DATABASE_DIR))?;
     let format = NodeMetadata::read(&store)?.context("the directory belongs to no cluster")?;

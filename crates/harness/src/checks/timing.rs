@@ -20,7 +20,6 @@ use keystead_types::{KeyId, KeySpec};
 use super::Outcome;
 
 const PLAINTEXT_LEN: usize = 64;
-/// The offset of the commitment in a ciphertext.
 const COMMITMENT_OFFSET: usize = 60;
 const COMMITMENT_LEN: usize = 32;
 const TAG_LEN: usize = 16;
@@ -50,9 +49,6 @@ enum Corruption {
 const CORRUPTIONS: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corruption::Context];
 
 /// Times rejections of the three kinds, in random order.
-///
-/// # Errors
-/// A ciphertext could not be created, or was not rejected.
 pub fn run(options: &Options) -> Result<Outcome> {
     let mut rng = Rng::with_seed(options.seed);
     let subject = Fixture::new()?;

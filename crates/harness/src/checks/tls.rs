@@ -33,9 +33,6 @@ pub struct Options {
 }
 
 /// Connects with rustls's default groups and checks the negotiated one.
-///
-/// # Errors
-/// The TLS handshake fails.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let connector = TlsConnector::from(Arc::new(client_config(options)?));
     let name = ServerName::try_from(options.name.clone())?;

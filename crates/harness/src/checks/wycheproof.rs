@@ -45,9 +45,6 @@ pub struct Options {
 }
 
 /// Imports the keys and runs their vectors.
-///
-/// # Errors
-/// A call had no response, or the vectors cannot be read.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let started = Instant::now();
     let mut plan = Plan::new()?;

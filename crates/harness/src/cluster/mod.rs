@@ -24,7 +24,6 @@ use crate::tls::{ClientTls, Identity, TestCa};
 
 pub use self::network::Network;
 
-/// The number of nodes.
 pub const NODES: usize = 3;
 const CLIENT_PORT: u16 = 9470;
 const PEER_PORT: u16 = 9471;
@@ -110,7 +109,6 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Returns the target for calling a node over `wire`.
     pub fn target(&self, number: usize, wire: Wire) -> Target {
         let tls = match wire {
             Wire::AwsJson => &self.client_credentials.json_tls,
@@ -120,28 +118,20 @@ impl Cluster {
         Target { address, tls: Some(tls.clone()), ..self.client_credentials.target.clone() }
     }
 
-    /// Returns a node's resident memory, in bytes.
     pub(crate) fn resident_bytes(&self, number: usize) -> Result<u64> {
         self.nodes[number].process.resident_bytes()
     }
 
-    /// Returns the network between the nodes.
     pub fn network(&mut self) -> &mut Network {
         &mut self.network
     }
 
     /// Starts or restarts a node without waiting until it is ready.
-    ///
-    /// # Errors
-    /// The program cannot be started.
     pub fn start(&mut self, number: usize) -> Result<()> {
         self.nodes[number].process.start()
     }
 
     /// Kills a node without warning.
-    ///
-    /// # Errors
-    /// The process cannot be killed or waited for.
     pub fn kill(&mut self, number: usize) -> Result<()> {
         self.nodes[number].paused = false;
         self.nodes[number].process.kill()
@@ -173,9 +163,6 @@ impl Cluster {
     }
 
     /// Flips a bit in, or truncates, a random database file of a stopped node.
-    ///
-    /// # Errors
-    /// The node has no files, or the file cannot be written.
     pub fn damage_database(&self, number: usize, rng: &mut Rng) -> Result<()> {
         let folder = self.nodes[number].data_dir.join("db");
         let files = fs::read_dir(&folder)?.map(|entry| Ok(entry?.path()));
@@ -194,18 +181,12 @@ impl Cluster {
     }
 
     /// Pauses a node with SIGSTOP, which the node cannot detect, until [`Cluster::heal`].
-    ///
-    /// # Errors
-    /// The node is not running.
     pub fn pause(&mut self, number: usize) -> Result<()> {
         self.nodes[number].paused = true;
         self.nodes[number].process.signal("STOP")
     }
 
     /// Undoes all faults: repairs the network, resumes paused nodes and restarts killed ones.
-    ///
-    /// # Errors
-    /// The network cannot be repaired, or a node cannot be resumed or started.
     pub fn heal(&mut self) -> Result<()> {
         self.network.heal()?;
         for node in &mut self.nodes {
@@ -243,10 +224,6 @@ impl Cluster {
         }
     }
 
-    /// Creates an account and returns its access key.
-    ///
-    /// # Errors
-    /// The first node rejects the request.
     pub(crate) async fn add_account(&self, account: &str) -> Result<AccessKey> {
         let request =
             proto::CreateAccountRequest { region: REGION.into(), account: account.into() };
@@ -257,18 +234,18 @@ impl Cluster {
             .create_account(request)
             .await
             .into_message()?;
-        Ok(AccessKey { id: made.access_key_id, secret: made.secret_access_key, token: None })
+        Ok(AccessKey {
+            id: made.access_key_id,
+            secret: made.secret_access_key,
+            session_token: None,
+        })
     }
 
-    /// Returns the paths of the nodes' admin sockets.
     pub(crate) fn admin_sockets(&self) -> Vec<PathBuf> {
         self.nodes.iter().map(Node::admin_socket).collect()
     }
 
     /// Asks the leader to transfer leadership to a member of its choice.
-    ///
-    /// # Errors
-    /// The node rejects the request, or is not the leader.
     pub async fn transfer_leadership(&self, leader: usize) -> Result<()> {
         let request =
             proto::TransferLeadershipRequest { region: REGION.into(), node: String::new() };
@@ -283,18 +260,12 @@ impl Cluster {
     }
 
     /// Returns the lines of the nodes' logs that report a panic.
-    ///
-    /// # Errors
-    /// A log cannot be read.
     pub fn panics(&self) -> Result<Vec<String>> {
         let panics = self.nodes.iter().map(|node| node.process.panics());
         Ok(panics.collect::<Result<Vec<_>>>()?.concat())
     }
 
     /// Returns the lines of the nodes' logs that report diverging states.
-    ///
-    /// # Errors
-    /// A log cannot be read.
     pub fn divergence_alarms(&self) -> Result<Vec<String>> {
         let lines = self.nodes.iter().map(|node| node.process.grep_log(" differs from "));
         Ok(lines.collect::<Result<Vec<_>>>()?.concat())
@@ -324,7 +295,6 @@ impl Cluster {
         Ok(members.iter().filter(|member| member["Voter"] == true).count())
     }
 
-    /// Returns the last log lines of all nodes.
     fn log_tails(&self) -> String {
         let nodes = self.nodes.iter().enumerate();
         nodes
@@ -343,7 +313,7 @@ impl Node {
     }
 
     fn admin_socket(&self) -> PathBuf {
-        self.data_dir.join(AdminSocket::NAME)
+        self.data_dir.join(AdminSocket::FILE_NAME)
     }
 }
 

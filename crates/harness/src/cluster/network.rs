@@ -55,7 +55,6 @@ impl Network {
         Ok(Self { node_count, blocked_links: Vec::new(), unplugged: Vec::new() })
     }
 
-    /// Returns the address of a node.
     pub fn address(node: usize) -> IpAddr {
         Ipv4Addr::new(10, 99, 0, node as u8 + 1).into()
     }
@@ -66,9 +65,6 @@ impl Network {
     }
 
     /// Drops all packets from node `from` to node `to`.
-    ///
-    /// # Errors
-    /// The `ip` command fails.
     pub fn block_link(&mut self, from: usize, to: usize) -> Result<()> {
         self.blocked_links.push((from, to));
         let address = Self::address(to).to_string();
@@ -79,24 +75,16 @@ impl Network {
         Ok(())
     }
 
-    /// Returns all nodes except `node`.
     pub fn other_nodes(&self, node: usize) -> impl Iterator<Item = usize> + use<> {
         (0..self.node_count).filter(move |other| *other != node)
     }
 
     /// Disconnects a node from all other nodes and from clients.
-    ///
-    /// # Errors
-    /// The `ip` command fails.
     pub fn unplug(&mut self, node: usize) -> Result<()> {
         self.unplugged.push(node);
         run_ip(&["link", "set", &node_name(node), "down"]).map(|_| ())
     }
 
-    /// Undoes all cuts and reconnects unplugged nodes.
-    ///
-    /// # Errors
-    /// The `ip` command fails.
     pub fn heal(&mut self) -> Result<()> {
         for node in self.unplugged.drain(..) {
             run_ip(&["link", "set", &node_name(node), "up"])?;
@@ -114,7 +102,6 @@ pub(super) fn node_name(node: usize) -> String {
     format!("kms-{}", node + 1)
 }
 
-/// Runs `ip` and returns its output.
 fn run_ip(arguments: &[&str]) -> Result<String> {
     let output = Command::new("ip").args(arguments).output().context("run `ip` (iproute2)")?;
     let said = String::from_utf8_lossy(&output.stderr);

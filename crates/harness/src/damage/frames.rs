@@ -49,7 +49,7 @@ pub fn damaged_call(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) 
     let mut frames = encode_request(request, body);
     match rng.u8(..8) {
         // Cases 0 to 5 damage whole frames.
-        0 | 1 => corrupt_frame(rng, &mut frames),
+        0 | 1 => corrupt_header(rng, &mut frames),
         2 => {
             let at = rng.usize(..=frames.len());
             frames.insert(at, unexpected_frame(rng));
@@ -180,7 +180,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Corrupts the header of a random frame.
-fn corrupt_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
+fn corrupt_header(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     let at = rng.usize(1..frames.len());
     let Some(header) = frames[at].get_mut(..FRAME_HEADER_LEN) else { return };
     match rng.u8(..5) {

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 const VARINT: u8 = 0;
 const FIXED64: u8 = 1;
-const BYTES: u8 = 2;
+const LENGTH_DELIMITED: u8 = 2;
 const START_GROUP: u8 = 3;
 /// Numbers that no enum value and no field of the API uses.
 const UNKNOWN_NUMBERS: &[u64] = &[0, 99, 18_999, 19_500, 536_870_911, 536_870_912, u64::MAX >> 3];
@@ -58,16 +58,14 @@ pub fn encode(shape: &MessageShape, input: &Value) -> Vec<u8> {
     let mut message = Vec::new();
     for member in shape.members {
         if let Some(value) = input.get(member.name) {
-            put_value(&mut message, u64::from(member.number), &member.value, value);
+            put_value(&mut message, u64::from(member.field_number), &member.value, value);
         }
     }
     message
 }
 
-/// A field of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Field<'a> {
-    /// The field number.
     pub number: u64,
     /// The bytes of the value, without the length prefix.
     pub value: &'a [u8],
@@ -93,7 +91,7 @@ fn field_at(message: &[u8], start: usize) -> Option<Field<'_>> {
     let length = match u8::try_from(tag & 7).ok()? {
         VARINT => varint_at(message, at)?.1 - at,
         FIXED64 => 8,
-        BYTES => {
+        LENGTH_DELIMITED => {
             let (length, after) = varint_at(message, at)?;
             at = after;
             usize::try_from(length).ok()?
@@ -139,17 +137,17 @@ fn put_value(message: &mut Vec<u8>, number: u64, shape: &ValueShape, value: &Val
         }
         (Kind::Enum(texts), Value::String(text)) => {
             let known = texts().number_of(text).and_then(|number| u64::try_from(number).ok());
-            put_number(message, number, known.unwrap_or(UNKNOWN_NUMBERS[1]));
+            put_varint_field(message, number, known.unwrap_or(UNKNOWN_NUMBERS[1]));
         }
         (Kind::Timestamp, Value::Number(seconds)) => {
             let mut time = Vec::new();
-            put_number(&mut time, 1, seconds.as_u64().unwrap_or(u64::MAX));
+            put_varint_field(&mut time, 1, seconds.as_u64().unwrap_or(u64::MAX));
             put_bytes(message, number, &time);
         }
-        (_, Value::Bool(value)) => put_number(message, number, u64::from(*value)),
+        (_, Value::Bool(value)) => put_varint_field(message, number, u64::from(*value)),
         (_, Value::Number(value)) => match value.as_i64() {
             // Two's complement in 64 bits, as protobuf writes negative numbers.
-            Some(value) => put_number(message, number, value.cast_unsigned()),
+            Some(value) => put_varint_field(message, number, value.cast_unsigned()),
             None => put_fixed(message, number, value.as_f64().unwrap_or_default()),
         },
         (_, Value::String(text)) => put_bytes(message, number, text.as_bytes()),
@@ -157,7 +155,7 @@ fn put_value(message: &mut Vec<u8>, number: u64, shape: &ValueShape, value: &Val
     }
 }
 
-fn put_number(message: &mut Vec<u8>, number: u64, value: u64) {
+fn put_varint_field(message: &mut Vec<u8>, number: u64, value: u64) {
     put_tag(message, number, VARINT);
     put_varint(message, value);
 }
@@ -168,7 +166,7 @@ fn put_fixed(message: &mut Vec<u8>, number: u64, value: f64) {
 }
 
 fn put_bytes(message: &mut Vec<u8>, number: u64, value: &[u8]) {
-    put_tag(message, number, BYTES);
+    put_tag(message, number, LENGTH_DELIMITED);
     put_varint(message, value.len() as u64);
     message.extend_from_slice(value);
 }
@@ -214,7 +212,7 @@ fn corrupt_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
         9 => put_unknown_field(rng, message),
         10 => retype_field(rng, message),
         11 => {
-            put_tag(message, rng.u64(1..20), BYTES);
+            put_tag(message, rng.u64(1..20), LENGTH_DELIMITED);
             put_varint(message, rng.choice(HUGE_LENGTHS).copied().unwrap_or(u64::MAX));
         }
         12 => {
@@ -250,7 +248,7 @@ fn repeat_or_drop_field(rng: &mut Rng, message: &mut Vec<u8>) {
 fn put_unknown_field(rng: &mut Rng, message: &mut Vec<u8>) {
     let number = rng.choice(UNKNOWN_NUMBERS).copied().unwrap_or_default();
     match rng.u8(..4) {
-        0 => put_number(message, number, rng.u64(..)),
+        0 => put_varint_field(message, number, rng.u64(..)),
         1 => put_fixed(message, number, rng.f64()),
         2 => put_bytes(message, number, &vec![rng.u8(..); rng.usize(..3000)]),
         // Unterminated groups, and wire types that do not exist.

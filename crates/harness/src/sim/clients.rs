@@ -62,7 +62,7 @@ async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool
 
 /// Proposes a command once through this node. Returns whether it was acknowledged.
 pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
-    let proposed_at = world.has_only_clock_faults().then(|| world.now());
+    let proposed_at = world.has_only_clock_faults().then(|| world.true_time());
     let proposed = running.unless_crashed(running.node.propose(create_account(number))).await;
     let Some(Ok((outcome, index))) = proposed else { return false };
     let mut ledger = world.ledger();

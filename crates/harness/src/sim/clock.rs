@@ -15,7 +15,6 @@ pub(super) fn true_time(sim_start: Instant) -> UnixMillis {
     START_TIME.plus(u64::try_from(passed).unwrap_or(u64::MAX))
 }
 
-/// The clock of a host.
 #[derive(Debug, Clone)]
 pub(super) struct HostClock {
     sim_start: Instant,
@@ -28,7 +27,6 @@ impl HostClock {
         Self { sim_start, offset_ms: Arc::default() }
     }
 
-    /// Sets the clock's offset from the true time, in milliseconds.
     pub(super) fn set_offset(&self, by_ms: i64) {
         self.offset_ms.store(by_ms, Ordering::Relaxed);
     }

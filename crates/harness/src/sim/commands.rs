@@ -14,9 +14,9 @@ use keystead_types::{AccessKeyId, AccountId, ClusterId, Region};
 /// Returns the production timings, except that snapshots are small and frequent.
 pub(super) fn timings() -> Timings {
     Timings {
-        snapshot_every: 40,
-        snapshot_row_budget_per_log_entry: u64::MAX,
-        keep_entries: 10,
+        snapshot_threshold: 40,
+        snapshot_rows_per_entry: u64::MAX,
+        trailing_entries: 10,
         ..Timings::default()
     }
 }
@@ -74,7 +74,7 @@ pub(super) fn create_account(number: u64) -> Command {
 pub(super) fn creation_index(view: &View, number: u64) -> Option<u64> {
     view.account(AccountId::from_number(number)?)?;
     let id: AccessKeyId = access_key_of(number).parse().ok()?;
-    view.credential(&id).map(|credential| credential.version)
+    view.access_key(&id).map(|credential| credential.version)
 }
 
 fn access_key_of(number: u64) -> String {

@@ -21,7 +21,6 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Creates a disk with the contents of `store`.
     pub(super) fn new(store: SimStore, rng: Rng) -> Self {
         let store = Arc::new(store);
         let (sync_waiters, arrivals) = mpsc::unbounded_channel();
@@ -30,16 +29,15 @@ impl Disk {
     }
 
     /// Returns the contents after a power failure, which keeps a random prefix of unsynced writes.
-    pub(super) fn crash(&self, rng: &mut Rng) -> SimStore {
+    pub(super) fn after_crash(&self, rng: &mut Rng) -> SimStore {
         self.store.after_crash(rng.usize(0..=self.store.unsynced_count()))
     }
 
     /// Returns the contents after the disk has lost some of its most recently synced writes.
-    pub(super) fn damage(&self, rng: &mut Rng) -> SimStore {
+    pub(super) fn after_damage(&self, rng: &mut Rng) -> SimStore {
         self.store.after_damage(rng.usize(1..MAX_LOST_BATCHES))
     }
 
-    /// Makes the next sync fail.
     pub(super) fn fail_next_sync(&self) {
         self.store.fail_sync(1);
     }

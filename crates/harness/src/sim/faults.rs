@@ -14,7 +14,6 @@ use super::world::World;
 
 /// How long to wait after a clock skew: slightly longer than the other nodes remember the skew.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
-/// How long a membership change is retried.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 

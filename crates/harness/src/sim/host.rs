@@ -103,7 +103,6 @@ impl Host {
         self.lock().node_id
     }
 
-    /// Returns the node, if it is running.
     pub(super) fn running_node(&self) -> Option<RunningNode> {
         self.lock().running.as_ref().map(|(running, _)| running.clone())
     }
@@ -150,7 +149,7 @@ impl Host {
         let (ended, _end) = state.running.take()?;
         let disk = Arc::clone(&state.disk);
         let rng = &mut state.rng;
-        let survived = if damaged { disk.damage(rng) } else { disk.crash(rng) };
+        let survived = if damaged { disk.after_damage(rng) } else { disk.after_crash(rng) };
         state.disk_damaged |= damaged;
         state.snapshots = Some(ended.node.snapshots_after_crash());
         state.disk = Arc::new(Disk::new(survived, state.rng.fork()));

@@ -21,7 +21,7 @@ const MAX_CLOCK_SKEW_MS: u64 = 2000;
 /// Everything that was observed during one run.
 #[derive(Default)]
 pub(super) struct Ledger {
-    acknowledged: Vec<Ack>,
+    acks: Vec<Ack>,
     // The highest index that any client has seen, in an acknowledgement or in a read.
     highest_index: u64,
     // The index at which each account was created, according to the first View that showed it.
@@ -54,19 +54,18 @@ struct Digest {
 /// The state of a node when it was last observed.
 struct Observation {
     boot_id: BootId,
-    applied: u64,
+    applied_index: u64,
     clock: UnixMillis,
 }
 
 /// The acknowledged commands and the log index that a read must include, fixed when it begins.
 #[derive(Clone, Copy)]
 pub(super) struct ReadFloor {
-    acknowledged: usize,
+    ack_count: usize,
     highest_index: u64,
 }
 
 impl Ledger {
-    /// Returns the violations found so far.
     pub(super) fn violations(&self) -> &[String] {
         &self.violations
     }
@@ -85,9 +84,8 @@ impl Ledger {
         self.comparisons.len()
     }
 
-    /// Returns the number of acknowledged commands.
     pub(super) fn ack_count(&self) -> usize {
-        self.acknowledged.len()
+        self.acks.len()
     }
 
     /// Records that a node with this View acknowledged a command. If `proposed_at` is set, also
@@ -100,7 +98,7 @@ impl Ledger {
         proposed_at: Option<UnixMillis>,
     ) {
         let acknowledged = Ack { account, index };
-        self.acknowledged.push(acknowledged);
+        self.acks.push(acknowledged);
         self.highest_index = self.highest_index.max(index);
         self.check_ack(acknowledged, view, "its own node, at once");
         if let Some(at) = proposed_at
@@ -115,7 +113,7 @@ impl Ledger {
 
     /// Returns the state that a read which begins now must include.
     pub(super) fn read_floor(&self) -> ReadFloor {
-        ReadFloor { acknowledged: self.acknowledged.len(), highest_index: self.highest_index }
+        ReadFloor { ack_count: self.acks.len(), highest_index: self.highest_index }
     }
 
     /// Checks that a read's View includes everything that any client saw before the read began.
@@ -126,8 +124,8 @@ impl Ledger {
                 "a stale read: host {host} gave index {applied} after {highest_index} was known"
             ));
         }
-        for at in before.acknowledged.saturating_sub(RECENT_ACKS)..before.acknowledged {
-            self.check_ack(self.acknowledged[at], view, "a read");
+        for at in before.ack_count.saturating_sub(RECENT_ACKS)..before.ack_count {
+            self.check_ack(self.acks[at], view, "a read");
         }
         self.highest_index = self.highest_index.max(view.applied_index());
     }
@@ -160,10 +158,10 @@ impl Ledger {
             ));
         }
         let observation =
-            Observation { boot_id, applied: view.applied_index(), clock: view.clock() };
+            Observation { boot_id, applied_index: view.applied_index(), clock: view.clock() };
         let last =
             self.observations.insert(host, observation).filter(|last| last.boot_id == boot_id);
-        if last.as_ref().is_some_and(|last| last.applied == view.applied_index()) {
+        if last.as_ref().is_some_and(|last| last.applied_index == view.applied_index()) {
             return;
         }
         if let Some(last) = last {
@@ -180,8 +178,8 @@ impl Ledger {
 
     /// Checks that the View includes every command acknowledged at or below its index.
     pub(super) fn check_all_acks(&mut self, view: &View, whose: &str) {
-        for at in 0..self.acknowledged.len() {
-            let acknowledged = self.acknowledged[at];
+        for at in 0..self.acks.len() {
+            let acknowledged = self.acks[at];
             if acknowledged.index <= view.applied_index() {
                 self.check_ack(acknowledged, view, whose);
             }
@@ -235,8 +233,8 @@ impl Ledger {
     }
 
     fn check_progress(&mut self, host: HostId, last: &Observation, view: &View) {
-        if view.applied_index() < last.applied {
-            let (before, after) = (last.applied, view.applied_index());
+        if view.applied_index() < last.applied_index {
+            let (before, after) = (last.applied_index, view.applied_index());
             self.record_violation(format!("host {host} fell back from index {before} to {after}"));
         }
         if view.clock() < last.clock {
@@ -246,7 +244,6 @@ impl Ledger {
     }
 }
 
-/// Returns a digest of all rows of the state.
 fn digest(view: &View) -> u64 {
     let mut hasher = DefaultHasher::new();
     for row in view.rows() {

@@ -35,13 +35,11 @@ struct State {
     snapshot_count: u64,
 }
 
-/// The delay of one message, and whether it is lost.
 pub(super) struct Delivery {
     pub(super) delay: Duration,
     pub(super) lost: bool,
 }
 
-/// The reason why a message did not arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DeliveryError {
     /// The node is not listening. The sender finds out at once.
@@ -134,7 +132,6 @@ impl Network {
         Delivery { delay: (MIN_DELAY + slow) * factor, lost: rng.f64() < quality.loss_rate }
     }
 
-    /// Counts a snapshot that was sent and installed.
     pub(super) fn count_snapshot(&self) {
         self.lock().snapshot_count += 1;
     }

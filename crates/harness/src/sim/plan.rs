@@ -9,16 +9,15 @@ use super::derive_seed;
 use super::network::HostId;
 
 /// The number of hosts that are members from the start.
-pub(super) const MEMBERS: usize = 3;
+pub(super) const MEMBER_COUNT: usize = 3;
 /// The host of the temporary member, which joins and leaves the cluster.
-pub(super) const TEMPORARY_HOST: HostId = MEMBERS;
+pub(super) const TEMPORARY_HOST: HostId = MEMBER_COUNT;
 
 /// The host that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     /// The leader at the time of the fault.
     Leader,
-    /// A fixed host.
     Host(HostId),
 }
 
@@ -47,7 +46,6 @@ pub(super) enum Fault {
     DegradeNetwork,
     /// A clock is skewed by this many milliseconds.
     SkewClock(Target, i64),
-    /// The leadership is transferred.
     TransferLeader(Option<HostId>),
     /// A node takes a snapshot and purges the log behind it.
     Snapshot(Target),
@@ -75,8 +73,7 @@ pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
         .collect()
 }
 
-/// Returns a random clock skew, in milliseconds.
-pub(super) fn random_clock_offset(rng: &mut Rng) -> i64 {
+pub(super) fn random_skew_ms(rng: &mut Rng) -> i64 {
     const SECOND: i64 = 1000;
     const HOUR: i64 = 3600 * SECOND;
     let by = [3 * SECOND, HOUR, 24 * HOUR][rng.usize(0..3)];
@@ -94,12 +91,12 @@ fn random_fault(rng: &mut Rng) -> Fault {
         36..46 => Fault::Isolate(target),
         46..52 => Fault::CutInbound(target),
         52..58 => Fault::CutOutbound(target),
-        58..66 => Fault::CutOneWay(target, rng.usize(0..MEMBERS)),
+        58..66 => Fault::CutOneWay(target, rng.usize(0..MEMBER_COUNT)),
         66..72 => Fault::DegradeNetwork,
-        72..78 => Fault::SkewClock(target, random_clock_offset(rng)),
+        72..78 => Fault::SkewClock(target, random_skew_ms(rng)),
         78..88 => {
-            let to = rng.usize(0..=MEMBERS);
-            Fault::TransferLeader(Some(to).filter(|to| *to < MEMBERS))
+            let to = rng.usize(0..=MEMBER_COUNT);
+            Fault::TransferLeader(Some(to).filter(|to| *to < MEMBER_COUNT))
         }
         88..94 => Fault::Snapshot(target),
         _ => Fault::AddAndRemoveMember,
@@ -107,7 +104,7 @@ fn random_fault(rng: &mut Rng) -> Fault {
 }
 
 fn random_target(rng: &mut Rng) -> Target {
-    if rng.bool() { Target::Leader } else { Target::Host(rng.usize(0..MEMBERS)) }
+    if rng.bool() { Target::Leader } else { Target::Host(rng.usize(0..MEMBER_COUNT)) }
 }
 
 impl fmt::Display for Step {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::host::RunningNode;
 use super::network::HostId;
-use super::plan::{MEMBERS, TEMPORARY_HOST, Target, plan, random_clock_offset};
+use super::plan::{MEMBER_COUNT, TEMPORARY_HOST, Target, plan, random_skew_ms};
 use super::world::World;
 use super::{clients, derive_seed, faults};
 
@@ -26,19 +26,15 @@ const SKEW_DURATION: Duration = Duration::from_secs(2);
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// The seed of the run.
     pub seed: u64,
     /// The number of events of each kind.
     pub counts: BTreeMap<&'static str, u64>,
-    /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
     /// The events of the run, one per line.
     pub trace: Vec<String>,
-    /// A digest of the trace.
-    pub digest: u64,
+    pub trace_digest: u64,
 }
 
 /// Runs one simulation on this thread.
@@ -52,7 +48,7 @@ pub fn run(seed: u64, steps: usize) -> Result<Report> {
 }
 
 async fn simulate(seed: u64, steps: usize) -> Result<Report> {
-    let world = World::new(seed, MEMBERS)?;
+    let world = World::new(seed, MEMBER_COUNT)?;
     let watching = tokio::spawn(Arc::clone(&world).observe_nodes());
     world.bootstrap().await?;
     let clients = clients::start(&world);
@@ -154,7 +150,7 @@ fn describe_hosts(world: &World) -> String {
         let Some(running) = host.running_node() else { return format!("host {} is down", host.id) };
         let status = running.node.status();
         let leader = status.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.to_string());
-        let members = status.members.iter().map(|known| match known.voter {
+        let members = status.members.iter().map(|known| match known.is_voter {
             true => known.id.to_string(),
             false => format!("{} without a vote", known.id),
         });
@@ -177,7 +173,7 @@ async fn skew_clocks(world: &World) {
     world.set_only_clock_faults(true);
     let mut rng = Rng::with_seed(derive_seed(world.seed, &[4]));
     for target in [Target::Leader, Target::Host(rng.usize(0..TEMPORARY_HOST))] {
-        faults::skew_clock(world, target, random_clock_offset(&mut rng), SKEW_DURATION).await;
+        faults::skew_clock(world, target, random_skew_ms(&mut rng), SKEW_DURATION).await;
     }
     world.set_only_clock_faults(false);
 }
@@ -185,7 +181,7 @@ async fn skew_clocks(world: &World) {
 /// Checks that all members reach the same state, and that it includes the acknowledged commands.
 async fn check_convergence(world: &World) {
     let began = Instant::now();
-    let applied = |(_, running): &(HostId, RunningNode)| running.node.status().applied;
+    let applied = |(_, running): &(HostId, RunningNode)| running.node.status().applied_index;
     loop {
         let members = agreed_members(world).unwrap_or_default();
         let first = members.first().and_then(applied);
@@ -206,12 +202,12 @@ async fn check_convergence(world: &World) {
 }
 
 fn build_report(world: &World) -> Report {
-    let (mut counts, trace, digest) = world.trace_summary();
+    let (mut counts, trace, trace_digest) = world.trace_summary();
     let ledger = world.ledger();
     counts.insert("terms with a leader", ledger.term_count() as u64);
     counts.insert("commands acknowledged", ledger.ack_count() as u64);
     counts.insert("states compared", ledger.comparison_count() as u64);
     counts.insert("snapshots sent", world.network.snapshot_count());
     let violations = ledger.violations().to_vec();
-    Report { seed: world.seed, counts, violations, trace, digest }
+    Report { seed: world.seed, counts, violations, trace, trace_digest }
 }

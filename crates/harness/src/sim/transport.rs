@@ -31,7 +31,6 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before a lost message of a stream is retransmitted.
 const RESEND_AFTER: Duration = Duration::from_millis(200);
 
-/// Returns the address of a host.
 pub(super) fn address(host: HostId) -> String {
     format!("host-{host}")
 }
@@ -60,7 +59,7 @@ impl Transport for SimTransport {
                 from: self.from,
                 to: to.unwrap_or(HostId::MAX),
                 node_id,
-                traffic: link,
+                purpose: link,
             },
         })
     }
@@ -73,13 +72,13 @@ struct Route {
     from: (HostId, BootId),
     to: HostId,
     node_id: Option<NodeId>,
-    traffic: ConnectionPurpose,
+    purpose: ConnectionPurpose,
 }
 
 impl Route {
     /// Delivers a request, and returns the receiver's inbox and boot id.
     async fn deliver_request(&self) -> Result<(Inbox, BootId), DeliveryError> {
-        let delivery = self.network.next_delivery(self.from.0, self.to, self.traffic);
+        let delivery = self.network.next_delivery(self.from.0, self.to, self.purpose);
         sleep(delivery.delay).await;
         if delivery.lost || !self.network.can_reach(self.from, self.to) {
             return Err(DeliveryError::Dropped);
@@ -89,7 +88,7 @@ impl Route {
 
     /// Delivers the response from the receiver's boot `boot_id`.
     async fn deliver_response(&self, boot_id: BootId) -> Result<(), DeliveryError> {
-        let delivery = self.network.next_delivery(self.to, self.from.0, self.traffic);
+        let delivery = self.network.next_delivery(self.to, self.from.0, self.purpose);
         sleep(delivery.delay).await;
         if !self.network.is_current_boot(self.to, boot_id) {
             return Err(DeliveryError::Refused);
@@ -103,7 +102,7 @@ impl Route {
     async fn deliver_stream_message(&self, boot_id: BootId, outbound: bool) -> bool {
         let ends = (self.from, (self.to, boot_id));
         let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
-        let delivery = self.network.next_delivery(from.0, to.0, self.traffic);
+        let delivery = self.network.next_delivery(from.0, to.0, self.purpose);
         sleep(if delivery.lost { delivery.delay + RESEND_AFTER } else { delivery.delay }).await;
         self.network.can_reach(from, to.0) && self.network.is_current_boot(to.0, to.1)
     }
@@ -217,7 +216,9 @@ impl Peer for SimPeer {
         vote: Vote,
         limit: Duration,
     ) -> Result<LeadershipConfirmation, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { inbox.confirm_leader(vote).await }).await
+        self.route
+            .call(limit, move |inbox| async move { inbox.confirm_leadership(vote).await })
+            .await
     }
 
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
@@ -233,7 +234,9 @@ impl Peer for SimPeer {
         index: u64,
         limit: Duration,
     ) -> Result<Option<StateDigest>, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { Ok(inbox.digest(index).await) }).await
+        self.route
+            .call(limit, move |inbox| async move { Ok(inbox.state_digest(index).await) })
+            .await
     }
 
     async fn fetch_snapshot(
@@ -302,7 +305,7 @@ impl Peer for SimPeer {
 
 #[async_trait::async_trait]
 impl Pipeline for SimPeer {
-    async fn append_all(
+    async fn append_stream(
         &self,
         requests: AppendRequests,
         limit: Duration,

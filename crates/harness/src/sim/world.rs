@@ -17,7 +17,7 @@ use super::commands::Cluster;
 use super::host::{Host, RunningNode, stop_reason};
 use super::ledger::{Ledger, Vote};
 use super::network::{HostId, Network};
-use super::plan::{MEMBERS, Target};
+use super::plan::{MEMBER_COUNT, Target};
 use super::transport::address;
 
 /// The interval at which all nodes are observed.
@@ -87,7 +87,7 @@ impl World {
             self.start_node(0).await;
             let first = self.hosts[0].running_node();
             let first = first.ok_or_else(|| anyhow::anyhow!("the first node does not run"))?;
-            first.node.initialize().await?;
+            first.node.initialise().await?;
             first.node.propose(self.cluster.init_command()).await?;
             for host in 1..self.hosts.len() - 1 {
                 self.start_node(host).await;
@@ -138,7 +138,7 @@ impl World {
     /// Adds a host's node to the cluster, retrying without limit. A temporary member that rejoins
     /// may still be a voter if its removal failed; if it was removed, its disk is erased first.
     pub(super) async fn enrol(&self, host: HostId, until: MembershipStatus) {
-        let seeds: Vec<String> = (0..MEMBERS).filter(|id| *id != host).map(address).collect();
+        let seeds: Vec<String> = (0..MEMBER_COUNT).filter(|id| *id != host).map(address).collect();
         while !self.is_stopped() {
             if let Some(running) = self.hosts[host].running_node() {
                 let learner = until == MembershipStatus::Learner;
@@ -175,7 +175,7 @@ impl World {
                 }
                 let (status, view) = (running.node.status(), running.node.view());
                 let mut ledger = self.ledger();
-                ledger.observe(host.id, running.boot_id, &status, &view, self.now());
+                ledger.observe(host.id, running.boot_id, &status, &view, self.true_time());
                 if tick.is_multiple_of(FULL_CHECK_TICKS) {
                     ledger.check_all_acks(&view, &format!("host {}", host.id));
                 }
@@ -227,12 +227,10 @@ impl World {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the true time.
-    pub(super) fn now(&self) -> UnixMillis {
+    pub(super) fn true_time(&self) -> UnixMillis {
         true_time(self.sim_start)
     }
 
-    /// Adds a line to the trace.
     pub(super) fn trace_event(&self, what: impl AsRef<str>) {
         let line = format!("{:9.3} s  {}", self.sim_start.elapsed().as_secs_f64(), what.as_ref());
         let mut trace = self.trace();
@@ -240,7 +238,6 @@ impl World {
         trace.lines.push(line);
     }
 
-    /// Increments the counter named `what`.
     pub(super) fn increment_counter(&self, what: &'static str) {
         *self.trace().counts.entry(what).or_default() += 1;
     }

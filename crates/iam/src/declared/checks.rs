@@ -40,10 +40,10 @@ pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
         .map(|role| (Caller::role(account, &role.arn().path_and_name()), role.id.to_string()));
     users.chain(roles).any(|(caller, id)| {
         let own = view.principal_policies(&id).unwrap_or_default();
-        let identity: Vec<_> = own.identity.iter().map(NamedPolicy::as_attached).collect();
+        let identity: Vec<_> = own.identity.iter().map(NamedPolicy::as_document).collect();
         let policies = Policies {
             identity: &identity,
-            boundary: own.boundary.as_ref().map(NamedPolicy::as_attached),
+            boundary: own.boundary.as_ref().map(NamedPolicy::as_document),
             ..Policies::default()
         };
         let query = Query {
@@ -59,7 +59,6 @@ pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
     })
 }
 
-/// Counts the users, groups, roles, policies and OIDC providers of an account.
 pub(super) fn count_entities(view: &View, account: AccountId) -> usize {
     view.users_of(account, None).count()
         + view.groups_of(account, None).count()

@@ -116,7 +116,7 @@ impl AccountPlanner<'_, '_, '_> {
                 tags_detail(&desired.tags),
             ];
             let step = self.create_step(&entity, request).with_detail(join_details(details));
-            self.push(step.depends_on(boundary_policy(&desired.boundary)));
+            self.push(step.with_dependency(boundary_policy(&desired.boundary)));
             self.plan_permissions(&entity, &Permissions::default(), declared);
             return self.plan_memberships(&entity, None, desired);
         };
@@ -168,16 +168,16 @@ impl AccountPlanner<'_, '_, '_> {
                     .change_step(entity, Box::new(request))
                     .with_detail("group")
                     .with_new_value(name);
-                self.push(step.depends_on(Some(Entity::new(EntityKind::Group, name))));
+                self.push(step.with_dependency(Some(Entity::new(EntityKind::Group, name))));
             }
         }
         for group in current {
             if !desired.groups.iter().any(|name| group.name.as_str() == name) {
                 let step = self
-                    .change_step(entity, remove_from_group(entity, group.name.as_str()))
+                    .change_step(entity, leave_group_request(entity, group.name.as_str()))
                     .with_detail("group");
                 let other = Some(Entity::new(EntityKind::Group, &group.name));
-                self.push(step.with_old_value(group.name.as_str()).depends_on(other));
+                self.push(step.with_old_value(group.name.as_str()).with_dependency(other));
             }
         }
     }
@@ -210,7 +210,7 @@ impl AccountPlanner<'_, '_, '_> {
             details.extend([boundary_detail(&desired.boundary), tags_detail(&desired.tags)]);
             let step = self.create_step(&entity, request).with_detail(join_details(details));
             let step = step.with_new_value(document::canonicalise(&desired.trust_policy));
-            self.push(step.depends_on(boundary_policy(&desired.boundary)));
+            self.push(step.with_dependency(boundary_policy(&desired.boundary)));
             return self.plan_permissions(&entity, &Permissions::default(), declared);
         };
         self.reject_case_mismatch(&entity, &found.arn());
@@ -275,8 +275,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 }
 
-/// Builds the request that removes a user from a group.
-pub(super) fn remove_from_group(
+pub(super) fn leave_group_request(
     user: &Entity,
     group: &str,
 ) -> Box<dyn crate::iam::OperatorRequest> {

@@ -54,10 +54,8 @@ pub use keystead_admin_api::proto::DeclaredUser;
 /// The maximum number of problems in one error, so that the error fits in a header.
 const MAX_REPORTED_PROBLEMS: usize = 20;
 
-/// The maximum number of characters reported for one problem.
 const MAX_PROBLEM_CHARS: usize = 300;
 
-/// The timeout of the read barrier that waits for the latest state.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Problems found in declared state. Nothing was changed.
@@ -144,7 +142,6 @@ fn no_administrator_message(account: &AccountId) -> String {
     )
 }
 
-/// Why declared state was not applied.
 #[derive(Debug, thiserror::Error)]
 pub enum DeclaredStateError {
     /// The declared state is invalid. Nothing was changed.

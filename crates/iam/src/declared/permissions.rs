@@ -46,7 +46,7 @@ impl AccountPlanner<'_, '_, '_> {
                 let request = requests::detach_policy(entity, policy.arn().to_string());
                 let step = self.change_step(entity, request).with_detail("attached policy");
                 let other = Some(Entity::new(EntityKind::Policy, &name));
-                self.push(step.with_old_value(name).depends_on(other));
+                self.push(step.with_old_value(name).with_dependency(other));
             }
         }
     }
@@ -117,7 +117,7 @@ impl AccountPlanner<'_, '_, '_> {
                 let step = self.change_step(entity, requests::attach_policy(entity, arn));
                 let other = Some(Entity::new(EntityKind::Policy, name));
                 self.push(
-                    step.with_detail("attached policy").with_new_value(name).depends_on(other),
+                    step.with_detail("attached policy").with_new_value(name).with_dependency(other),
                 );
             }
         }
@@ -146,7 +146,7 @@ impl AccountPlanner<'_, '_, '_> {
             Some(arn) => self
                 .change_step(entity, requests::put_boundary(entity, arn))
                 .with_new_value(desired)
-                .depends_on(Some(Entity::new(EntityKind::Policy, desired))),
+                .with_dependency(Some(Entity::new(EntityKind::Policy, desired))),
             // `boundary_arn` has already reported the invalid name.
             None if !desired.is_empty() => return None,
             None => self.change_step(entity, requests::delete_boundary(entity)),

@@ -22,7 +22,6 @@ pub(super) struct Planner<'v> {
     problems: Vec<String>,
 }
 
-/// Plans the steps for one account.
 pub(super) struct AccountPlanner<'p, 'v, 'w> {
     planner: &'p mut Planner<'v>,
     pub(super) view: &'v View,
@@ -95,12 +94,10 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// Records a problem with an entity.
     pub(super) fn report_problem(&mut self, entity: &Entity, what: impl Display) {
         self.planner.problems.push(format!("account {}, {entity}: {what}", self.account));
     }
 
-    /// Returns the value of a check, or records its error as a problem with the entity.
     pub(super) fn ok_or_report<T>(
         &mut self,
         entity: &Entity,
@@ -152,7 +149,6 @@ impl AccountPlanner<'_, '_, '_> {
         self.planner.steps.push(step);
     }
 
-    /// Returns a step that creates an entity.
     pub(super) fn create_step(
         &self,
         entity: &Entity,
@@ -161,7 +157,6 @@ impl AccountPlanner<'_, '_, '_> {
         Step::new(StepKind::Create, self.account, entity, Box::new(request))
     }
 
-    /// Returns a step that changes an entity.
     pub(super) fn change_step(&self, entity: &Entity, request: Box<dyn OperatorRequest>) -> Step {
         Step::new(StepKind::Change, self.account, entity, request)
     }
@@ -251,12 +246,10 @@ impl AccountPlanner<'_, '_, '_> {
     }
 }
 
-/// Formats tags for a plan.
 pub(super) fn format_tags<'t>(tags: impl Iterator<Item = (&'t String, &'t String)>) -> String {
     tags.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the declared permissions, or empty permissions if none are declared.
 pub(super) fn permissions_or_empty(
     declared: &Option<proto::DeclaredPermissions>,
 ) -> &proto::DeclaredPermissions {

@@ -73,7 +73,6 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// Deletes the providers that are not declared.
     pub(super) fn prune_providers(&mut self) {
         let (view, account) = (self.view, self.account);
         let declared: BTreeSet<_> =

@@ -3,7 +3,7 @@
 use keystead_api::iam;
 use keystead_state::{Permissions, User};
 
-use super::entities::remove_from_group;
+use super::entities::leave_group_request;
 use super::planner::AccountPlanner;
 use super::requests;
 use super::step::{Entity, EntityKind};
@@ -63,10 +63,10 @@ impl AccountPlanner<'_, '_, '_> {
         }
         for group in user.groups.iter().filter_map(|id| self.view.group(id)) {
             let step = self
-                .delete_step(&entity, remove_from_group(&entity, group.name.as_str()))
+                .delete_step(&entity, leave_group_request(&entity, group.name.as_str()))
                 .with_detail("group");
             let other = Some(Entity::new(EntityKind::Group, &group.name));
-            self.push(step.with_old_value(group.name.as_str()).depends_on(other));
+            self.push(step.with_old_value(group.name.as_str()).with_dependency(other));
         }
         self.prune_permissions(&entity, &user.permissions);
         self.push(self.delete_step(&entity, requests::delete(&entity)));
@@ -83,7 +83,7 @@ impl AccountPlanner<'_, '_, '_> {
             let request = requests::detach_policy(entity, policy.arn().to_string());
             let step = self.delete_step(entity, request).with_detail("attached policy");
             let other = Some(Entity::new(EntityKind::Policy, &policy.name));
-            self.push(step.with_old_value(policy.name.as_str()).depends_on(other));
+            self.push(step.with_old_value(policy.name.as_str()).with_dependency(other));
         }
     }
 }

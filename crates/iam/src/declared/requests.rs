@@ -102,7 +102,6 @@ pub(super) fn delete(entity: &Entity) -> Request {
     entity_request!(entity; DeleteUserRequest DeleteGroupRequest DeleteRoleRequest {})
 }
 
-/// Converts tags to their form in requests.
 pub(super) fn to_iam_tags(set: &BTreeMap<String, String>) -> Vec<iam::Tag> {
     let tag = |(key, value): (&String, &String)| iam::Tag {
         key: Some(key.clone()),

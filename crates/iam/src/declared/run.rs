@@ -19,7 +19,6 @@ use crate::iam::OperatorRequest;
 /// Why a step failed. The earlier steps remain applied.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
-    /// The step could not be written to the audit trail.
     #[error("{0}: not done: the audit trail cannot be written")]
     AuditFailed(String),
     /// An entity of the step has changed since the plan was made.
@@ -37,7 +36,6 @@ pub enum StepError {
 pub struct AppliedStep {
     /// The step's position in the plan, starting at 1.
     pub number: u32,
-    /// The account that the step created.
     pub created_account: Option<NewAccount>,
 }
 
@@ -62,7 +60,6 @@ impl PlanRun {
         Self { region, audit, operator, plan, next_step: 0, changed_at: HashMap::new() }
     }
 
-    /// Applies the next step, if there is one.
     pub async fn apply_next_step(&mut self) -> Result<Option<AppliedStep>, StepError> {
         let Some(step) = self.plan.steps.get(self.next_step) else { return Ok(None) };
         self.audit_step(step)?;
@@ -82,10 +79,11 @@ impl PlanRun {
 
     /// Audits a step before it is applied, like every other call of an operator.
     fn audit_step(&self, step: &Step) -> Result<(), StepError> {
-        let (account, parameters) = (step.account, step.parameters());
-        let event = self.operator.change_event(step.operation(), clock::now(), account, parameters);
+        let (account, parameters) = (step.account, step.audit_parameters());
+        let event =
+            self.operator.change_event(step.operation_name(), clock::now(), account, parameters);
         event.and_then(|event| self.audit.append(&event)).map_err(|error| {
-            tracing::error!(%error, operation = step.operation(), "a step could not be audited");
+            tracing::error!(%error, operation = step.operation_name(), "a step could not be audited");
             StepError::AuditFailed(step.to_string())
         })
     }

@@ -103,8 +103,7 @@ impl Step {
         Self { detail: what.into(), ..self }
     }
 
-    /// Sets another entity that the step depends on.
-    pub(super) fn depends_on(self, dependency: Option<Entity>) -> Self {
+    pub(super) fn with_dependency(self, dependency: Option<Entity>) -> Self {
         Self { dependency, ..self }
     }
 
@@ -113,34 +112,30 @@ impl Step {
         Self { old_value: Some(before.into()), ..self }
     }
 
-    /// Sets the new value.
     pub(super) fn with_new_value(self, after: impl Into<String>) -> Self {
         Self { new_value: Some(after.into()), ..self }
     }
 
-    /// Returns the operation's name for the audit trail.
-    pub(super) fn operation(&self) -> &'static str {
+    pub(super) fn operation_name(&self) -> &'static str {
         match &self.action {
             Action::CreateAccount => "CreateAccount",
-            Action::Request(request) => request.operation(),
+            Action::Request(request) => request.operation_name(),
         }
     }
 
-    /// Returns the request parameters for the audit trail.
-    pub(super) fn parameters(&self) -> Parameters {
+    pub(super) fn audit_parameters(&self) -> Parameters {
         match &self.action {
             Action::CreateAccount => Parameters::new(),
             Action::Request(request) => request.audit_parameters(),
         }
     }
 
-    /// Converts the step to its admin API message.
     pub(super) fn to_proto(&self) -> proto::PlannedStep {
         proto::PlannedStep {
             kind: self.kind.into(),
             account: self.account.to_string(),
             entity: self.entity.to_string(),
-            operation: self.operation().to_owned(),
+            operation: self.operation_name().to_owned(),
             what: self.detail.clone(),
             before: self.old_value.clone(),
             after: self.new_value.clone(),

@@ -5,7 +5,7 @@ use keystead_api::query::{Fault, messages};
 use keystead_audit::Parameters;
 use keystead_region::access_key;
 use keystead_state::proto::{self, outcome};
-use keystead_state::{Credential, User};
+use keystead_state::{AccessKey, User};
 use keystead_types::AccessKeyId;
 
 use super::call::Call;
@@ -46,7 +46,7 @@ impl Change for iam::CreateAccessKeyRequest {
         };
         let gone = || messages::access_key_not_found(&created.access_key_id);
         let id: AccessKeyId = created.access_key_id.parse().map_err(|_| messages::internal())?;
-        let credential = call.view.credential(&id).ok_or_else(gone)?;
+        let credential = call.view.access_key(&id).ok_or_else(gone)?;
         let secret = call.region.decrypt_secret(credential)?;
         let secret = std::str::from_utf8(&secret).map_err(|_| messages::internal())?;
         let access_key = iam::AccessKey {
@@ -77,7 +77,7 @@ impl Query for iam::ListAccessKeysRequest {
         let listing =
             Listing::new(call, Self::OPERATION, whose, self.marker.as_deref(), self.max_items);
         let keys = call.view.access_keys_of(call.account(), user.map(|user| &user.id));
-        let show = |key: &std::sync::Arc<Credential>| iam::AccessKeyMetadata {
+        let show = |key: &std::sync::Arc<AccessKey>| iam::AccessKeyMetadata {
             user_name: user.map(|user| user.name.to_string()),
             access_key_id: Some(key.id.to_string()),
             status: Some(status(key).into()),
@@ -111,7 +111,7 @@ impl Change for iam::DeleteAccessKeyRequest {
 impl Query for iam::GetAccessKeyLastUsedRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let id = self.access_key_id();
-        let credential = id.parse().ok().and_then(|id| call.view.credential(&id));
+        let credential = id.parse().ok().and_then(|id| call.view.access_key(&id));
         let credential = credential
             .filter(|credential| credential.account == call.account())
             .ok_or_else(|| messages::access_key_not_found(id))?;
@@ -121,7 +121,7 @@ impl Query for iam::GetAccessKeyLastUsedRequest {
         Ok(Self::Output {
             user_name: owner(call, credential).map(|user| user.name.to_string()),
             access_key_last_used: Some(iam::AccessKeyLastUsed {
-                last_used_date: last.as_ref().and_then(|last| to_timestamp(last.at)),
+                last_used_date: last.as_ref().and_then(|last| to_timestamp(last.used_at)),
                 service_name: Some(last.map_or_else(never, |last| last.service.to_string())),
                 region: Some(region),
             }),
@@ -129,11 +129,11 @@ impl Query for iam::GetAccessKeyLastUsedRequest {
     }
 }
 
-fn owner<'v>(call: Call<'v>, credential: &Credential) -> Option<&'v User> {
+fn owner<'v>(call: Call<'v>, credential: &AccessKey) -> Option<&'v User> {
     call.view.user(credential.user.as_ref()?).map(|user| &**user)
 }
 
-fn status(credential: &Credential) -> iam::StatusType {
+fn status(credential: &AccessKey) -> iam::StatusType {
     if credential.active { iam::StatusType::Active } else { iam::StatusType::Inactive }
 }
 

@@ -23,7 +23,7 @@ operation!(
 );
 
 /// Counts and quotas of unsupported features, which are always zero.
-const ALWAYS_ZERO_SUMMARY_ENTRIES: [&str; 14] = [
+const ALWAYS_ZERO_ENTRIES: [&str; 14] = [
     "AccountMFAEnabled",
     "AccountPasswordPresent",
     "AccountSigningCertificatesPresent",
@@ -73,7 +73,7 @@ impl Query for iam::GetAccountSummaryRequest {
             ("Providers", view.oidc_providers_of(account).count()),
             ("GlobalEndpointTokenVersion", 2),
         ];
-        let none = ALWAYS_ZERO_SUMMARY_ENTRIES.iter().map(|name| (*name, 0));
+        let none = ALWAYS_ZERO_ENTRIES.iter().map(|name| (*name, 0));
         let all = numbers.into_iter().chain(none);
         let summary_map = all.map(|(name, number)| (name.to_owned(), number.to_string())).collect();
         Ok(Self::Output { summary_map })

@@ -29,7 +29,6 @@ impl<'a> Call<'a> {
         self.principal.account()
     }
 
-    /// Returns the caller, if the caller is a user.
     pub(super) fn calling_user(&self) -> Option<&'a Arc<User>> {
         self.view.user(&self.principal.user_id()?.parse().ok()?)
     }
@@ -174,7 +173,7 @@ impl<'a> Call<'a> {
 
     /// Returns a user as a resource, with its permissions boundary as a condition key.
     pub(super) fn user_resource_with_boundary(&self, name: &str) -> Resource<'a> {
-        self.add_boundary_condition_key(
+        self.with_boundary_key(
             self.user_resource(name),
             self.find_user(name).and_then(|user| user.boundary),
         )
@@ -189,13 +188,13 @@ impl<'a> Call<'a> {
 
     /// Returns a role as a resource, with its permissions boundary as a condition key.
     pub(super) fn role_resource_with_boundary(&self, name: &str) -> Resource<'a> {
-        self.add_boundary_condition_key(
+        self.with_boundary_key(
             self.role_resource(name),
             self.find_role(name).and_then(|role| role.boundary),
         )
     }
 
-    fn add_boundary_condition_key(
+    fn with_boundary_key(
         &self,
         mut resource: Resource<'a>,
         boundary: Option<PolicyId>,
@@ -269,7 +268,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the resource for an entity to be created or, with an empty name, for a path prefix.
-    pub(super) fn new_resource(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
+    pub(super) fn resource_at_path(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
         self.resource(self.arn(kind, path, name), None, Vec::new())
     }
 
@@ -282,7 +281,7 @@ impl<'a> Call<'a> {
         path: Option<&str>,
     ) -> Resource<'a> {
         let old_path = old.as_ref().map_or("/", |old| old.path.as_str());
-        self.new_resource(kind, path.unwrap_or(old_path), name)
+        self.resource_at_path(kind, path.unwrap_or(old_path), name)
     }
 
     pub(super) fn wildcard_resource(&self) -> Resource<'a> {
@@ -322,7 +321,6 @@ impl<'a> Call<'a> {
 pub(super) trait ResourceExt<'a>: Sized {
     /// Adds a value for a condition key. An empty value is ignored.
     fn with_condition_key(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
-    /// Adds the tags that the request sets.
     fn with_request_tags(self, tags: &'a [Tag]) -> Self;
     /// Adds the tag keys that the request removes.
     fn with_tag_keys(self, keys: &'a [String]) -> Self;
@@ -342,7 +340,7 @@ impl<'a> ResourceExt<'a> for Resource<'a> {
     }
 
     fn with_tag_keys(mut self, keys: &'a [String]) -> Self {
-        self.condition_values.set_tag_keys(keys);
+        self.condition_values.set_removed_tag_keys(keys);
         self
     }
 

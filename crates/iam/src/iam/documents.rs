@@ -5,10 +5,6 @@ use keystead_policy::{Document, Kind, MAX_TRUST_POLICY_BYTES};
 use keystead_state::limits::MAX_MANAGED_POLICY_CHARS;
 use keystead_state::policy_size;
 
-/// Validates an identity policy.
-///
-/// # Errors
-/// `MalformedPolicyDocument`, with the location of the error.
 pub fn validate_identity_policy(text: &str) -> Result<String, Fault> {
     validate(Kind::Identity, text)
 }

@@ -78,7 +78,7 @@ pub(super) fn to_attached_boundary(
 pub(super) fn role_last_used(call: Call<'_>, role: &Role) -> iam::RoleLastUsed {
     match call.region.last_identity_use(call.view, &role.id.to_string()) {
         Some(last) => iam::RoleLastUsed {
-            last_used_date: to_timestamp(last.at),
+            last_used_date: to_timestamp(last.used_at),
             region: Some(call.region.name().to_string()),
         },
         None => iam::RoleLastUsed::default(),
@@ -135,7 +135,6 @@ pub(super) fn version_summary(
     }
 }
 
-/// Converts a managed policy for a list of attached policies.
 pub(super) fn to_attached_policy(policy: &ManagedPolicy) -> iam::AttachedPolicy {
     iam::AttachedPolicy {
         policy_name: Some(policy.name.to_string()),

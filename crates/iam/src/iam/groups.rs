@@ -12,7 +12,7 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, entities, names, operation};
 
 operation!(CreateGroup: CreateGroupRequest => CreateGroupResponse, |this, call| {
-    call.new_resource("group", names::parse_path(this.path.as_deref())?.as_str(), this.group_name())
+    call.resource_at_path("group", names::parse_path(this.path.as_deref())?.as_str(), this.group_name())
 });
 
 operation!(
@@ -24,7 +24,7 @@ operation!(
 );
 
 operation!(ListGroups: ListGroupsRequest => ListGroupsResponse, |this, call| {
-    call.new_resource("group", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.resource_at_path("group", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 operation!(UpdateGroup: UpdateGroupRequest => UpdateGroupResponse, |this, call| {

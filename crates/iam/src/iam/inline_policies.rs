@@ -106,7 +106,6 @@ inline_policies! {
     PutRolePolicyRequest GetRolePolicyRequest ListRolePoliciesRequest DeleteRolePolicyRequest
 }
 
-/// Returns an inline policy's document, encoded for a response.
 fn encoded_document(permissions: &Permissions, name: &str) -> Option<String> {
     let policy = permissions.inline.get(&name.parse().ok()?)?;
     Some(encode_document(&policy.text))

@@ -45,9 +45,6 @@ impl<'a> Listing<'a> {
     }
 
     /// Builds a page, within the size limit, from `items`, which must start after the marker.
-    ///
-    /// # Errors
-    /// The random generator or the cryptographic library failed.
     pub(super) fn page<S, T: Serialize>(
         &self,
         items: impl Iterator<Item = S>,
@@ -58,9 +55,6 @@ impl<'a> Listing<'a> {
     }
 
     /// Builds a page of items that may be large. `show` also returns whether the page is full.
-    ///
-    /// # Errors
-    /// `show`, the random generator or the cryptographic library failed.
     pub(super) fn page_until_full<S, T>(
         &self,
         items: impl Iterator<Item = S>,

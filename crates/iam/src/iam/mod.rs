@@ -14,9 +14,9 @@ mod inline_policies;
 mod listing;
 mod names;
 mod oidc_providers;
+mod operator_request;
 mod policies;
 mod policy_versions;
-mod proposal;
 mod rejections;
 mod roles;
 mod run;
@@ -34,12 +34,10 @@ use self::call::Call;
 use self::run::{run_change, run_query};
 use crate::query_call::Handler;
 
-pub use self::proposal::OperatorRequest;
+pub use self::operator_request::OperatorRequest;
 pub use self::run::{authorise, authorise_by_parameters};
 
-/// The interface that all IAM operations implement.
 trait Operation: Message {
-    /// The response message.
     type Output: Message;
 
     /// The operation's name in the API.
@@ -58,7 +56,6 @@ trait Operation: Message {
 
 /// A read-only operation.
 trait Query: Operation {
-    /// Builds the response.
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault>;
 }
 

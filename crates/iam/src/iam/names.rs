@@ -8,9 +8,6 @@ use keystead_state::proto::{EntityRef, UpdateEntity};
 use keystead_types::IamPath;
 
 /// Validates the request member `member` as a name of type `T`.
-///
-/// # Errors
-/// `ValidationError` if the name is invalid.
 pub(super) fn validate_name<T: FromStr + Display>(
     name: &str,
     member: &str,
@@ -20,9 +17,6 @@ pub(super) fn validate_name<T: FromStr + Display>(
 }
 
 /// Parses an optional path. The default is `/`.
-///
-/// # Errors
-/// `ValidationError` if the path is invalid.
 pub(super) fn parse_path(path: Option<&str>) -> Result<IamPath, Fault> {
     path.map_or_else(
         || Ok(IamPath::default()),
@@ -31,9 +25,6 @@ pub(super) fn parse_path(path: Option<&str>) -> Result<IamPath, Fault> {
 }
 
 /// Builds the command that changes an entity's name (of type `T`) and its path.
-///
-/// # Errors
-/// The errors of [`name`] and [`path`].
 pub(super) fn rename_command<T: FromStr + Display>(
     entity: EntityRef,
     new_name: Option<&str>,

@@ -17,10 +17,10 @@ operation!(
     CreateOpenIdConnectProviderRequest => CreateOpenIdConnectProviderResponse,
     |this, call| {
         let issuer = parse_issuer(this.url())?;
-        call.new_resource("oidc-provider", "/", issuer.as_str()).with_request_tags(&this.tags)
+        call.resource_at_path("oidc-provider", "/", issuer.as_str()).with_request_tags(&this.tags)
     }, also |this, call| {
         let issuer = parse_issuer(this.url()).ok()?;
-        let provider = call.new_resource("oidc-provider", "/", issuer.as_str());
+        let provider = call.resource_at_path("oidc-provider", "/", issuer.as_str());
         (!this.tags.is_empty())
             .then(|| provider.with_request_tags(&this.tags).with_action("iam:TagOpenIDConnectProvider"))
     }

@@ -18,10 +18,10 @@ use super::{Change, Operation, Query, documents, entities, names, operation, tag
 
 operation!(CreatePolicy: CreatePolicyRequest => CreatePolicyResponse, |this, call| {
     let path = names::parse_path(this.path.as_deref())?;
-    call.new_resource("policy", path.as_str(), this.policy_name()).with_request_tags(&this.tags)
+    call.resource_at_path("policy", path.as_str(), this.policy_name()).with_request_tags(&this.tags)
 }, also |this, call| {
     let path = names::parse_path(this.path.as_deref()).ok()?;
-    let policy = call.new_resource("policy", path.as_str(), this.policy_name());
+    let policy = call.resource_at_path("policy", path.as_str(), this.policy_name());
     (!this.tags.is_empty()).then(|| policy.with_request_tags(&this.tags).with_action("iam:TagPolicy"))
 });
 
@@ -33,7 +33,7 @@ operation!(
 );
 
 operation!(ListPolicies: ListPoliciesRequest => ListPoliciesResponse, |this, call| {
-    call.new_resource("policy", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.resource_at_path("policy", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 impl Change for iam::CreatePolicyRequest {
@@ -80,10 +80,10 @@ impl Query for iam::ListPoliciesRequest {
         let is_later = |policy: &&Arc<ManagedPolicy>| match &after {
             None => true,
             Some(PolicyCursor::Aws(last)) => policy.name.case_folded() > last.case_folded(),
-            Some(PolicyCursor::Own(_)) => false,
+            Some(PolicyCursor::Customer(_)) => false,
         };
         let own_after = match &after {
-            Some(PolicyCursor::Own(last)) => Some(last),
+            Some(PolicyCursor::Customer(last)) => Some(last),
             _ => None,
         };
         let own = call.view.managed_policies_of(call.account(), own_after);
@@ -108,7 +108,7 @@ impl Query for iam::ListPoliciesRequest {
 /// The last policy of a page. AWS managed policies are listed before the account's own.
 enum PolicyCursor {
     Aws(PolicyName),
-    Own(PolicyName),
+    Customer(PolicyName),
 }
 
 const AWS_MARKER_PREFIX: &str = "aws:";
@@ -125,7 +125,7 @@ impl FromStr for PolicyCursor {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.strip_prefix(AWS_MARKER_PREFIX) {
             Some(name) => name.parse().map(Self::Aws),
-            None => text.parse().map(Self::Own),
+            None => text.parse().map(Self::Customer),
         }
     }
 }
@@ -216,7 +216,6 @@ impl EntityFilter for iam::ListEntitiesForPolicyRequest {
     }
 }
 
-/// Whether a use of a policy passes the request's usage filter.
 fn matches_usage_filter(used: PolicyUse, filter: PolicyUsageType) -> bool {
     match filter {
         PolicyUsageType::PermissionsPolicy => !used.is_boundary(),

@@ -47,8 +47,8 @@ pub(super) fn to_fault(reason: Reason, request: &impl Serialize) -> Fault {
     match reason {
         Reason::UserExists => messages::user_exists(names.get(&["NewUserName", "UserName"])),
         Reason::UserNotFound => messages::user_not_found(names.user()),
-        Reason::UserHasAccessKeys => messages::has_access_keys(),
-        Reason::UserInGroups | Reason::GroupHasMembers => messages::has_memberships(),
+        Reason::UserHasAccessKeys => messages::user_has_access_keys(),
+        Reason::UserInGroups | Reason::GroupHasMembers => messages::entity_has_memberships(),
         Reason::GroupExists => messages::group_exists(names.get(&["NewGroupName", "GroupName"])),
         Reason::GroupNotFound => messages::group_not_found(names.group()),
         Reason::RoleExists => messages::role_exists(names.role()),
@@ -69,8 +69,8 @@ pub(super) fn to_fault(reason: Reason, request: &impl Serialize) -> Fault {
             messages::policy_version_not_found(names.policy(), names.get(&["VersionId"]))
         }
         Reason::PolicyVersionIsDefault => messages::cannot_delete_default_version(),
-        Reason::HasInlinePolicies => messages::has_inline_policies(),
-        Reason::HasAttachedPolicies => messages::has_attached_policies(),
+        Reason::HasInlinePolicies => messages::entity_has_policies(),
+        Reason::HasAttachedPolicies => messages::entity_has_attachments(),
         Reason::InlinePolicyNotFound if names.is_about_group() => {
             messages::group_policy_not_found(names.get(&["PolicyName"]))
         }

@@ -13,12 +13,12 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, entities, names, operation, tags};
 
 operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
-    let role = call.new_resource("role", names::parse_path(this.path.as_deref())?.as_str(), this.role_name());
+    let role = call.resource_at_path("role", names::parse_path(this.path.as_deref())?.as_str(), this.role_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
     role.with_request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::parse_path(this.path.as_deref()).ok()?;
-    let role = call.new_resource("role", path.as_str(), this.role_name());
+    let role = call.resource_at_path("role", path.as_str(), this.role_name());
     (!this.tags.is_empty()).then(|| role.with_request_tags(&this.tags).with_action("iam:TagRole"))
 });
 
@@ -32,7 +32,7 @@ operation!(
 );
 
 operation!(ListRoles: ListRolesRequest => ListRolesResponse, |this, call| {
-    call.new_resource("role", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.resource_at_path("role", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 operation!(

@@ -8,8 +8,7 @@ use keystead_access::pipeline::Failure;
 use keystead_access::resource::Resource;
 use keystead_api::query as wire;
 use keystead_api::query::{Fault, IAM_NAMESPACE, messages};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_state::View;
 use keystead_state::proto::outcome;
 
@@ -17,7 +16,6 @@ use super::call::Call;
 use super::{Change, Operation, Query, rejections};
 use crate::query_call::{AttemptResult, QueryCall};
 
-/// Executes a read-only operation.
 pub(super) fn run_query<'a, O: Query>(
     request: &'a QueryCall<'a>,
     event: &'a mut Event,
@@ -62,7 +60,6 @@ pub(super) fn run_change<'a, O: Change>(
     })
 }
 
-/// Decodes, validates and authorises a request.
 fn decode_and_authorise<O: Operation>(
     request: &QueryCall<'_>,
     event: &mut Event,

@@ -133,7 +133,6 @@ impl SourceEntity {
     }
 }
 
-/// The caller, context and policies of a simulation.
 struct Simulation {
     principal_policies: PrincipalPolicies,
     request_policies: Vec<Document>,
@@ -161,7 +160,7 @@ impl Simulation {
             .principal_policies
             .identity
             .iter()
-            .map(NamedPolicy::as_attached)
+            .map(NamedPolicy::as_document)
             .chain(request_policies)
             .collect();
         let boundary = self.boundary.first().map(|document| NamedDocument {
@@ -175,7 +174,7 @@ impl Simulation {
                 .principal_policies
                 .boundary
                 .as_ref()
-                .map(NamedPolicy::as_attached)),
+                .map(NamedPolicy::as_document)),
             ..Policies::default()
         };
         let mut missing =
@@ -212,7 +211,7 @@ fn evaluate(
 ) -> EvaluationResult {
     let (verdict, steps) = explain(question, policies);
     let matched =
-        steps.iter().filter(|step| step.mismatch.is_none()).filter_map(|step| match step.by {
+        steps.iter().filter(|step| step.mismatch.is_none()).filter_map(|step| match step.source {
             DecidedBy::Statement(statement) => Some(matched_statement(&statement)),
             _ => None,
         });

@@ -157,7 +157,6 @@ fn normalise_tag_key(name: &str, case: CaseSensitivity) -> Cow<'_, str> {
     if case == CaseSensitivity::Sensitive { name.into() } else { name.to_ascii_lowercase().into() }
 }
 
-/// Converts tags to their form in responses.
 pub(super) fn to_list(tags: &BTreeMap<String, String>) -> Vec<Tag> {
     tags.iter().map(to_tag).collect()
 }

@@ -13,12 +13,12 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, names, operation, tags};
 
 operation!(CreateUser: CreateUserRequest => CreateUserResponse, |this, call| {
-    let user = call.new_resource("user", names::parse_path(this.path.as_deref())?.as_str(), this.user_name());
+    let user = call.resource_at_path("user", names::parse_path(this.path.as_deref())?.as_str(), this.user_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
     user.with_request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::parse_path(this.path.as_deref()).ok()?;
-    let user = call.new_resource("user", path.as_str(), this.user_name());
+    let user = call.resource_at_path("user", path.as_str(), this.user_name());
     (!this.tags.is_empty()).then(|| user.with_request_tags(&this.tags).with_action("iam:TagUser"))
 });
 
@@ -27,7 +27,7 @@ operation!(GetUser: GetUserRequest => GetUserResponse, |this, call| {
 });
 
 operation!(ListUsers: ListUsersRequest => ListUsersResponse, |this, call| {
-    call.new_resource("user", this.path_prefix.as_deref().unwrap_or("/"), "")
+    call.resource_at_path("user", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
 
 operation!(UpdateUser: UpdateUserRequest => UpdateUserResponse, |this, call| {

@@ -11,8 +11,7 @@ use keystead_access::role_session::*;
 use keystead_access::sessions::{Session, SessionTag};
 use keystead_api::query::{Fault, messages};
 use keystead_api::{messages as errors, sts};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_state::Role;
 use keystead_types::{IamArn, Principal};
 
@@ -126,7 +125,6 @@ impl AssumeRoleCall<'_> {
         role.cloned().ok_or_else(|| denied().into())
     }
 
-    /// Creates the session and its principal.
     fn create_session(&self, role: &Role) -> Result<(Session, Principal), Fault> {
         let (holder, principal) = holder_and_principal(role, self.request)?;
         let seconds = self.session_seconds(role)?;
@@ -137,9 +135,9 @@ impl AssumeRoleCall<'_> {
             chained: self.call.caller.principal.role_id().is_some(),
             source_identity: self.source_identity.clone(),
             // Inherit the provider and subject, so that revoking the caller revokes this session.
-            provider: from.and_then(|session| session.provider.clone()),
+            oidc_provider: from.and_then(|session| session.oidc_provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
-            policy: inline_policy(self.request)?,
+            inline_policy: inline_policy(self.request)?,
             managed_policies: managed_policies(&self.call.view, self.request, role.account)?,
             tags: self.tags.clone(),
             ..beginning.build(holder, role.sessions_valid_after, seconds.into())?

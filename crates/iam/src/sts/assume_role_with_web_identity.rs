@@ -7,15 +7,13 @@ use keystead_access::role_session::*;
 use keystead_access::web_identity::{WebIdentity, WebIdentityContext};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_region::throttle::Class;
 use keystead_types::IamArn;
 
 use super::{issue_credentials, without_secrets};
 use crate::query_call::{AttemptResult, UnsignedCall};
 
-/// The operation's name in the API.
 pub(super) const OPERATION: &str = "AssumeRoleWithWebIdentity";
 
 pub(super) fn handle<'a>(

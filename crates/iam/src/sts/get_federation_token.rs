@@ -9,15 +9,13 @@ use keystead_access::role_session::{
 use keystead_access::sessions::{Holder, Session};
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_types::Principal;
 
 use super::{Operation, begin_session, issue_credentials, without_secrets};
 use crate::iam::authorise;
 use crate::query_call::QueryCall;
 
-/// The default lifetime of the credentials.
 const DEFAULT_DURATION_SECONDS: u64 = 43_200;
 
 impl Operation for sts::GetFederationTokenRequest {
@@ -73,7 +71,7 @@ impl Operation for sts::GetFederationTokenRequest {
         let seconds = seconds.unwrap_or(DEFAULT_DURATION_SECONDS);
         let holder = Holder::Federated { id, name };
         let session = Session {
-            policy: inline_policy(&asked)?,
+            inline_policy: inline_policy(&asked)?,
             managed_policies: managed_policies(&call.view, &asked, *account)?,
             tags: session_tags(&asked, None)?,
             ..begin_session(call).build(holder, user.sessions_valid_after, seconds)?

@@ -17,8 +17,7 @@ use keystead_access::role_session::*;
 use keystead_access::sessions::{Holder, Session, ViaService};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_crypto::digest::sha256;
 use keystead_sigv4 as sigv4;
 use keystead_state::View;
@@ -46,7 +45,7 @@ pub(super) fn handle<'a>(
         let input: sts::GetForwardAccessTokenRequest = wire::decode(call.params)?;
         event.set_parameters(Parameters::from_message(&sts::GetForwardAccessTokenRequest {
             headers: Vec::new(),
-            path: input.path.as_deref().map(without_credentials),
+            path: input.path.as_deref().map(redact_credentials),
             ..input.clone()
         }));
         let Principal::Service { name, .. } = &call.caller.principal else {
@@ -65,7 +64,7 @@ pub(super) fn handle<'a>(
 }
 
 /// Hides the credentials in a path's query string, for the audit trail.
-fn without_credentials(path: &str) -> String {
+fn redact_credentials(path: &str) -> String {
     let Some((path, query)) = path.split_once('?') else { return path.to_owned() };
     let recorded = |pair: &str| match pair.split_once('=') {
         Some((name, _))
@@ -138,7 +137,7 @@ fn verify_forwarded_request(
     let request =
         sigv4::Request { method, path, query, headers: &headers, authority, presigned: None, body };
     let forwarded = ForwardedRequest { request, payload_hash: asked.payload_hash.as_deref() };
-    let time = call.request.time;
+    let time = call.request.arrived_at;
     let known =
         authenticate::authenticate_forwarded(&forwarded, service, call.region, &call.view, time);
     known.map_err(|denied| match denied {
@@ -189,7 +188,7 @@ fn forwarded_session(
             begin_session_for(call, user).build(holder, valid_after, LIFETIME_MS / 1000)?
         }
     };
-    Ok(Session { expires: session.expires.min(expires), via_service: via, ..session })
+    Ok(Session { expires_at: session.expires_at.min(expires), via_service: via, ..session })
 }
 
 /// Returns the session holder for a caller without a session, and its `sessions_valid_after`.

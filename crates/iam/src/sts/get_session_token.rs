@@ -3,19 +3,16 @@
 use keystead_access::sessions::Holder;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_types::Principal;
 
 use super::{Operation, issue_credentials, reject_mfa, without_secrets};
 use crate::query_call::QueryCall;
 use crate::sts::begin_session;
 
-/// The default lifetime of the credentials.
 const DEFAULT_DURATION_SECONDS: u64 = 43_200;
 
-/// The longest lifetime of a root's credentials.
-const MAX_ROOT_SECONDS: u64 = 3600;
+const MAX_ROOT_DURATION_SECONDS: u64 = 3600;
 
 impl Operation for sts::GetSessionTokenRequest {
     type Output = sts::GetSessionTokenResponse;
@@ -30,14 +27,14 @@ impl Operation for sts::GetSessionTokenRequest {
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         reject_mfa(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {
-            return Err(messages::session_cannot_get_session_token());
+            return Err(messages::long_term_key_required());
         }
         let asked = self.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = asked.unwrap_or(DEFAULT_DURATION_SECONDS);
         let (holder, valid_after, seconds) = match &call.caller.principal {
             Principal::Root(account) => {
                 let account = call.view.account(*account).ok_or_else(messages::internal)?;
-                (Holder::Root, account.sessions_valid_after, seconds.min(MAX_ROOT_SECONDS))
+                (Holder::Root, account.sessions_valid_after, seconds.min(MAX_ROOT_DURATION_SECONDS))
             }
             Principal::User { id, .. } => {
                 let id = id.parse().map_err(|_| messages::internal())?;
@@ -45,7 +42,7 @@ impl Operation for sts::GetSessionTokenRequest {
                 (Holder::User(id), user.sessions_valid_after, seconds)
             }
             Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => {
-                return Err(messages::session_cannot_get_session_token());
+                return Err(messages::long_term_key_required());
             }
         };
         let session = begin_session(call).build(holder, valid_after, seconds)?;

@@ -2,8 +2,7 @@
 
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 
 use super::Operation;
 use crate::iam::authorise_by_parameters;
@@ -22,7 +21,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         authorise_by_parameters(call, "sts:GetAccessKeyInfo", event)?;
         let id = self.access_key_id();
-        let credential = id.parse().ok().and_then(|id| call.view.credential(&id));
+        let credential = id.parse().ok().and_then(|id| call.view.access_key(&id));
         let own = credential.filter(|key| key.account == call.caller.principal.account());
         let account = own.ok_or_else(|| messages::access_key_not_found(id))?.account;
         Ok(Self::Output { account: Some(account.to_string()) })

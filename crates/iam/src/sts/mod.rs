@@ -13,8 +13,7 @@ use keystead_access::role_session::{SessionBuilder, source_access_key};
 use keystead_access::sessions::{self, Holder, Session};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, query as wire, sts};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_policy::{Document, Kind};
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
@@ -45,13 +44,11 @@ const SAML_OPERATION: &str = "AssumeRoleWithSAML";
 
 /// An STS operation, implemented by its request message.
 trait Operation: Message {
-    /// The response message.
     type Output: Message;
 
     /// The operation's name in the API.
     const OPERATION: &'static str;
 
-    /// Returns the request parameters for the audit trail.
     fn audit_parameters(&self) -> Parameters;
 
     /// Builds the response from the request's View.
@@ -119,7 +116,7 @@ fn issue_credentials(
         access_key_id: Some(made.access_key_id.to_string()),
         secret_access_key: Some(made.secret.to_string()),
         session_token: Some(made.token),
-        expiration: Some(whole_seconds(session.expires)),
+        expiration: Some(whole_seconds(session.expires_at)),
     };
     let utilization = (token_size * 100).div_ceil(sessions::MAX_TOKEN_LEN);
     let (token_size, utilization) =
@@ -132,7 +129,7 @@ fn is_unsupported_by_version8(session: &Session, view: &View) -> bool {
     let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
     matches!(session.holder, Holder::Federated { .. })
         || session.managed_policies.iter().any(is_of_aws)
-        || Document::is_rejected_by_version8(Kind::Identity, &session.policy)
+        || Document::is_rejected_by_version8(Kind::Identity, &session.inline_policy)
 }
 
 /// Copies credentials without the secret key and the token, for the audit trail.

@@ -17,7 +17,7 @@ impl Operation for CancelKeyDeletion {
     const RULES: Rules = Rules::new(StateRule::PendingDeletion);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:CancelKeyDeletion")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:CancelKeyDeletion")]))
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {

@@ -92,7 +92,7 @@ impl Cipher {
 
     /// Rejects an unsupported algorithm, or a plaintext that is too long for it.
     pub(super) fn check_plaintext_len(&self, key: &Key, plaintext: &[u8]) -> Result<(), Error> {
-        let Some(encryption) = spec::of(key.spec).encryption(self.algorithm) else {
+        let Some(encryption) = spec::lookup(key.spec).encryption(self.algorithm) else {
             return Err(messages::algorithm_incompatible(self.algorithm, key.spec));
         };
         if plaintext.len() <= encryption.max_plaintext_len {

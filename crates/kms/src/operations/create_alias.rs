@@ -22,7 +22,7 @@ impl Operation for CreateAlias {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let targets = [
             Target::new(TargetName::NewAlias(input.alias_name()), "kms:CreateAlias"),
-            Target::id_or_arn(input.target_key_id(), "kms:CreateAlias"),
+            Target::key_id_or_arn(input.target_key_id(), "kms:CreateAlias"),
         ];
         (Self, Plan::new(targets))
     }

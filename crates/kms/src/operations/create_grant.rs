@@ -16,7 +16,7 @@ use super::{
 use crate::propose;
 
 pub struct CreateGrant {
-    principals: DeferredResult<GranteeAndRetiringPrincipal>,
+    principals: DeferredResult<GrantPrincipals>,
     operations: DeferredResult<Vec<GrantOperation>>,
 }
 
@@ -29,7 +29,7 @@ impl Operation for CreateGrant {
     const RULES: Rules = Rules::new(StateRule::UsableOrUnavailable);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let mut target = Target::id_or_arn(input.key_id(), "kms:CreateGrant")
+        let mut target = Target::key_id_or_arn(input.key_id(), "kms:CreateGrant")
             .with_bool_condition("kms:GrantIsForAWSResource", Some(false))
             .with_condition("kms:GranteePrincipal", input.grantee_principal())
             .with_condition("kms:GranteeServicePrincipal", input.grantee_service_principal())
@@ -51,7 +51,8 @@ impl Operation for CreateGrant {
                 target =
                     target.with_condition("kms:GrantConstraintType", if given { name } else { "" });
             }
-            target = target.encryption_context(if equals.is_empty() { subset } else { equals });
+            target =
+                target.with_encryption_context(if equals.is_empty() { subset } else { equals });
         }
         let operations = input.operations().map(|name| parse_enum(name.as_text())).collect();
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
@@ -105,7 +106,7 @@ impl Operation for CreateGrant {
             .text("granteeServicePrincipal", &input.grantee_service_principal)
             .text("retiringPrincipal", &input.retiring_principal)
             .text("retiringServicePrincipal", &input.retiring_service_principal)
-            .texts("operations", &operations)
+            .text_list("operations", &operations)
             .message("constraints", input.constraints.as_ref())
             .text("name", &input.name)
             .flag("dryRun", input.dry_run)
@@ -129,7 +130,7 @@ impl CreateGrant {
         Ok(proto::GrantRecord {
             id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
             key_id: key.bytes().to_vec(),
-            key_multi_region: key.multi_region(),
+            key_multi_region: key.is_multi_region(),
             issuing_account: call.account().number(),
             name: input.name().to_owned(),
             grantee: Some(name(grantee)),
@@ -148,10 +149,9 @@ impl CreateGrant {
     }
 }
 
-/// The grantee and the optional retiring principal.
-type GranteeAndRetiringPrincipal = (String, Option<String>);
+type GrantPrincipals = (String, Option<String>);
 
-fn parse_principals(input: &kms::CreateGrantRequest) -> Result<GranteeAndRetiringPrincipal, Error> {
+fn parse_principals(input: &kms::CreateGrantRequest) -> Result<GrantPrincipals, Error> {
     let choose = |one: &Option<String>, service: &Option<String>, names: [&str; 2]| {
         let given = grants::at_most_one_of(one.as_deref(), service.as_deref(), names[0], names[1])?;
         given.map(|name| grants::normalise_principal(name, service.is_some())).transpose()
@@ -176,7 +176,6 @@ fn parse_principals(input: &kms::CreateGrantRequest) -> Result<GranteeAndRetirin
     Ok((grantee, retiring))
 }
 
-/// Returns whether a grant on this key may include the operation.
 fn is_grantable(key: &Key, operation: GrantOperation) -> bool {
     use GrantOperation as Op;
     let symmetric = key.spec == KeySpec::SymmetricDefault;
@@ -201,10 +200,10 @@ fn is_grantable(key: &Key, operation: GrantOperation) -> bool {
 fn check_no_escalation(call: &Call<'_>, new: proto::GrantRecord) -> Result<(), Error> {
     let child = Grant::from_record(new).ok_or_else(messages::internal)?;
     let child = PreparedGrant::new(&child);
-    let included = call
-        .caller_grants(0, GrantOperation::CreateGrant)
-        .iter()
-        .any(|parent: &&Grant| PreparedGrant::new(parent).grant().includes(&child.grant()));
+    let included =
+        call.caller_grants(0, GrantOperation::CreateGrant).iter().any(|parent: &&Grant| {
+            PreparedGrant::new(parent).as_policy_grant().includes(&child.as_policy_grant())
+        });
     if included {
         return Ok(());
     }

@@ -56,7 +56,7 @@ impl Operation for CreateKey {
                 .with_bool_condition("kms:MultiRegion", Some(input.multi_region()))
                 .with_condition("kms:MultiRegionKeyType", key_type)
                 .with_bool_condition("kms:BypassPolicyLockoutSafetyCheck", bypass)
-                .tags(&input.tags)
+                .with_tags(&input.tags)
         };
         let mut targets = vec![described("kms:CreateKey")];
         if !input.tags.is_empty() {
@@ -71,7 +71,7 @@ impl Operation for CreateKey {
         if origin == Origin::External && !KeyMaterial::is_importable(spec) {
             return Err(messages::not_importable(spec).into());
         }
-        custom_store_key::check_create_key_parameters(call, input, origin, spec)?;
+        custom_store_key::check_create_key(call, input, origin, spec)?;
         if let Some(given) = &input.policy {
             put_key_policy::check_key_policy(call, given)?;
         }
@@ -168,7 +168,6 @@ impl Operation for CreateKey {
 }
 
 impl CreateKey {
-    /// Validates the key spec and the key usage.
     fn parse_spec_and_usage(
         &self,
         input: &kms::CreateKeyRequest,
@@ -179,14 +178,14 @@ impl CreateKey {
             return Err(Error::new(ErrorCode::ValidationException, text));
         }
         let spec: KeySpec = parse_enum(self.spec)?;
-        if !spec::of(spec).is_supported() {
+        if !spec::lookup(spec).is_supported() {
             return Err(messages::unsupported_spec(spec));
         }
         if input.key_usage.is_none() && spec != KeySpec::SymmetricDefault {
             return Err(messages::usage_required());
         }
         let usage = parse_enum(self.usage)?;
-        match spec::of(spec).usage(usage) {
+        match spec::lookup(spec).usage(usage) {
             Some(_) => Ok((spec, usage)),
             None => Err(messages::usage_incompatible(usage, spec)),
         }

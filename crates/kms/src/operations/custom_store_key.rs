@@ -22,8 +22,7 @@ pub(super) fn reject_custom_key_store(call: &Call<'_>) -> Result<(), Error> {
     }
 }
 
-/// Checks the custom key store parameters of CreateKey.
-pub(super) fn check_create_key_parameters(
+pub(super) fn check_create_key(
     call: &Call<'_>,
     input: &kms::CreateKeyRequest,
     origin: Origin,
@@ -72,7 +71,7 @@ pub(super) async fn prepare_backing_key(
     Ok(Some(StoredKey { store_id, name }))
 }
 
-/// Tries to undo [`prepare`].
+/// Tries to undo [`prepare_backing_key`].
 pub(super) async fn release_backing_key(call: &Call<'_>, stored: &StoredKey) {
     if let Ok(link) = key_store::client(call, &stored.store_id) {
         // `destroy_hsm_key` logs its failure. A leftover HSM key is harmless: it never encrypted data.

@@ -18,7 +18,7 @@ impl Operation for DisableKeyRotation {
     const RULES: Rules = Rules::new(StateRule::ConfigureRotation).changes_shared_properties();
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:DisableKeyRotation")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:DisableKeyRotation")]))
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {

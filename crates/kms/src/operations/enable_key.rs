@@ -18,7 +18,7 @@ impl Operation for EnableKey {
     const RULES: Rules = Rules::new(StateRule::EnableOrDisable);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:EnableKey")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:EnableKey")]))
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {

@@ -23,7 +23,7 @@ impl Operation for EnableKeyRotation {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let period_days = input.rotation_period_in_days.unwrap_or(DEFAULT_PERIOD_DAYS);
-        let target = Target::id_or_arn(input.key_id(), "kms:EnableKeyRotation")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:EnableKeyRotation")
             .with_condition("kms:RotationPeriodInDays", period_days.to_string());
         (Self { period_days }, Plan::new([target]))
     }

@@ -47,7 +47,7 @@ pub(super) fn already_exists_error(id: KeyId) -> Error {
 }
 
 fn parse_id(text: &str, multi_region: bool) -> Result<KeyId, Error> {
-    let id = text.trim().parse::<KeyId>().ok().filter(|id| id.multi_region() == multi_region);
+    let id = text.trim().parse::<KeyId>().ok().filter(|id| id.is_multi_region() == multi_region);
     let form = if multi_region { "mrk- and 32 hexadecimal digits" } else { "a UUID" };
     id.ok_or_else(|| {
         tag_error(format!("The tag {ID_TAG} of this key must be {form}, in lower case."))

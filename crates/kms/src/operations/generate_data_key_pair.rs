@@ -74,7 +74,11 @@ impl Operation for GenerateDataKeyPair {
 /// Parses the key pair spec, and rejects one that is not supported for data key pairs.
 pub(super) fn parse_pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
     let spec = super::key_material::parse_enum(spec.as_text())?;
-    if spec::of(spec).has_data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
+    if spec::lookup(spec).allows_data_key_pair {
+        Ok(spec)
+    } else {
+        Err(messages::unsupported_spec(spec))
+    }
 }
 
 /// Generates a key pair and encrypts its private key under the KMS key.
@@ -84,7 +88,7 @@ pub(super) async fn generate_encrypted_key_pair(
     spec: KeySpec,
 ) -> Result<(DataKeyPair, Ciphertext), Error> {
     let generate = move || DataKeyPair::generate(spec);
-    let pair = if spec::of(spec).is_slow {
+    let pair = if spec::lookup(spec).is_slow {
         call.region.key_generation_pool.run(call.account(), generate).await?
     } else {
         generate()

@@ -16,7 +16,7 @@ impl Operation for GetKeyLastUsage {
     const READ_ONLY: bool = true;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:GetKeyLastUsage")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:GetKeyLastUsage")]))
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
@@ -61,7 +61,7 @@ mod tests {
 
     impl OperationVisitor for CryptographicOperations {
         fn visit<O: Operation>(&mut self) {
-            self.0.extend(O::RULES.usage.map(|_| O::NAME));
+            self.0.extend(O::RULES.required_usage.map(|_| O::NAME));
         }
     }
 

@@ -17,7 +17,7 @@ impl Operation for GetKeyPolicy {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
-        let target = Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:GetKeyPolicy")
             .with_condition("kms:PolicyName", name);
         (Self, Plan::new([target]))
     }

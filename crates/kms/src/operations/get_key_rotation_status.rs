@@ -17,7 +17,7 @@ impl Operation for GetKeyRotationStatus {
     const READ_ONLY: bool = true;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:GetKeyRotationStatus")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:GetKeyRotationStatus")]))
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
@@ -31,7 +31,7 @@ impl Operation for GetKeyRotationStatus {
             key_rotation_enabled: Some(rotation.is_some()),
             key_id: Some(call.key_arn(key).to_string()),
             rotation_period_in_days: period.transpose().map_err(|_| messages::internal())?,
-            next_rotation_date: rotation.map(|rotation| convert::to_timestamp(rotation.next)),
+            next_rotation_date: rotation.map(|rotation| convert::to_timestamp(rotation.next_at)),
             on_demand_rotation_start_date: on_demand_rotation_start(key).map(convert::to_timestamp),
         })
     }

@@ -24,7 +24,7 @@ impl Operation for GetParametersForImport {
     const RULES: Rules = Rules::new(StateRule::PrepareImport);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let target = Target::id_or_arn(input.key_id(), "kms:GetParametersForImport")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:GetParametersForImport")
             .with_condition("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
             .with_condition("kms:WrappingKeySpec", input.wrapping_key_spec().as_text());
         (Self, Plan::new([target]))

@@ -25,7 +25,7 @@ impl Operation for GetPublicKey {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        if !spec::of(key.spec).has_public_key {
+        if !spec::lookup(key.spec).has_public_key {
             let error = Error::without_message(ErrorCode::UnsupportedOperationException);
             return Err(error.with_cause("This key has no public key.").into());
         }

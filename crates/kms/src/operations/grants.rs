@@ -67,13 +67,13 @@ pub(super) fn display_principal(call: &Call<'_>, principal: &GrantPrincipal) -> 
 }
 
 fn constraints_to_response(constraints: &GrantConstraints) -> Option<kms::GrantConstraints> {
-    let GrantConstraints { equals, subset, source_arn } = constraints;
+    let GrantConstraints { context_equals, context_subset, source_arn } = constraints;
     if *constraints == GrantConstraints::default() {
         return None;
     }
     Some(kms::GrantConstraints {
-        encryption_context_subset: subset.clone().unwrap_or_default(),
-        encryption_context_equals: equals.clone().unwrap_or_default(),
+        encryption_context_subset: context_subset.clone().unwrap_or_default(),
+        encryption_context_equals: context_equals.clone().unwrap_or_default(),
         source_arn: source_arn.as_deref().map(str::to_owned),
     })
 }

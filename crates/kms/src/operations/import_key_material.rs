@@ -22,7 +22,7 @@ pub struct ImportKeyMaterial {
 }
 
 /// The longest allowed time until imported key material expires.
-const MAX_VALIDITY_MS: u64 = 365 * UnixMillis::DAY;
+const MAX_VALIDITY_MS: u64 = 365 * UnixMillis::DAY_MS;
 
 impl Operation for ImportKeyMaterial {
     type Input = kms::ImportKeyMaterialRequest;
@@ -37,7 +37,7 @@ impl Operation for ImportKeyMaterial {
             ExpirationModelType::Unspecified => ExpirationModelType::KeyMaterialExpires,
             stated => stated,
         };
-        let mut target = Target::id_or_arn(input.key_id(), "kms:ImportKeyMaterial")
+        let mut target = Target::key_id_or_arn(input.key_id(), "kms:ImportKeyMaterial")
             .with_condition("kms:ExpirationModel", model.as_text());
         if let Some(valid_to) = &input.valid_to {
             target = target.with_condition("kms:ValidTo", valid_to.seconds.to_string());
@@ -70,7 +70,7 @@ impl Operation for ImportKeyMaterial {
         ];
         match symmetric_only.iter().find(|(_, set)| *set) {
             Some((member, _)) if key.spec != KeySpec::SymmetricDefault => {
-                Err(messages::field_requires_symmetric_key(member, call.key_arn(key)))
+                Err(messages::symmetric_key_required(member, call.key_arn(key)))
             }
             _ => Ok(()),
         }

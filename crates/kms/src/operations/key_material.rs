@@ -24,13 +24,12 @@ pub(super) fn supported_algorithm<A: Copy + Display, T>(
     find: fn(&Spec, A) -> Option<T>,
 ) -> Result<A, Error> {
     let algorithm = *require_valid(algorithm)?;
-    match find(spec::of(key.spec), algorithm) {
+    match find(spec::lookup(key.spec), algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),
     }
 }
 
-/// Returns the current key material.
 pub(super) fn current_material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, Error> {
     let record = key.current_material().ok_or_else(messages::internal)?;
     call.region.unwrapped_material(&call.view, key, record)
@@ -43,7 +42,7 @@ pub(super) async fn with_material<T: Send + 'static>(
     work: impl FnOnce(&KeyMaterial) -> Result<T, OperationError> + Send + 'static,
 ) -> Result<T, Error> {
     let material = current_material(call, key)?;
-    let result = if spec::of(key.spec).is_slow {
+    let result = if spec::lookup(key.spec).is_slow {
         call.kms.private_key_pool.run(call.account(), move || work(&material)).await?
     } else {
         work(&material)

@@ -7,7 +7,6 @@ use keystead_types::{KeyArn, KeyState, Origin};
 /// The key states that a group of operations accepts. Their rows in AWS's table are identical.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateRule {
-    /// Accepts every state.
     Any,
     /// For using a key, which must be enabled.
     Usable,
@@ -19,7 +18,6 @@ pub enum StateRule {
     Deletable,
     /// Accepts only pending deletion and pending replica deletion.
     PendingDeletion,
-    /// For enabling or disabling a key.
     EnableOrDisable,
     /// For rotating a key on demand, or replicating it.
     RotateOrReplicate,

@@ -9,7 +9,6 @@ use keystead_state::proto::{self, Connection};
 
 use super::Call;
 
-/// Looks up a store in the caller's account.
 pub(super) fn find_in_account<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c KeyStore, Error> {
     let store = call.view.key_stores().get(id).filter(|store| store.account == call.account());
     Ok(store.ok_or_else(|| not_found(id))?)
@@ -40,7 +39,6 @@ pub(super) fn state_name(connection: Connection) -> &'static str {
     connection.as_str_name().trim_start_matches("CONNECTION_")
 }
 
-/// Builds the command that changes the connection state of a store.
 pub(super) fn connection_command(store: &KeyStore, connection: Connection) -> proto::SetConnection {
     let (id, revision) = (store.id.clone(), store.revision);
     proto::SetConnection { id, revision, connection: connection.into(), error_code: String::new() }

@@ -2,7 +2,7 @@
 
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
-use keystead_key_stores::{AttemptReason, Fault, encrypt_secret};
+use keystead_key_stores::{Fault, LoginReason, encrypt_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
@@ -122,7 +122,7 @@ pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<()
             &call.view,
             store,
             call.region.keyring(),
-            AttemptReason::NewSettings,
+            LoginReason::NewSettings,
         )
     };
     let Backend::Hsm(backend) = &store.backend else {

@@ -87,7 +87,7 @@ fn to_list_entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEnt
 fn resolve_key_id(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     let (view, region, account, now) = (&call.view, call.region, call.account(), call.now());
     let resolver = Resolver { view, region, account, via_service: false, now };
-    let resource = resolver.resolve(Target::id_or_arn(reference, "kms:ListAliases"))?;
+    let resource = resolver.resolve(Target::key_id_or_arn(reference, "kms:ListAliases"))?;
     match &resource.resolved_target {
         ResolvedTarget::Key(key) if key.account == account => Ok(key.id),
         ResolvedTarget::NotFound(error) => Err(error.clone()),

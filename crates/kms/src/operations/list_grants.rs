@@ -17,7 +17,7 @@ impl Operation for ListGrants {
     const READ_ONLY: bool = true;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let target = Target::id_or_arn(input.key_id(), "kms:ListGrants")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:ListGrants")
             .with_bool_condition("kms:GrantIsForAWSResource", Some(false));
         (Self, Plan::new([target]))
     }

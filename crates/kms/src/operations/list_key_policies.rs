@@ -16,7 +16,7 @@ impl Operation for ListKeyPolicies {
     const READ_ONLY: bool = true;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:ListKeyPolicies")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:ListKeyPolicies")]))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -17,7 +17,7 @@ impl Operation for ListResourceTags {
     const READ_ONLY: bool = true;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:ListResourceTags")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:ListResourceTags")]))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -29,7 +29,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         mac_algorithms: enum_values(&names, kms::MacAlgorithmSpec::from_text),
         key_agreement_algorithms: enum_values(&names, kms::KeyAgreementAlgorithmSpec::from_text),
         encapsulation_algorithms: enum_values(&names, kms::EncapsulationAlgorithmSpec::from_text),
-        multi_region: Some(key.id.multi_region()),
+        multi_region: Some(key.id.is_multi_region()),
         current_key_material_id: current_material_id(key),
         expiration_model: convert::enum_number(expiration_model(key)),
         valid_to: earliest_expiry(key).map(convert::to_timestamp),
@@ -98,7 +98,7 @@ fn current_material_id(key: &Key) -> Option<String> {
 
 /// Returns the names of the algorithms for the key's spec and usage, in AWS's order.
 pub(super) fn algorithm_names(key: &Key) -> Vec<&'static str> {
-    spec::of(key.spec).usage(key.usage).map(spec::Usage::algorithms).unwrap_or_default()
+    spec::lookup(key.spec).usage(key.usage).map(spec::Usage::algorithm_names).unwrap_or_default()
 }
 
 /// Returns the algorithms that are values of one enum. Each key usage has an enum of its own.

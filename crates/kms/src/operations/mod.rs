@@ -77,8 +77,7 @@ mod tags;
 use keystead_access::pipeline::Failure;
 use keystead_access::target::{Target, TargetName};
 use keystead_api::{Error, Message};
-use keystead_audit::Event;
-use keystead_audit::Parameters;
+use keystead_audit::{Event, Parameters};
 use keystead_state::proto::outcome::Result as Outcome;
 
 use crate::call::Call;
@@ -90,9 +89,7 @@ pub use rules::Rules;
 /// One KMS operation: its resources, checks, execution and audit record. A value of the type holds
 /// what [`Operation::prepare`] has parsed from one request.
 pub trait Operation: Send + Sync + Sized + 'static {
-    /// The request message.
     type Input: Message;
-    /// The response message.
     type Output: Message;
 
     /// The API name.

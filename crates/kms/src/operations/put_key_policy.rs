@@ -23,7 +23,7 @@ impl Operation for PutKeyPolicy {
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
         let bypass = input.bypass_policy_lockout_safety_check;
-        let target = Target::id_or_arn(input.key_id(), "kms:PutKeyPolicy")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:PutKeyPolicy")
             .with_condition("kms:PolicyName", name)
             .with_bool_condition("kms:BypassPolicyLockoutSafetyCheck", bypass);
         (Self, Plan::new([target]))

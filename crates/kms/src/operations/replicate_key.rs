@@ -41,13 +41,13 @@ impl Operation for ReplicateKey {
         let described = |action| {
             let bypass = input.bypass_policy_lockout_safety_check;
             Target::account(action)
-                .in_region(input.replica_region())
+                .with_requested_region(input.replica_region())
                 .with_condition("kms:ReplicaRegion", input.replica_region())
                 .with_bool_condition("kms:BypassPolicyLockoutSafetyCheck", bypass)
-                .tags(&input.tags)
+                .with_tags(&input.tags)
         };
         let mut targets = vec![
-            Target::id_or_arn(input.key_id(), "kms:ReplicateKey")
+            Target::key_id_or_arn(input.key_id(), "kms:ReplicateKey")
                 .with_condition("kms:ReplicaRegion", input.replica_region()),
             described("kms:CreateKey"),
         ];

@@ -17,7 +17,7 @@ impl Operation for RevokeGrant {
     const EMPTY_REPLY: bool = true;
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let target = Target::id_or_arn(input.key_id(), "kms:RevokeGrant")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:RevokeGrant")
             .with_bool_condition("kms:GrantIsForAWSResource", Some(false));
         (Self, Plan::new([target]).dry_run(input.dry_run()))
     }

@@ -20,7 +20,7 @@ impl Operation for RotateKeyOnDemand {
     const RULES: Rules = Rules::new(StateRule::RotateOrReplicate).changes_shared_properties();
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:RotateKeyOnDemand")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:RotateKeyOnDemand")]))
     }
 
     /// Leaves the checks of the rotation limit and the pending key material to the state machine,

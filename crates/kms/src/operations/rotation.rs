@@ -5,7 +5,6 @@ use keystead_types::{KeySpec, Origin};
 
 use super::Call;
 
-/// Rejects a key that cannot be rotated.
 pub(super) fn check_rotatable(call: &Call<'_>, operation: &str) -> Result<(), Error> {
     let key = call.key(0)?;
     if key.can_rotate() {

@@ -10,8 +10,7 @@ use crate::publishing::JwksEffect;
 pub struct Rules {
     /// The key states that the operation accepts.
     pub(crate) state_rule: StateRule,
-    /// The key usage that the operation requires.
-    pub(crate) usage: Option<KeyUsage>,
+    pub(crate) required_usage: Option<KeyUsage>,
     /// Whether a service may call this on behalf of a user. True for operations that use or
     /// describe a key; others could change permissions or exceed the user's request.
     pub(crate) allowed_via_service: bool,
@@ -26,7 +25,7 @@ pub struct Rules {
 impl Rules {
     pub(super) const ANY_STATE: Self = Self {
         state_rule: StateRule::Any,
-        usage: None,
+        required_usage: None,
         allowed_via_service: false,
         changes_shared_properties: false,
         jwks_effect: JwksEffect::NoEffect,
@@ -39,7 +38,7 @@ impl Rules {
 
     /// Returns the rules of a cryptographic operation, which needs enabled keys of this usage.
     pub(super) const fn cryptographic(usage: KeyUsage) -> Self {
-        Self { usage: Some(usage), ..Self::new(StateRule::Usable) }.allowed_via_service()
+        Self { required_usage: Some(usage), ..Self::new(StateRule::Usable) }.allowed_via_service()
     }
 
     pub(super) const fn allowed_via_service(self) -> Self {

@@ -10,13 +10,12 @@ use crate::propose;
 
 pub struct ScheduleKeyDeletion;
 
-/// The allowed range of the waiting period.
 const WINDOW_DAYS_RANGE: std::ops::RangeInclusive<i32> = 7..=30;
 
 const DEFAULT_WINDOW_DAYS: i32 = 30;
 
 /// Scheduling the deletion of a key that was used within this time adds an audit warning.
-const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY;
+const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY_MS;
 
 impl Operation for ScheduleKeyDeletion {
     type Input = kms::ScheduleKeyDeletionRequest;
@@ -28,7 +27,7 @@ impl Operation for ScheduleKeyDeletion {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let days = window_days(input).to_string();
-        let target = Target::id_or_arn(input.key_id(), "kms:ScheduleKeyDeletion")
+        let target = Target::key_id_or_arn(input.key_id(), "kms:ScheduleKeyDeletion")
             .with_condition("kms:ScheduleKeyDeletionPendingWindowInDays", days);
         (Self, Plan::new([target]))
     }

@@ -35,7 +35,7 @@ impl SigningScheme {
     /// Rejects an algorithm, message type or message length that the key does not support.
     pub(super) fn check_key_supports(&self, key: &Key, message: &[u8]) -> Result<(), Error> {
         let (algorithm, message_type) = (*require_valid(&self.algorithm)?, self.message_type);
-        let signing = spec::of(key.spec)
+        let signing = spec::lookup(key.spec)
             .signing(algorithm)
             .ok_or_else(|| messages::algorithm_incompatible(algorithm, key.spec))?;
         let taken = signing

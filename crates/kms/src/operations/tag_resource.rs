@@ -23,7 +23,8 @@ impl Operation for TagResource {
     const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let target = Target::id_or_arn(input.key_id(), "kms:TagResource").tags(&input.tags);
+        let target =
+            Target::key_id_or_arn(input.key_id(), "kms:TagResource").with_tags(&input.tags);
         (Self { tags: tags::parse(&input.tags) }, Plan::new([target]))
     }
 

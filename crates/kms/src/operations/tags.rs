@@ -18,7 +18,7 @@ pub(super) fn parse(tags: &[kms::Tag]) -> Result<Tags, Error> {
             return Err(messages::invalid_tag_characters());
         }
         if map.insert(tag.tag_key().to_owned(), tag.tag_value().to_owned()).is_some() {
-            return Err(messages::tags_duplicate());
+            return Err(messages::duplicate_tags());
         }
     }
     Ok(map)
@@ -27,7 +27,7 @@ pub(super) fn parse(tags: &[kms::Tag]) -> Result<Tags, Error> {
 /// Rejects more tags than a key may have.
 pub(super) fn check_count(call: &Call<'_>, tags: &Tags) -> Result<(), Error> {
     let most = call.region.settings.quotas.resources.tags_per_key;
-    if tags.len() > most { Err(messages::tags_too_many()) } else { Ok(()) }
+    if tags.len() > most { Err(messages::too_many_tags()) } else { Ok(()) }
 }
 
 /// Returns whether AWS allows this character in tags. The rule is the same for all services.
@@ -38,7 +38,7 @@ fn is_tag_char(c: char) -> bool {
 /// Rejects tag keys that begin with `aws:`, ignoring case.
 pub(super) fn reject_reserved_tag_key(name: &str) -> Result<(), Error> {
     let reserved = name.get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
-    if reserved { Err(messages::tags_reserved()) } else { Ok(()) }
+    if reserved { Err(messages::reserved_tag()) } else { Ok(()) }
 }
 
 /// Converts tags for the audit record, hiding the tag that holds key material.

@@ -18,8 +18,8 @@ impl Operation for UntagResource {
     const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let target = Target::id_or_arn(input.key_id(), "kms:UntagResource");
-        (Self, Plan::new([target.tag_keys(&input.tag_keys)]))
+        let target = Target::key_id_or_arn(input.key_id(), "kms:UntagResource");
+        (Self, Plan::new([target.with_tag_keys(&input.tag_keys)]))
     }
 
     fn check(&self, _: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
@@ -34,6 +34,6 @@ impl Operation for UntagResource {
     }
 
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
-        Parameters::new().text("keyId", &input.key_id).texts("tagKeys", &input.tag_keys)
+        Parameters::new().text("keyId", &input.key_id).text_list("tagKeys", &input.tag_keys)
     }
 }

@@ -22,7 +22,7 @@ impl Operation for UpdateAlias {
         let targets = [
             Target::new(TargetName::Alias(input.alias_name()), "kms:UpdateAlias"),
             Target::new(TargetName::AliasTarget(input.alias_name()), "kms:UpdateAlias"),
-            Target::id_or_arn(input.target_key_id(), "kms:UpdateAlias"),
+            Target::key_id_or_arn(input.target_key_id(), "kms:UpdateAlias"),
         ];
         (Self, Plan::new(targets))
     }

@@ -18,7 +18,7 @@ impl Operation for UpdateKeyDescription {
     const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:UpdateKeyDescription")]))
+        (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:UpdateKeyDescription")]))
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

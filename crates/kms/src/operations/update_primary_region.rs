@@ -28,7 +28,7 @@ impl Operation for UpdatePrimaryRegion {
     const RULES: Rules = Rules::new(StateRule::UsableOrUnavailable).changes_shared_properties();
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let target = Target::id_or_arn(input.key_id(), ACTION)
+        let target = Target::key_id_or_arn(input.key_id(), ACTION)
             .with_condition("kms:PrimaryRegion", input.primary_region());
         (Self, Plan::new([target]))
     }

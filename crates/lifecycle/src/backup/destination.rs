@@ -42,18 +42,16 @@ struct LastListing {
     failure: Option<String>,
 }
 
-/// The status of the copies at one destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyStatus {
     pub location: String,
-    /// The age of the newest backup at the destination.
     pub newest_backup_age: Option<Duration>,
     pub failure: Option<String>,
 }
 
 impl CopyDestination {
     /// Parses `s3://BUCKET/PREFIX` or the path of a directory.
-    pub fn new(text: String, region: Option<String>, endpoint: Option<String>) -> Option<Self> {
+    pub fn parse(text: String, region: Option<String>, endpoint: Option<String>) -> Option<Self> {
         let s3 = match text.strip_prefix("s3://") {
             None => None,
             Some(place) => {
@@ -138,7 +136,7 @@ mod tests {
 
     #[test]
     fn parses_directory_and_s3_destinations() {
-        let read = |text: &str| CopyDestination::new(text.to_owned(), None, None);
+        let read = |text: &str| CopyDestination::parse(text.to_owned(), None, None);
         assert_eq!(read("/mnt/backups").unwrap().s3(), None);
         for (text, bucket, prefix) in [
             ("s3://kept", "kept", ""),
@@ -154,7 +152,7 @@ mod tests {
 
     #[test]
     fn status_reports_the_age_of_the_newest_backup() {
-        let place = CopyDestination::new("s3://kept".to_owned(), None, None).unwrap();
+        let place = CopyDestination::parse("s3://kept".to_owned(), None, None).unwrap();
         assert_eq!(place.status().newest_backup_age, None);
         let now = SystemTime::now();
         assert_eq!(place.backups_before(now), ["s3://kept"], "what is not known may be there");

@@ -23,7 +23,7 @@ use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 use prost::Message;
 
 /// The protobuf types generated from `proto/keystead/backup/v1`.
-#[allow(missing_docs, unused_qualifications, clippy::all, clippy::pedantic)]
+#[allow(unused_qualifications, clippy::all, clippy::pedantic)]
 pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.backup.v1.rs"));
 }
@@ -31,15 +31,11 @@ pub mod proto {
 const MAGIC: [u8; 8] = *b"KSTDBKUP";
 
 const VERSION: u32 = 1;
-/// The maximum length of the header, in bytes.
-const MAX_HEADER_LEN: u32 = 1 << 20;
-/// The maximum length of a record's value, in bytes.
-const MAX_VALUE_LEN: u32 = 64 << 20;
+const MAX_HEADER_BYTES: u32 = 1 << 20;
+const MAX_VALUE_BYTES: u32 = 64 << 20;
 
-/// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The file is not a backup, or its header is damaged.
     #[error("this is no backup of keystead's, or it is damaged")]
     NotABackup,
     /// A newer release wrote the backup.
@@ -93,7 +89,7 @@ impl<R: Read> Backup<BufReader<R>> {
         if version > VERSION {
             return Err(BackupError::TooNew(version));
         }
-        if version != VERSION || length > MAX_HEADER_LEN {
+        if version != VERSION || length > MAX_HEADER_BYTES {
             return Err(BackupError::NotABackup);
         }
         let mut header = vec![0; length as usize];
@@ -109,7 +105,7 @@ impl<R: Read> Backup<BufReader<R>> {
     }
 
     /// Decrypts the backup with one of `seals`. Returns the header, the state and the keyring.
-    pub fn read(self, seals: &[seal::Seal]) -> Result<(BackupInfo, View, Keyring), BackupError> {
+    pub fn decrypt(self, seals: &[seal::Seal]) -> Result<(BackupInfo, View, Keyring), BackupError> {
         let Self { info, header_digest: binding, records } = self;
         let root = seal::unseal(seals, &info.wrapped_root_keys, info.cluster)?;
         let keyring = Keyring::new(&root)?;
@@ -192,10 +188,10 @@ impl<R: Read> Records<R> {
             return Ok(None);
         }
         self.reader.read_exact(&mut length[1..])?;
-        let key = read_part(&mut self.reader, u16::from_be_bytes(length).into())?;
+        let key = read_bytes(&mut self.reader, u16::from_be_bytes(length).into())?;
         let mut length = [0; 4];
         self.reader.read_exact(&mut length)?;
-        let value = read_part(&mut self.reader, u32::from_be_bytes(length))?;
+        let value = read_bytes(&mut self.reader, u32::from_be_bytes(length))?;
         Ok(Some((key, value)))
     }
 }
@@ -214,8 +210,8 @@ impl<R: Read> Iterator for Records<R> {
     }
 }
 
-fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
-    if length > MAX_VALUE_LEN {
+fn read_bytes(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
+    if length > MAX_VALUE_BYTES {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut part = vec![0; length as usize];

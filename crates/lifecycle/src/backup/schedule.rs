@@ -13,14 +13,10 @@ use super::destination::CopyDestination;
 
 pub const SAMPLES_EXTENSION: &str = "samples";
 
-/// The configuration of scheduled backups.
 #[derive(Debug, Clone)]
 pub struct Schedule {
-    /// The directory for backups.
     pub dir: PathBuf,
-    /// The interval between backups.
     pub interval: Duration,
-    /// The number of backups to keep.
     pub keep_count: usize,
     pub copy_destinations: Vec<CopyDestination>,
     /// The arguments that make this program run a test restore. The backup's path is appended.

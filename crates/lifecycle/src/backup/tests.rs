@@ -38,7 +38,7 @@ fn backup_bytes(region: &RegionServer) -> Vec<u8> {
 }
 
 fn read(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
-    Backup::open(bytes)?.read(seals).map(|(_, view, _)| view)
+    Backup::open(bytes)?.decrypt(seals).map(|(_, view, _)| view)
 }
 
 #[tokio::test]

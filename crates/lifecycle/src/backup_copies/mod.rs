@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
-enum Destination {
+enum OpenDestination {
     Dir(PathBuf),
     S3(s3::Bucket),
 }
@@ -70,10 +70,10 @@ async fn copy_and_prune(
     owner: &BackupOwner,
     name: &str,
 ) -> io::Result<CopyListing> {
-    let store = Destination::open(place).await?;
+    let store = OpenDestination::open(place).await?;
     let (mut copies, mut others) = (CopyListing::default(), Vec::new());
     for found in store.list_names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
-        match owner.writer(&found, &store.read_head(&found).await) {
+        match owner.identify_writer(&found, &store.read_head(&found).await) {
             Writer::ThisCluster => copies.owned.push(found),
             Writer::Unproven => copies.possibly_owned.push(found),
             Writer::OtherCluster => others.push(found),
@@ -97,7 +97,7 @@ async fn copy_and_prune(
     Ok(copies)
 }
 
-impl Destination {
+impl OpenDestination {
     async fn open(place: &CopyDestination) -> io::Result<Self> {
         match place.s3() {
             None => Ok(Self::Dir(place.location().into())),

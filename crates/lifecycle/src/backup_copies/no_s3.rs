@@ -9,8 +9,6 @@ use crate::backup::S3Location;
 pub(super) enum Bucket {}
 
 impl Bucket {
-    /// # Errors
-    /// Always: this program cannot call S3.
     pub(super) async fn open(_place: &S3Location) -> io::Result<Self> {
         Err(io::Error::other("this program was built without the feature `s3`, and cannot call it"))
     }

@@ -17,7 +17,6 @@ use zeroize::Zeroizing;
 
 /// The associated data (AAD) of the sealed private key. It equals no access key id.
 const CA_KEY_AAD: &[u8] = b"cluster authority";
-/// How long the CA certificate is valid.
 const CA_VALIDITY: Duration = Duration::days(20 * 365);
 /// How long a node's certificate is valid. Members renew theirs after half of this time.
 const NODE_CERT_VALIDITY: Duration = Duration::hours(24);
@@ -27,7 +26,6 @@ const CLOCK_SKEW: Duration = Duration::hours(24);
 const POINT_BYTES: usize = 65;
 const UNCOMPRESSED_TAG: u8 = 4;
 
-/// Why a certificate could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CaError {
     #[error("the certificate could not be made: {0}")]
@@ -36,7 +34,6 @@ pub enum CaError {
     InvalidPublicKey,
     #[error("the cluster has no certificate authority yet")]
     Missing,
-    /// The CA's private key cannot be decrypted.
     #[error("the key of the cluster's authority cannot be opened")]
     UndecryptableKey,
     /// The cryptographic library or the random generator failed.
@@ -52,10 +49,6 @@ pub struct ClusterCa {
 }
 
 impl ClusterCa {
-    /// Generates a CA for a cluster.
-    ///
-    /// # Errors
-    /// Generating the key or the certificate failed.
     pub fn generate(cluster_identity: ClusterIdentity) -> Result<Self, CaError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = ca_parameters(cluster_identity.cluster).self_signed(&key)?.der().to_vec();
@@ -63,9 +56,6 @@ impl ClusterCa {
     }
 
     /// Loads a CA from its certificate (DER) and its private key (PKCS#8).
-    ///
-    /// # Errors
-    /// The key cannot be read.
     pub fn load(
         cluster_identity: ClusterIdentity,
         certificate: &[u8],
@@ -83,7 +73,6 @@ impl ClusterCa {
         &self.certificate
     }
 
-    /// Returns the CA's private key as PKCS#8.
     pub fn private_key_pkcs8(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.key.serialize_der())
     }
@@ -147,9 +136,6 @@ impl PublicKeyData for P256PublicKey<'_> {
 }
 
 /// Loads the cluster's CA from the state.
-///
-/// # Errors
-/// The cluster has no CA yet, or the CA's key cannot be decrypted.
 pub fn load_ca(server: &RegionServer) -> Result<ClusterCa, CaError> {
     let view = server.view();
     let stored = view.ca().ok_or(CaError::Missing)?;

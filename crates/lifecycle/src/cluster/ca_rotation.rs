@@ -14,9 +14,6 @@ use super::ca::{CaError, ClusterCa};
 use super::identity::{IdentityFileError, ensure_ca};
 
 /// Starts a CA rotation, unless one is in progress.
-///
-/// # Errors
-/// The CA cannot be created, or the command was not acknowledged.
 pub async fn start_ca_rotation(region: &RegionServer) -> Result<(), IdentityFileError> {
     ensure_ca(region).await?;
     let boot = |error| IdentityFileError::StoreCa(Box::new(error));
@@ -28,14 +25,11 @@ pub async fn start_ca_rotation(region: &RegionServer) -> Result<(), IdentityFile
 }
 
 pub struct CaRotationProgress {
-    /// Whether the last step has been reached.
     pub is_last_step: bool,
     /// The names of the members that have not applied the current step yet.
     pub lagging_members: Vec<String>,
 }
 
-/// # Errors
-/// The cluster has no CA.
 pub async fn ca_rotation_progress(region: &RegionServer) -> Result<CaRotationProgress, CaError> {
     let view = region.view();
     let authority = view.ca().ok_or(CaError::Missing)?;

@@ -12,7 +12,7 @@ use keystead_crypto::random;
 use keystead_crypto::region::ReceiverKeys;
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_raft::peer::join::{
-    self, Admission, Greeting, JoinHost, JoinRequestError, JoiningNode, Secret, root_key_aad,
+    self, Admission, Greeting, JoinHandler, JoinRequestError, JoiningNode, Secret, root_key_aad,
 };
 use keystead_raft::peer::{PeerListener, resolve_addresses};
 use keystead_raft::{NodeMetadata, RocksStore};
@@ -30,7 +30,6 @@ use crate::seals::AutomaticSeals;
 /// How often the seed nodes are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     #[error("no seed accepted this node: {0}")]
@@ -38,17 +37,14 @@ pub enum DiscoveryError {
     #[error("the join token belongs to another cluster")]
     OtherCluster,
     #[error("the cluster serves Region {found}, not {wanted}")]
-    OtherRegion { found: Region, wanted: Region },
-    /// A request to a member failed.
+    RegionMismatch { found: Region, wanted: Region },
     #[error(transparent)]
     Request(#[from] JoinRequestError),
-    /// The directory could not be formatted.
     #[error(transparent)]
     FormatDataDir(#[from] RegionError),
     /// The certificate could not be stored.
     #[error(transparent)]
     IdentityFile(#[from] IdentityFileError),
-    /// The node's key could not be generated.
     #[error(transparent)]
     KeyGeneration(#[from] CaError),
 }
@@ -91,7 +87,7 @@ impl ClusterDiscovery<'_> {
                 Ok(bytes) => u64::from_be_bytes(bytes),
                 Err(error) => return (listener, Err(RegionError::from(error).into())),
             };
-            let host = Arc::new(NonMemberHost { name: self.name.to_owned(), run_id: life });
+            let host = Arc::new(NonMemberHost { name: self.name.to_owned(), instance_id: life });
             let mut outcome = Ok(false);
             let search = async { outcome = self.search(life).await };
             let listener = listener
@@ -160,7 +156,7 @@ impl ClusterDiscovery<'_> {
     }
 }
 
-/// Returns a seed that is a member of a cluster, whether or not `join_credential` is valid for it.
+/// Returns a seed that is a member of a cluster, whether or not `ticket` is valid for it.
 pub fn find_member_seed<'a>(
     seeds: &'a [String],
     ticket: Option<&'a JoinCredential>,
@@ -224,24 +220,24 @@ async fn join_through(
     seed: &str,
     ticket: &JoinCredential,
 ) -> Result<(), DiscoveryError> {
-    let node = NodeId(u64::from_be_bytes(random::bytes().map_err(RegionError::from)?));
-    let credentials = NodeKey::generate(node)?;
+    let node_id = NodeId(u64::from_be_bytes(random::bytes().map_err(RegionError::from)?));
+    let credentials = NodeKey::generate(node_id)?;
     let public_key = credentials.public_key().to_vec();
     let JoinCredential { secret, .. } = ticket;
     if !secret.is_token() {
-        let applicant = JoiningNode { node, public_key, recipient_public_keys: Vec::new() };
+        let applicant = JoiningNode { node_id, public_key, recipient_public_keys: Vec::new() };
         let admission = join::request_admission(seed, secret, applicant).await?;
         return format_as_member(region, data_dir, seals, &credentials, admission);
     }
     let receiver = ReceiverKeys::generate().map_err(RegionError::from)?;
     let letter_keys = receiver.public_keys().to_vec();
-    let applicant = JoiningNode { node, public_key, recipient_public_keys: letter_keys };
+    let applicant = JoiningNode { node_id, public_key, recipient_public_keys: letter_keys };
     let mut admission = join::request_admission(seed, secret, applicant).await?;
     if !token::matches_ca(ticket, &admission.ca_certificate) {
         return Err(DiscoveryError::OtherCluster);
     }
     let cluster = admission.cluster_identity.cluster;
-    let root = receiver.decrypt(&root_key_aad(cluster, node), &admission.encrypted_root_key);
+    let root = receiver.decrypt(&root_key_aad(cluster, node_id), &admission.encrypted_root_key);
     let root = root.and_then(|root| RootKey::decode(&root));
     let root = root.map_err(|_| JoinRequestError::NoAnswer("its letter cannot be read".into()))?;
     // The node may share no seal with the other members, so add its own seals to the cluster.
@@ -252,13 +248,12 @@ async fn join_through(
             continue;
         }
         let sealed = seal.wrap(&root, cluster).map_err(RegionError::from)?;
-        join::add_seal(seed, secret, node, sealed.clone()).await?;
+        join::add_seal(seed, secret, node_id, sealed.clone()).await?;
         admission.wrapped_root_keys.push(sealed);
     }
     format_as_member(region, data_dir, seals, &credentials, admission)
 }
 
-/// Formats the data directory for a node that was admitted.
 fn format_as_member(
     region: &Region,
     data_dir: &Path,
@@ -269,7 +264,7 @@ fn format_as_member(
     let node = credentials.node();
     if admission.region != *region {
         let (found, wanted) = (admission.region, region.clone());
-        return Err(DiscoveryError::OtherRegion { found, wanted });
+        return Err(DiscoveryError::RegionMismatch { found, wanted });
     }
     let format = NodeMetadata {
         cluster_id: admission.cluster_identity.cluster,
@@ -318,13 +313,13 @@ pub fn join_with_admission(
 /// Answers join protocol requests on a node that is not a member yet.
 struct NonMemberHost {
     name: String,
-    run_id: u64,
+    instance_id: u64,
 }
 
 #[tonic::async_trait]
-impl JoinHost for NonMemberHost {
-    fn greet(&self) -> Greeting {
-        Greeting { name: self.name.clone(), is_member: false, instance_id: self.run_id }
+impl JoinHandler for NonMemberHost {
+    fn greeting(&self) -> Greeting {
+        Greeting { name: self.name.clone(), is_member: false, instance_id: self.instance_id }
     }
 
     fn token_secret(&self, _token: &[u8]) -> Option<Secret> {

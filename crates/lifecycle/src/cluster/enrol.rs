@@ -48,7 +48,7 @@ impl Enrolment {
 
 /// Requests membership as a learner or voter until it is granted, then waits until the node is
 /// removed. A removed node does not request membership again, because that would undo the removal.
-pub fn enrol<'a>(
+pub fn enrol_until_removed<'a>(
     region: &'a RegionServer,
     enrolment: &'a Enrolment,
     seeds: &'a [String],

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use keystead_audit::{AuditTrail, Event, Operator, Parameters};
 use keystead_crypto::seal::WrappedRootKey;
-use keystead_raft::peer::join::{Admission, Greeting, JoinHost, JoiningNode, Secret, root_key_aad};
+use keystead_raft::peer::join::{
+    Admission, Greeting, JoinHandler, JoiningNode, Secret, root_key_aad,
+};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
@@ -53,8 +55,8 @@ impl MemberJoinHost {
 }
 
 #[tonic::async_trait]
-impl JoinHost for MemberJoinHost {
-    fn greet(&self) -> Greeting {
+impl JoinHandler for MemberJoinHost {
+    fn greeting(&self) -> Greeting {
         // A node is a member even while its cluster has no leader.
         Greeting { name: self.name.clone(), is_member: true, instance_id: 0 }
     }
@@ -68,19 +70,20 @@ impl JoinHost for MemberJoinHost {
         applicant: JoiningNode,
         token: Option<&[u8]>,
     ) -> Result<Admission, String> {
-        let JoiningNode { node, public_key, recipient_public_keys: letter_keys } = applicant;
+        let JoiningNode { node_id, public_key, recipient_public_keys: letter_keys } = applicant;
         let region = &self.region;
         let Some(token) = token else {
             // Require a quorum: a member that is cut off must not admit a node to a dead cluster.
             let led = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
             led.map_err(|error| error.to_string())?;
-            return issue_admission(region, node, &public_key);
+            return issue_admission(region, node_id, &public_key);
         };
-        let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
+        let used =
+            token::used_token_record(token, node_id, false).ok_or("this is no join token")?;
         self.consume_token(used).await?;
-        let mut admission = issue_admission(region, node, &public_key)?;
+        let mut admission = issue_admission(region, node_id, &public_key)?;
         if !letter_keys.is_empty() {
-            admission.encrypted_root_key = self.encrypt_root_key(node, &letter_keys)?;
+            admission.encrypted_root_key = self.encrypt_root_key(node_id, &letter_keys)?;
         }
         Ok(admission)
     }
@@ -91,7 +94,7 @@ impl JoinHost for MemberJoinHost {
         token: &[u8],
         root: WrappedRootKey,
     ) -> Result<(), String> {
-        let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
+        let used = token::used_token_record(token, node, false).ok_or("this is no join token")?;
         if self.region.view().node_for_join_token(&used.id) != Some(node) {
             return Err("the join token let another node in".to_owned());
         }
@@ -107,7 +110,7 @@ impl JoinHost for MemberJoinHost {
         let audit =
             self.unseal_audit.as_ref().ok_or("it unseals nobody: see cluster.unseal_members")?;
         let used =
-            token::usage_record(token, node, true).ok_or("the token is not for this node")?;
+            token::used_token_record(token, node, true).ok_or("the token is not for this node")?;
         if !self.region.node().status().members.iter().any(|member| member.id == node) {
             return Err("the node is no member".to_owned());
         }
@@ -125,9 +128,6 @@ impl JoinHost for MemberJoinHost {
 }
 
 /// Issues an admission for a new node: a certificate, and the root key wrapped by each seal.
-///
-/// # Errors
-/// A message that explains why the node cannot be admitted.
 pub fn issue_admission(
     region: &RegionServer,
     node: NodeId,

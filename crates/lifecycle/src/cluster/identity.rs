@@ -26,23 +26,20 @@ const CA_FILE: &str = "authority.crt";
 const CERT_FILE: &str = "node.crt";
 const KEY_FILE: &str = "node.key";
 /// The age at which a certificate is renewed: half of its validity of one day.
-const RENEW_AFTER_MS: u64 = UnixMillis::DAY / 2;
+const RENEW_AFTER_MS: u64 = UnixMillis::DAY_MS / 2;
 /// How often to check whether a renewal is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why a node has no certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityFileError {
-    /// A file could not be read or written.
     #[error("cannot use {path}: {cause}")]
     Io { path: PathBuf, cause: io::Error },
     /// The files are damaged, or contain something else.
     #[error("{cause}; move the folder {dir} away to have this node make new files")]
     InvalidFiles { dir: PathBuf, cause: IdentityError },
-    /// The renewed certificate is not valid for this node.
     #[error(transparent)]
     InvalidRenewedCertificate(#[from] IdentityError),
-    /// The certificate could not be created.
     #[error(transparent)]
     CreateCertificate(#[from] CaError),
     /// The CA could not be stored in the state.
@@ -50,25 +47,17 @@ pub enum IdentityFileError {
     StoreCa(#[from] Box<RegionError>),
 }
 
-/// A node's id and key pair.
 pub struct NodeKey {
     key: KeyPair,
     node: NodeId,
 }
 
 impl NodeKey {
-    /// Generates a key pair for a node.
-    ///
-    /// # Errors
-    /// Key generation failed.
     pub fn generate(node: NodeId) -> Result<Self, CaError> {
         Ok(Self { key: KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?, node })
     }
 
     /// Loads a node's private key from PKCS#8.
-    ///
-    /// # Errors
-    /// The key cannot be parsed.
     pub fn load(node: NodeId, key: &[u8]) -> Result<Self, CaError> {
         Ok(Self { key: ca::parse_private_key(key)?, node })
     }
@@ -89,9 +78,6 @@ impl NodeKey {
 
     /// Writes the key, its certificate and the trusted CA certificates (all DER) to a data
     /// directory.
-    ///
-    /// # Errors
-    /// A file could not be written.
     pub fn store(
         &self,
         data_dir: &Path,
@@ -136,7 +122,7 @@ pub fn ensure_identity<'a>(
             match load_identity(cluster_identity, node, data_dir) {
                 // The files are from a join that failed before the directory was formatted.
                 Err(IdentityFileError::InvalidFiles {
-                    cause: IdentityError::OtherNode(_), ..
+                    cause: IdentityError::WrongNode(_), ..
                 }) => {}
                 loaded => return loaded,
             }

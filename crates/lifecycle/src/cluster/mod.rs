@@ -20,7 +20,7 @@ pub use ca_rotation::{ca_rotation_progress, start_ca_rotation};
 pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
-pub use enrol::{Enrolment, check_for_rollback, enrol};
+pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
 pub use host::{MemberJoinHost, issue_admission};
 pub use identity::ensure_ca;
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};

@@ -24,9 +24,6 @@ use crate::join_credential::TOKEN_PREFIX;
 const ID_LEN: usize = 8;
 
 /// Issues a token that admits a new node or, if `sealed` is set, unseals that member.
-///
-/// # Errors
-/// The cluster has no CA yet.
 pub fn issue(
     region: &RegionServer,
     expires: UnixMillis,
@@ -46,7 +43,7 @@ pub(super) fn derive_secret(region: &RegionServer, header: &[u8]) -> Result<Secr
 }
 
 /// Returns the record of a token's use, or `None` if the token is for another purpose or node.
-pub(super) fn usage_record(
+pub(super) fn used_token_record(
     header: &[u8],
     node: NodeId,
     is_sealed: bool,

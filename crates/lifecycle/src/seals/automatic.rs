@@ -45,7 +45,7 @@ impl AutomaticSeals {
         roots: &[WrappedRootKey],
     ) -> impl Iterator<Item = Result<Seal, SealError>> {
         let files = self.files.iter().map(|path| file::open(path));
-        files.chain(self.providers().flat_map(|provider| provider.open_all(roots)))
+        files.chain(self.providers().flat_map(|provider| provider.open_each(roots)))
     }
 
     /// Counts the seal files that match one of `roots`.
@@ -95,7 +95,10 @@ impl AutomaticSeals {
             if make_files && is_new { file::open_for_new_seal(path) } else { Ok(seal) }
         };
         let kept = |provider: KeyProvider<'_>| {
-            provider.open_all(roots).find_map(Result::ok).map_or_else(|| provider.create_seal(), Ok)
+            provider
+                .open_each(roots)
+                .find_map(Result::ok)
+                .map_or_else(|| provider.create_seal(), Ok)
         };
         self.files.iter().map(file).chain(self.providers().map(kept))
     }
@@ -140,7 +143,7 @@ impl KeyProvider<'_> {
     }
 
     /// Lazily opens the seals of this provider's kind.
-    fn open_all(self, roots: &[WrappedRootKey]) -> impl Iterator<Item = Result<Seal, SealError>> {
+    fn open_each(self, roots: &[WrappedRootKey]) -> impl Iterator<Item = Result<Seal, SealError>> {
         let own =
             roots.iter().filter(move |root| Kind::from_seal_id(&root.seal_id) == Some(self.kind()));
         own.map(move |root| {

@@ -31,12 +31,10 @@ pub struct CreatedSeal {
     pub needs_confirmation: bool,
 }
 
-/// The status of a seal on this node.
-pub struct SealState {
+pub struct SealStatus {
     pub id: String,
     /// The threshold and the total number of shares.
     pub shares: Option<(u8, u8)>,
-    /// Whether this node can open the seal automatically.
     pub opens_automatically: bool,
 }
 
@@ -138,12 +136,12 @@ pub async fn remove_seals(
 }
 
 /// Describes the seals of `roots`, and whether the node's automatic seals open each of them.
-pub fn seal_states(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Vec<SealState> {
+pub fn seal_statuses(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Vec<SealStatus> {
     let (open_seals, _) = automatic.open(roots);
-    let state = |root: &WrappedRootKey| SealState {
+    let state = |root: &WrappedRootKey| SealStatus {
         id: root.seal_id.clone(),
         shares: match Kind::from_seal_id(&root.seal_id) {
-            Some(Kind::Shares) => ShareScheme::parse(root).ok().map(|of| (of.needed, of.count)),
+            Some(Kind::Shares) => ShareScheme::parse(root).ok().map(|of| (of.threshold, of.count)),
             _ => None,
         },
         opens_automatically: open_seals.iter().any(|seal| seal.matches(root)),
@@ -156,8 +154,7 @@ pub fn has_manual_seal(roots: &[WrappedRootKey]) -> bool {
     roots.iter().any(|root| Kind::from_seal_id(&root.seal_id).is_some_and(Kind::is_manual))
 }
 
-/// Returns warnings about the seals for the operator.
-pub fn warnings(seals: &[SealState]) -> Vec<&'static str> {
+pub fn warnings(seals: &[SealStatus]) -> Vec<&'static str> {
     let mut warnings = Vec::new();
     if seals.len() < 2 {
         warnings.push("there is one seal: whoever loses it loses every key; add another one");

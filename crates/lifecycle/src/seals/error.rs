@@ -8,7 +8,6 @@ use tokio::task::JoinError;
 
 use super::SecretError;
 
-/// Why the seals, or the root key, were not changed.
 #[derive(Debug, thiserror::Error)]
 pub enum SealChangeError {
     /// The change was not acknowledged, or the state rejected it.
@@ -61,7 +60,6 @@ pub enum SealChangeError {
         seal status` shows which seals exist"
     )]
     OutcomeUnknown(keystead_api::Error),
-    /// A domain key cannot be unwrapped with the root key.
     #[error("a domain key cannot be read")]
     UnreadableDomainKey,
     /// No member can wrap the next root key with one of the remaining seals.

@@ -26,7 +26,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// timeout, so that a KMS error is logged first.
 const AUTO_UNSEAL_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Why a node was not sealed or unsealed.
 #[derive(Debug, thiserror::Error)]
 pub enum UnsealError {
     /// The node already has its root key, or is not waiting for it yet.
@@ -35,7 +34,6 @@ pub enum UnsealError {
     /// The limit on wrong secrets per minute was reached.
     #[error("too many wrong passphrases or shares; try again in one minute")]
     TooManyAttempts,
-    /// The passphrase or share is wrong.
     #[error(transparent)]
     WrongSecret(#[from] SecretError),
     /// No member supplied the root key.
@@ -181,7 +179,6 @@ impl UnsealGate {
         opened
     }
 
-    /// Whether the node is sealed and waiting to be unsealed.
     pub fn is_awaiting_unseal(&self) -> bool {
         lock(&self.state).metadata_while_sealed.is_some()
     }
@@ -223,7 +220,7 @@ impl UnsealGate {
         self.wake.notify_one();
     }
 
-    /// Requests the root key from the other members. The token in `join_credential` authorises this node.
+    /// Requests the root key from the other members. The token in `ticket` authorises this node.
     pub async fn unseal_through_members(
         &self,
         ticket: &JoinCredential,
@@ -236,7 +233,7 @@ impl UnsealGate {
                 Ok(opened) => {
                     self.deliver_opened_seal(opened);
                     let seal_id = format!("the member at {seed}");
-                    return Ok(UnsealProgress { seal_id, given: 1, needed: 1 });
+                    return Ok(UnsealProgress { seal_id, shares_given: 1, shares_needed: 1 });
                 }
                 Err(error) => failures.push(format!("{seed}: {error}")),
             }

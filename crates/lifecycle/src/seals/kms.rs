@@ -47,9 +47,6 @@ impl KmsKey {
     }
 
     /// Encrypts the key of a seal.
-    ///
-    /// # Errors
-    /// [`SealError::External`], with the error of the other KMS.
     pub(super) fn encrypt(&self, key: &[u8; 32], seal_id: &str) -> Result<Vec<u8>, SealError> {
         let plaintext = Blob::new(key.to_vec());
         let encrypted = self.block_on(async {
@@ -63,9 +60,6 @@ impl KmsKey {
     }
 
     /// Decrypts the key of a seal.
-    ///
-    /// # Errors
-    /// [`SealError::External`], with the error of the other KMS.
     pub(super) fn decrypt(
         &self,
         ciphertext: &[u8],

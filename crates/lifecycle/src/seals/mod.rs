@@ -18,7 +18,7 @@ mod root_rotation;
 mod secrets;
 
 pub use automatic::AutomaticSeals;
-pub use change::{NewSeal, SealState, has_manual_seal, seal_states, warnings};
+pub use change::{NewSeal, SealStatus, has_manual_seal, seal_statuses, warnings};
 pub use change::{
     add_seal, add_wrapped_root_key, confirm_seal, remove_seals, unverified_remaining_seals,
 };

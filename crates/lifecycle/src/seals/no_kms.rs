@@ -8,8 +8,6 @@ use zeroize::Zeroizing;
 pub enum KmsKey {}
 
 impl KmsKey {
-    /// # Errors
-    /// Always: this program cannot call another KMS.
     pub fn new(
         _key: String,
         _region: String,

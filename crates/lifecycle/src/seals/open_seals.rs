@@ -11,9 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::AutomaticSeals;
 
-/// How often the seals are checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The first delay before a seal that failed to open is retried.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The maximum retry delay. It is long because the seal may be meant for another node, and the key
 /// provider logs every request.

@@ -23,7 +23,6 @@ use zeroize::Zeroizing;
 
 use super::{AutomaticSeals, NextRootKey, PreparedChanges, SealChangeError};
 
-/// The timeout of the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The manual seals for the next root key.
@@ -143,7 +142,6 @@ fn rewrap_domain_keys(
     Ok(wrapped.map(record).collect())
 }
 
-/// The seals of the next root key.
 struct NextSeals {
     seals: Vec<Seal>,
     /// The shares of the new share-based seal, if there is one.
@@ -170,7 +168,7 @@ fn next_seals(
         let remedy = match Kind::from_seal_id(id) {
             Some(Kind::Shares) if scheme.is_none() => {
                 let before = ShareScheme::parse(root)?;
-                scheme = Some((before.needed, before.count));
+                scheme = Some((before.threshold, before.count));
                 continue;
             }
             Some(Kind::Shares) if requested.is_some() => continue,

@@ -36,7 +36,6 @@ impl FailedAttempts {
     }
 }
 
-/// Why a secret was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error("this is no share, and no seal of the cluster is opened by a passphrase")]
@@ -46,14 +45,11 @@ pub enum SecretError {
     Seal(#[from] SealError),
 }
 
-/// The progress of opening a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnsealProgress {
     pub seal_id: String,
-    /// The number of shares submitted.
-    pub given: usize,
-    /// The number of shares needed.
-    pub needed: usize,
+    pub shares_given: usize,
+    pub shares_needed: usize,
 }
 
 /// The shares submitted so far.
@@ -94,8 +90,12 @@ impl SecretCollector {
         self.expire_shares();
         let seal_id = self.shares.first()?.seal_id();
         let root = roots.iter().find(|root| root.seal_id == seal_id)?;
-        let needed = usize::from(ShareScheme::parse(root).ok()?.needed);
-        Some(UnsealProgress { seal_id: seal_id.to_owned(), given: self.shares.len(), needed })
+        let shares_needed = usize::from(ShareScheme::parse(root).ok()?.threshold);
+        Some(UnsealProgress {
+            seal_id: seal_id.to_owned(),
+            shares_given: self.shares.len(),
+            shares_needed,
+        })
     }
 
     fn add_share(
@@ -111,9 +111,14 @@ impl SecretCollector {
             .retain(|known| known.seal_id() == share.seal_id() && known.number() != share.number());
         self.shares.push(share);
         self.last_share_at = Some(Instant::now());
-        let (given, needed) = (self.shares.len(), usize::from(ShareScheme::parse(root)?.needed));
-        let seal = if given < needed { None } else { Some(shares::combine(&self.shares, root)?) };
-        Ok((UnsealProgress { seal_id: root.seal_id.clone(), given, needed }, seal))
+        let (shares_given, shares_needed) =
+            (self.shares.len(), usize::from(ShareScheme::parse(root)?.threshold));
+        let seal = if shares_given < shares_needed {
+            None
+        } else {
+            Some(shares::combine(&self.shares, root)?)
+        };
+        Ok((UnsealProgress { seal_id: root.seal_id.clone(), shares_given, shares_needed }, seal))
     }
 
     /// Discards an incomplete set of shares after `SHARE_TIMEOUT`.
@@ -136,7 +141,10 @@ fn open_with_passphrase(
         match passphrase::open(text, root) {
             Ok(seal) => {
                 let seal_id = root.seal_id.clone();
-                return Ok((UnsealProgress { seal_id, given: 1, needed: 1 }, Some(seal)));
+                return Ok((
+                    UnsealProgress { seal_id, shares_given: 1, shares_needed: 1 },
+                    Some(seal),
+                ));
             }
             Err(error) => failure = error.into(),
         }
@@ -163,7 +171,7 @@ mod tests {
         let mut secrets = SecretCollector::default();
         for share in &shares[..2] {
             let (progress, opened) = secrets.submit(&share.to_text(), &roots, cluster).unwrap();
-            assert_eq!((progress.given, opened.is_none()), (1, true));
+            assert_eq!((progress.shares_given, opened.is_none()), (1, true));
             secrets.last_share_at = secrets
                 .last_share_at
                 .and_then(|last_share_at| last_share_at.checked_sub(SHARE_TIMEOUT));

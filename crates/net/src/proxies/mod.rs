@@ -17,7 +17,6 @@ use tokio::io::AsyncRead;
 /// The trusted proxies, and how they report the client's address.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProxyOptions {
-    /// The networks of the trusted proxies.
     pub trusted_networks: Vec<Network>,
     /// Whether proxy connections start with a header of the PROXY protocol, version 2.
     pub proxy_protocol: bool,

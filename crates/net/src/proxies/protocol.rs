@@ -10,9 +10,9 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 const SIGNATURE: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
 
 /// The size of the fixed part: signature, version and command, family and transport, and length.
-const FIXED_LENGTH: usize = 16;
+const FIXED_PART_LEN: usize = 16;
 /// The maximum size of the variable part. Proxies add a few hundred bytes to the addresses.
-const MAX_LENGTH: usize = 4096;
+const MAX_VARIABLE_LEN: usize = 4096;
 const VERSION: u8 = 2;
 /// Commands: the proxy's own connection, such as a health check, or a client's connection.
 const LOCAL: u8 = 0;
@@ -26,11 +26,15 @@ const TCP6: u8 = 0x21;
 pub(super) async fn read_header(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<Option<IpAddr>> {
-    let mut fixed = [0; FIXED_LENGTH];
+    let mut fixed = [0; FIXED_PART_LEN];
     stream.read_exact(&mut fixed).await?;
     let [rest @ .., command, family, high, low] = fixed;
     let len = usize::from(u16::from_be_bytes([high, low]));
-    if rest != SIGNATURE || command >> 4 != VERSION || command & 0xF > PROXY || len > MAX_LENGTH {
+    if rest != SIGNATURE
+        || command >> 4 != VERSION
+        || command & 0xF > PROXY
+        || len > MAX_VARIABLE_LEN
+    {
         return Err(malformed());
     }
     let mut addresses = vec![0; len];
@@ -110,7 +114,7 @@ mod tests {
             header(0x22, TCP4, &[0; 12]),
             header(0x21, TCP4, &[0; 11]),
             header(0x21, TCP6, &[0; 35]),
-            header(0x21, TCP4, &vec![0; MAX_LENGTH + 1]),
+            header(0x21, TCP4, &vec![0; MAX_VARIABLE_LEN + 1]),
             b"PROXY TCP4 203.0.113.7 10.0.0.1 1 2\r\nPOST / HTTP/1.1\r\n".to_vec(),
         ] {
             assert!(read_header_and_count_rest(&bad).await.0.is_err(), "{bad:?}");

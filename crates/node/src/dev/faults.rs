@@ -14,7 +14,7 @@ const MAX_DELAY_MS: u64 = 300_000;
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct FaultJson {
     operation: String,
     error: Option<String>,
     delay_ms: Option<u64>,
@@ -23,7 +23,7 @@ struct Written {
 
 pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    let Written { operation: name, error, delay_ms, times } = serde_json::from_slice(body)
+    let FaultJson { operation: name, error, delay_ms, times } = serde_json::from_slice(body)
         .context(
             r#"expected JSON such as {"operation":"Decrypt","error":"ThrottlingException"}"#,
         )?;
@@ -42,7 +42,7 @@ pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
 }
 
 pub fn list_as_json(faults: &Faults) -> String {
-    let written = |fault: &Fault| Written {
+    let written = |fault: &Fault| FaultJson {
         operation: fault.operation.unwrap_or("*").into(),
         error: fault.error.map(|code| code.as_str().into()),
         delay_ms: fault.delay.as_millis().try_into().ok(),

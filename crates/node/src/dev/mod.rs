@@ -52,7 +52,7 @@ pub async fn run(
     let serving = async {
         let DevConfig { data_dir: folder, accounts, regions, .. } = &node.config;
         if let Some(folder) = folder {
-            let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
+            let admin = AdminSocket::bind(&folder.join(AdminSocket::FILE_NAME)).await?;
             let current = node.current_state();
             let (readiness, audit) = (current.running.readiness.clone(), current.audit.clone());
             tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
@@ -62,7 +62,7 @@ pub async fn run(
         if let Some((account, region)) = accounts.first().zip(regions.first()) {
             announce(account, region, listener.address(), operations)?;
         }
-        let (running, guard) = (node.regions.subscribe(), CancellationToken::new().drop_guard());
+        let (running, guard) = (node.state.subscribe(), CancellationToken::new().drop_guard());
         serve::serve_until_stopped(listener, node.clone(), running, SHUTDOWN_GRACE, signals, guard)
             .await
     };

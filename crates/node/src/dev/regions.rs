@@ -32,7 +32,7 @@ pub struct DevConfig {
     pub keys: Vec<NewKey>,
     pub declared_state: Option<(PathBuf, DeclaredState)>,
     pub external_config: ExternalConfig,
-    /// Shows the access keys of the accounts that `declared` creates.
+    /// Shows the access keys of the accounts that `declared_state` creates.
     pub show_accounts: fn(&[NewAccount]) -> Result<()>,
 }
 
@@ -52,7 +52,7 @@ impl Borrow<RunningRegions> for ResettableState {
 
 pub struct DevNode {
     pub config: DevConfig,
-    pub regions: watch::Sender<Arc<ResettableState>>,
+    pub state: watch::Sender<Arc<ResettableState>>,
     /// The readiness of the current Regions.
     pub readiness: watch::Sender<Arc<Readiness>>,
     reset_lock: Mutex<()>,
@@ -62,16 +62,11 @@ impl DevNode {
     pub async fn start(config: DevConfig) -> Result<Self> {
         let first = config.start().await?;
         let readiness = watch::Sender::new(first.running.readiness.clone());
-        Ok(Self {
-            config,
-            regions: watch::Sender::new(first),
-            readiness,
-            reset_lock: Mutex::new(()),
-        })
+        Ok(Self { config, state: watch::Sender::new(first), readiness, reset_lock: Mutex::new(()) })
     }
 
     pub fn current_state(&self) -> Arc<ResettableState> {
-        watch::Sender::borrow(&self.regions).clone()
+        watch::Sender::borrow(&self.state).clone()
     }
 
     /// Replaces the Regions of an ephemeral node by new ones. Connections stay open.
@@ -79,7 +74,7 @@ impl DevNode {
         let _alone = self.reset_lock.lock().await;
         let new = self.config.start().await?;
         self.readiness.send_replace(new.running.readiness.clone());
-        self.regions.send_replace(new).running.discard().await
+        self.state.send_replace(new).running.discard().await
     }
 }
 

@@ -106,7 +106,10 @@ impl KeySeed {
             (None, KeyMaterial::Hmac(_)) => KeyUsage::GenerateVerifyMac,
             (None, _) => KeyUsage::SignVerify,
         };
-        ensure!(spec::of(spec).usage(usage).is_some(), "{spec} keys cannot have the usage {usage}");
+        ensure!(
+            spec::lookup(spec).usage(usage).is_some(),
+            "{spec} keys cannot have the usage {usage}"
+        );
         let aliases = self.aliases.iter().map(|name| name.parse::<AliasName>());
         Ok(NewKey {
             account: self.account.as_deref().map_or(Ok(owner), str::parse)?,
@@ -142,6 +145,6 @@ impl KeySeed {
 fn parse_private_key(pem: &str) -> Option<KeyMaterial> {
     let unindented: Vec<_> = pem.lines().map(str::trim).collect();
     let der = PrivateKeyDer::from_pem_slice(unindented.join("\n").as_bytes()).ok()?;
-    let mut specs = KeySpec::ALL.iter().filter(|spec| spec::of(**spec).has_public_key);
+    let mut specs = KeySpec::ALL.iter().filter(|spec| spec::lookup(**spec).has_public_key);
     specs.find_map(|spec| KeyMaterial::from_fixture(*spec, der.secret_der()).ok())
 }

@@ -75,7 +75,7 @@ fn is_usable(state: KeyState) -> bool {
     matches!(state, KeyState::Enabled | KeyState::Updating)
 }
 
-fn decrypts(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
+fn can_decrypt(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
     let view = region.view();
     let key = view.key(&id).unwrap();
     let parsed = ParsedBlob::parse(ciphertext).unwrap();
@@ -140,7 +140,7 @@ async fn run_seed(seed: u64) -> usize {
             .await;
             // While both Regions are healthy, each can decrypt the other's ciphertexts at once.
             if let Some((id, ciphertext)) = kept.last() {
-                let all = regions.iter().all(|region| decrypts(region, *id, ciphertext));
+                let all = regions.iter().all(|region| can_decrypt(region, *id, ciphertext));
                 assert!(all, "seed {seed}: a ciphertext of {id} opens in one region only");
             }
         }
@@ -165,7 +165,7 @@ async fn run_seed(seed: u64) -> usize {
         }
         for (id, ciphertext) in &kept[..before] {
             assert!(
-                decrypts(regions[survivor], *id, ciphertext),
+                can_decrypt(regions[survivor], *id, ciphertext),
                 "seed {seed}: lost with a region"
             );
         }
@@ -178,7 +178,7 @@ async fn run_seed(seed: u64) -> usize {
             assert_eq!(primaries.count(), 1, "seed {seed}: the primaries of {id}");
         }
         for (id, ciphertext) in &kept {
-            let all = regions.iter().all(|region| decrypts(region, *id, ciphertext));
+            let all = regions.iter().all(|region| can_decrypt(region, *id, ciphertext));
             assert!(all, "seed {seed}: a ciphertext of {id} is lost");
         }
     }

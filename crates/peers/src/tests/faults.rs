@@ -25,7 +25,7 @@ const KEY_COUNT: usize = 4;
 /// A transport that drops, duplicates and delays messages until `faults_disabled` is set.
 struct UnreliableTransport {
     inner: LocalRegionTransport,
-    random: Mutex<Rng>,
+    rng: Mutex<Rng>,
     faults_disabled: Arc<AtomicBool>,
 }
 
@@ -33,7 +33,7 @@ enum Fault {
     DropRequest,
     DropResponse,
     Duplicate,
-    Delay(u64),
+    DelayMs(u64),
     None,
 }
 
@@ -42,12 +42,12 @@ impl UnreliableTransport {
         if self.faults_disabled.load(Ordering::Relaxed) {
             return Fault::None;
         }
-        let mut random = self.random.lock().unwrap();
+        let mut random = self.rng.lock().unwrap();
         match random.usize(0..10) {
             0 | 1 => Fault::DropRequest,
             2 | 3 => Fault::DropResponse,
             4 | 5 => Fault::Duplicate,
-            6 => Fault::Delay(random.u64(1..30)),
+            6 => Fault::DelayMs(random.u64(1..30)),
             _ => Fault::None,
         }
     }
@@ -62,7 +62,7 @@ impl RegionTransport for UnreliableTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         match self.next_fault() {
             Fault::DropRequest | Fault::DropResponse => return Err(dropped_error()),
-            Fault::Delay(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Fault::DelayMs(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
             Fault::Duplicate => drop(self.inner.greet(peer, greeting.clone()).await),
             Fault::None => {}
         }
@@ -72,7 +72,7 @@ impl RegionTransport for UnreliableTransport {
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         match self.next_fault() {
             Fault::DropRequest => return Err(dropped_error()),
-            Fault::Delay(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Fault::DelayMs(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
             Fault::None => {}
             Fault::DropResponse => {
                 let _ = self.inner.deliver(peer, delivery).await;
@@ -132,12 +132,8 @@ async fn regions_converge_with_one_primary_despite_network_faults() {
 async fn run_seed(seed: u64) -> (usize, usize) {
     let faults_disabled = Arc::new(AtomicBool::new(false));
     let world = TwoRegions::new(|inner| {
-        let random = Mutex::new(Rng::with_seed(seed));
-        Arc::new(UnreliableTransport {
-            inner,
-            random,
-            faults_disabled: Arc::clone(&faults_disabled),
-        })
+        let rng = Mutex::new(Rng::with_seed(seed));
+        Arc::new(UnreliableTransport { inner, rng, faults_disabled: Arc::clone(&faults_disabled) })
     })
     .await;
     world.start_exchanges();
@@ -145,19 +141,19 @@ async fn run_seed(seed: u64) -> (usize, usize) {
     for _ in 0..KEY_COUNT {
         keys.push((create_replicated_key(&world.a, REGION_B).await, 1));
     }
-    let mut random = Rng::with_seed(seed);
+    let mut rng = Rng::with_seed(seed);
     let mut promotions = 0;
     for _ in 0..STEPS {
-        let (id, materials) = &mut keys[random.usize(0..KEY_COUNT)];
+        let (id, materials) = &mut keys[rng.usize(0..KEY_COUNT)];
         let Some(region) = primary(&world, *id) else { continue };
-        if random.usize(0..3) == 0 {
+        if rng.usize(0..3) == 0 {
             let to = if region.name() == world.a.name() { REGION_B } else { REGION_A };
             promotions +=
                 usize::from(update_primary_region(region, *id, &to.parse().unwrap()).await);
         } else {
             *materials += usize::from(rotate_key(region, *id).await);
         }
-        tokio::time::sleep(Duration::from_millis(random.u64(0..40))).await;
+        tokio::time::sleep(Duration::from_millis(rng.u64(0..40))).await;
     }
     faults_disabled.store(true, Ordering::Relaxed);
     world.wait_until_settled().await;

@@ -29,7 +29,6 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct TwoRegions {
     pub(super) a: Arc<RegionServer>,
     pub(super) b: Arc<RegionServer>,
-    /// The exchange of each Region.
     pub(super) exchange_a: Arc<PeerExchange>,
     pub(super) exchange_b: Arc<PeerExchange>,
     /// The tasks that run the exchanges. They are aborted when the fixture is dropped.
@@ -130,7 +129,6 @@ impl TwoRegions {
         Self { a, b, exchange_a, exchange_b, tasks: Mutex::default() }
     }
 
-    /// Starts the background exchange of both Regions.
     pub(super) fn start_exchanges(&self) {
         let mut tasks = self.tasks.lock().unwrap();
         for exchange in [&self.exchange_a, &self.exchange_b] {

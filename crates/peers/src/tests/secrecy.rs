@@ -9,7 +9,6 @@ use super::fixture::{
     rotate_key, update_primary_region,
 };
 
-/// Whether `needle` occurs in `bytes`.
 fn occurs_in(needle: &[u8], bytes: &[u8]) -> bool {
     bytes.windows(needle.len()).any(|window| window == needle)
 }

@@ -3,7 +3,7 @@
 use keystead_policy::{
     Caller, Context, DecidedBy, Document, Grant, Kind, MAX_IDENTITY_POLICY_BYTES,
     MAX_KEY_POLICY_BYTES, Mismatch, MissingPermission, NamedDocument, NamedPrincipal, Policies,
-    PolicySource, Query, Reason, Rules, StatementRef, Verdict, decide, may_retire,
+    PolicySource, Query, Reason, Rules, StatementRef, Verdict, decide, decide_retirement,
 };
 
 use crate::common_mistakes::allows_encrypt;
@@ -338,7 +338,7 @@ fn retiring_a_grant_ignores_the_key_policy_and_other_grants() {
         ..query(&caller, "kms:RetireGrant", &context)
     };
     let issuer = "444455556666".parse().unwrap();
-    let ask = |policies| may_retire(&query, &policies, &grant, None, issuer);
+    let ask = |policies| decide_retirement(&query, &policies, &grant, None, issuer);
     let allowed = Verdict::Allow { by: DecidedBy::Grant("g"), also_by: None };
     let policies = Policies { resource: Some(&denied), identity: &identity, ..Policies::default() };
     assert_eq!(ask(policies), allowed);

@@ -59,15 +59,14 @@ pub(super) struct WatermarkStore {
 
 struct WatermarkState {
     watermark: Watermark,
-    /// Counts the truncations of the log.
-    truncations: u64,
+    truncation_count: u64,
 }
 
 /// The end of the log at some moment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogEnd {
     last_log_id: Option<LogId>,
-    truncations: u64,
+    truncation_count: u64,
 }
 
 impl WatermarkStore {
@@ -79,13 +78,13 @@ impl WatermarkStore {
         if let Some(bytes) = store.read_watermark()? {
             found.ensure_not_behind(&Watermark::decode(bytes, "note of what was promised")?)?;
         }
-        let state = WatermarkState { watermark: found, truncations: 0 };
+        let state = WatermarkState { watermark: found, truncation_count: 0 };
         Ok(Self { store, state: Mutex::new(state) })
     }
 
     /// Returns the current end of the log, which becomes the watermark once it is synced.
     pub(super) fn log_end(&self, last: Option<LogId>) -> LogEnd {
-        LogEnd { last_log_id: last, truncations: self.lock().truncations }
+        LogEnd { last_log_id: last, truncation_count: self.lock().truncation_count }
     }
 
     /// Advances the watermark to synced writes that are about to be acknowledged.
@@ -97,8 +96,8 @@ impl WatermarkStore {
         let mut state = self.lock();
         let mut watermark = state.watermark;
         // Ignore log ends from before the last truncation.
-        let truncations = state.truncations;
-        if let Some(end) = ends.filter(|end| end.truncations == truncations).last() {
+        let truncations = state.truncation_count;
+        if let Some(end) = ends.filter(|end| end.truncation_count == truncations).last() {
             watermark.last_log_id = end.last_log_id;
         }
         watermark.vote = vote.or(watermark.vote);
@@ -108,7 +107,7 @@ impl WatermarkStore {
     /// Lowers the watermark before the log is truncated after `last`.
     pub(super) fn lower_before_truncation(&self, last: Option<LogId>) -> io::Result<()> {
         let mut state = self.lock();
-        state.truncations += 1;
+        state.truncation_count += 1;
         let watermark =
             Watermark { last_log_id: state.watermark.last_log_id.min(last), ..state.watermark };
         // Sync, or the truncation could reach the disk before the lowered watermark.

@@ -6,10 +6,9 @@ use openraft::EntryPayload;
 
 use crate::types::Entry;
 
-/// How much of the log is kept in memory.
 const MAX_BYTES: usize = 32 << 20;
 /// The estimated size of an entry without its payload.
-const ENTRY_OVERHEAD: usize = 128;
+const OVERHEAD_BYTES: usize = 128;
 
 /// Consecutive entries up to the end of the log.
 #[derive(Debug)]
@@ -21,7 +20,6 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    /// Creates an empty cache for a log whose next entry has the index `next_index`.
     pub(super) fn new(next_index: u64) -> Self {
         Self { entries: VecDeque::new(), next_index, bytes: 0 }
     }
@@ -77,7 +75,7 @@ pub(super) fn entry_bytes(entry: &Entry) -> usize {
         EntryPayload::Normal(proposal) => proposal.sealed.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     };
-    ENTRY_OVERHEAD + payload
+    OVERHEAD_BYTES + payload
 }
 
 #[cfg(test)]

@@ -45,8 +45,6 @@ struct Syncer {
 }
 
 impl Flusher {
-    /// # Errors
-    /// No thread could be started.
     pub(super) fn start(
         store: Arc<dyn Store>,
         watermarks: Arc<WatermarkStore>,

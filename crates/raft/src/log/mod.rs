@@ -53,7 +53,7 @@ struct Shared {
 
 /// An in-memory copy of the log's metadata and its tail.
 struct State {
-    purged: Option<LogId>,
+    last_purged: Option<LogId>,
     // The index of the first entry, or of the next one if the log is empty.
     first_index: u64,
     last: Option<LogId>,
@@ -87,7 +87,7 @@ impl LogStore {
 
     /// Returns the index up to which entries are purged, both in memory and in the store.
     pub(crate) fn purged_index(&self) -> Option<u64> {
-        self.shared.lock().purged.map(|log_id| log_id.index)
+        self.shared.lock().last_purged.map(|log_id| log_id.index)
     }
 
     /// Returns the id of the last entry, even if that entry was purged.
@@ -107,7 +107,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         self.shared.health.check()?;
         let state = self.shared.lock();
-        Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last })
+        Ok(LogState { last_purged_log_id: state.last_purged, last_log_id: state.last })
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
@@ -221,9 +221,6 @@ pub(crate) fn start_log_after(batch: &mut Batch, last: LogId, vote: &Vote) {
 }
 
 /// Calls `each` for the entries in `indexes`. These entries must not change meanwhile.
-///
-/// # Errors
-/// The log is damaged or has a gap, or `each` failed.
 pub(crate) fn for_each_entry(
     store: &dyn Store,
     indexes: RangeInclusive<u64>,
@@ -257,12 +254,12 @@ pub(crate) fn for_each_entry(
 
 impl State {
     fn read(store: &dyn Store) -> io::Result<Self> {
-        let purged = read_meta::<LogId>(store, &meta::PURGED, "purge marker")?;
+        let last_purged = read_meta::<LogId>(store, &meta::PURGED, "purge marker")?;
         let vote = read_meta::<Vote>(store, &meta::VOTE, "vote")?;
         let committed = read_meta::<LogId>(store, &meta::COMMITTED, "commit index")?;
         let first = first_entry_in_order(store, Order::Ascending)?;
         let last = first_entry_in_order(store, Order::Descending)?;
-        let expected = purged.map_or(0, |log_id| log_id.index.saturating_add(1));
+        let expected = last_purged.map_or(0, |log_id| log_id.index.saturating_add(1));
         if let Some(first) = &first
             && first.log_id.index != expected
         {
@@ -271,16 +268,21 @@ impl State {
                 "the log begins at {found} instead of {expected}"
             )));
         }
-        let last = last.map(|entry| entry.log_id).or(purged);
+        let last = last.map(|entry| entry.log_id).or(last_purged);
         let cache = Cache::new(last.map_or(0, |log_id| log_id.index.saturating_add(1)));
-        Ok(Self { purged, first_index: expected, last, vote, committed, cache, removal_count: 0 })
+        Ok(Self {
+            last_purged,
+            first_index: expected,
+            last,
+            vote,
+            committed,
+            cache,
+            removal_count: 0,
+        })
     }
 
     /// Checks that all entries are readable, even applied ones. An unreadable entry would otherwise
     /// stop this node later, when a lagging member needs it.
-    ///
-    /// # Errors
-    /// An entry is missing or cannot be read.
     fn check_rows(&self, store: &dyn Store) -> io::Result<()> {
         let mut next = self.first_index;
         loop {
@@ -330,12 +332,12 @@ impl State {
 
     fn truncate(&mut self, next: u64, last: Option<LogId>) {
         self.cache.truncate(next);
-        self.last = last.or(self.purged);
+        self.last = last.or(self.last_purged);
         self.removal_count += 1;
     }
 
     fn purge(&mut self, upto: LogId) {
-        self.purged = Some(upto);
+        self.last_purged = Some(upto);
         self.first_index = upto.index.saturating_add(1);
         // A snapshot may cover more than the log ever held.
         if self.last.is_none_or(|last| last.index <= upto.index) {
@@ -351,7 +353,6 @@ impl State {
     }
 }
 
-/// How many rows are read from the store at a time.
 const ROWS_PER_SCAN: usize = 256;
 
 /// A key greater than that of every entry.

@@ -16,7 +16,6 @@ use crate::types::{Entry, TypeConfig, Vote};
 
 /// The size limit of a chunked read, chosen to fit well into one message to a peer.
 const MAX_READ_BYTES: usize = 2 << 20;
-/// How many rows are fetched from the store at a time.
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
 
 /// A reader of the log. Readers are independent of each other.
@@ -152,8 +151,6 @@ fn extend_within_budget(
     }
 }
 
-/// # Errors
-/// A row is missing, damaged or could not be read.
 fn read_rows(shared: &Shared, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
     let mut entries: Vec<Entry> = Vec::new();
     let (mut at, mut bytes) = (start, 0);

@@ -23,7 +23,6 @@ const INSTALLING_VALUE: [u8; 1] = [1];
 const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: empty the data directory, and the node \
                     joins again";
 
-/// One snapshot to install.
 pub(super) struct Installation {
     pub(super) store: Arc<dyn Store>,
     pub(super) codec: Codec,
@@ -56,7 +55,7 @@ impl Installation {
         // snapshot before they replace the stored ones.
         snapshot::verify_digest(data)?;
         let mut batch = Batch::default();
-        node_metadata::put_sealed_roots(&mut batch, &sealed_roots);
+        node_metadata::put_wrapped_roots(&mut batch, &sealed_roots);
         self.store.write(batch)?;
         self.store.sync()?;
         Err(self.health.fail("installing a snapshot", error.into()))
@@ -80,12 +79,12 @@ impl Installation {
         crash_point(failpoint::INSTALL_AFTER_ROWS);
 
         let position = AppliedPosition {
-            applied: self.meta.last_log_id,
+            last_log_id: self.meta.last_log_id,
             membership: self.meta.last_membership.clone(),
         };
         let mut batch = Batch::default();
         rows::write_position(&mut batch, &position);
-        node_metadata::put_sealed_roots(&mut batch, view.wrapped_root_keys());
+        node_metadata::put_wrapped_roots(&mut batch, view.wrapped_root_keys());
         batch.delete(Column::RaftMeta, INSTALLING_KEY);
         self.store.write(batch)?;
         self.store.sync()?;
@@ -96,9 +95,6 @@ impl Installation {
 
 /// Installs the current snapshot on a stopped node if the stored state does not include it. That
 /// happens if the node stopped during an installation, or just before one.
-///
-/// # Errors
-/// The snapshot is not there any more, or the store failed.
 pub(super) fn install_if_needed(
     store: &Arc<dyn Store>,
     codec: &Codec,
@@ -123,9 +119,6 @@ pub(super) fn install_if_needed(
 }
 
 /// Wipes a state whose replacement was interrupted. The snapshot is installed again at start.
-///
-/// # Errors
-/// The snapshot is not there any more, or the store failed.
 pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
     if store.get(Column::RaftMeta, &INSTALLING_KEY)?.is_none() {
         return Ok(());

@@ -44,12 +44,10 @@ pub(crate) use replace::StateReplacer;
 pub use snapshot::SnapshotStore;
 pub(crate) use snapshot::verify_digest;
 
-/// How many entries go into one batch at most.
 const MAX_BATCH_ENTRIES: usize = 4096;
 /// How many bytes of changed rows go into one batch, roughly.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// The state machine of one node.
 pub(crate) struct Machine {
     store: Arc<dyn Store>,
     codec: Codec,
@@ -76,17 +74,15 @@ impl StopSignal {
     }
 }
 
-/// The last applied log id and membership.
 #[derive(Debug, Clone, Default)]
 struct AppliedPosition {
-    applied: Option<LogId>,
+    last_log_id: Option<LogId>,
     membership: StoredMembership,
 }
 
 impl AppliedPosition {
-    /// Returns the metadata of a snapshot at this position.
     fn snapshot_meta(&self) -> SnapshotMeta {
-        SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
+        SnapshotMeta { last_log_id: self.last_log_id, last_membership: self.membership.clone() }
     }
 }
 
@@ -112,7 +108,7 @@ impl Machine {
             rows::load(&*load_store, &load_codec)
         })
         .await?;
-        let publisher = Arc::new(ViewPublisher::new(view, position.applied));
+        let publisher = Arc::new(ViewPublisher::new(view, position.last_log_id));
         let removed_members = Arc::new(RemovedMembers::load(&*store)?);
         let (alive, ended) = oneshot::channel();
         let machine = Self {
@@ -129,7 +125,6 @@ impl Machine {
         Ok((machine, StopSignal(ended)))
     }
 
-    /// Returns the handle through which the current View is read.
     pub(crate) fn publisher(&self) -> Arc<ViewPublisher> {
         Arc::clone(&self.publisher)
     }
@@ -162,7 +157,7 @@ impl Machine {
             self.removed_members.record_removals(&mut batch, former, &pending.position.membership);
         }
         if pending.view.wrapped_root_keys() != self.publisher.view().wrapped_root_keys() {
-            node_metadata::put_sealed_roots(&mut batch, pending.view.wrapped_root_keys());
+            node_metadata::put_wrapped_roots(&mut batch, pending.view.wrapped_root_keys());
         }
         self.health.run_or_fail("writing the state", || {
             crash_point(failpoint::APPLY_BEFORE_WRITE);
@@ -171,7 +166,7 @@ impl Machine {
             Ok(())
         })?;
         self.position = pending.position;
-        self.publisher.publish(pending.view, self.position.applied, &pending.digests);
+        self.publisher.publish(pending.view, self.position.last_log_id, &pending.digests);
         for (responder, reply) in pending.replies {
             if let Some(responder) = responder {
                 responder.send(reply);
@@ -228,7 +223,7 @@ impl PendingBatch {
                 self.advance_to(index)
             }
         };
-        self.position.applied = Some(entry.log_id);
+        self.position.last_log_id = Some(entry.log_id);
         self.replies.push((responder, reply));
         self.digests.push((index, self.view.digest()));
         // The entry stays applied even if this fails, so that the next start can use the new seals.
@@ -243,7 +238,7 @@ impl PendingBatch {
     }
 
     fn is_full(&self) -> bool {
-        self.replies.len() >= MAX_BATCH_ENTRIES || self.changes.bytes() >= MAX_BATCH_BYTES
+        self.replies.len() >= MAX_BATCH_ENTRIES || self.changes.size_in_bytes() >= MAX_BATCH_BYTES
     }
 }
 
@@ -267,7 +262,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         self.health.check()?;
-        Ok((self.position.applied, self.position.membership.clone()))
+        Ok((self.position.last_log_id, self.position.membership.clone()))
     }
 
     async fn apply<Entries>(&mut self, mut entries: Entries) -> io::Result<()>
@@ -327,9 +322,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
             &meta.last_membership,
         );
         self.health.run_or_fail("writing who has left", || self.store.write(batch))?;
-        self.position =
-            AppliedPosition { applied: meta.last_log_id, membership: meta.last_membership.clone() };
-        self.publisher.replace(view, self.position.applied);
+        self.position = AppliedPosition {
+            last_log_id: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+        };
+        self.publisher.replace(view, self.position.last_log_id);
         Ok(())
     }
 

@@ -27,11 +27,8 @@ pub struct StoredState {
     /// The state after all log entries. It includes entries that the node did not know to be
     /// committed, because any of them may have been acknowledged.
     pub view: View,
-    /// Index of the last entry that the node had applied.
-    pub applied: u64,
-    /// Raft's term of the last entry.
-    pub term: u64,
-    /// The addresses of the other members.
+    pub applied_index: u64,
+    pub last_log_term: u64,
     pub other_member_addresses: Vec<String>,
 }
 
@@ -49,7 +46,7 @@ pub fn read(
     install::install_if_needed(store, &codec, &Health::new(), &Arc::new(snapshots))?;
     let (position, mut view) = rows::load(&**store, &codec)?;
     let mut membership = position.membership.membership().clone();
-    let mut last = position.applied;
+    let mut last = position.last_log_id;
     let next = last.map_or(0, |log_id| log_id.index.saturating_add(1));
     log::for_each_entry(&**store, next..=u64::MAX, |entry| {
         let index = entry.log_id.index;
@@ -67,13 +64,13 @@ pub fn read(
         last = Some(entry.log_id);
         Ok(())
     })?;
-    let applied = position.applied.map_or(0, |log_id| log_id.index);
+    let applied_index = position.last_log_id.map_or(0, |log_id| log_id.index);
     let addresses = membership.nodes().filter(|(id, _)| **id != format.node_id.0);
     let addresses = addresses.map(|(_, member)| member.address.clone()).collect();
     Ok(StoredState {
         view,
-        applied,
-        term: last.map_or(0, |log_id| log_id.leader_id.term),
+        applied_index,
+        last_log_term: last.map_or(0, |log_id| log_id.leader_id.term),
         other_member_addresses: addresses,
     })
 }
@@ -99,7 +96,7 @@ pub fn write(
     let membership = Membership::new(voters, nodes).map_err(io::Error::other)?;
     let membership = StoredMembership::new(Some(last), membership);
     let mut batch = Batch::default();
-    rows::write_position(&mut batch, &AppliedPosition { applied: Some(last), membership });
+    rows::write_position(&mut batch, &AppliedPosition { last_log_id: Some(last), membership });
     log::start_log_after(&mut batch, last, &Vote::new(term, node));
     store.write(batch)?;
     store.sync()?;
@@ -107,9 +104,6 @@ pub fn write(
 }
 
 /// Simulates a fault: applies a command to one node's stored state, bypassing the log.
-///
-/// # Errors
-/// The store cannot be read or written, or the command is unknown.
 #[cfg(feature = "testkit")]
 pub fn tamper(
     format: &NodeMetadata,

@@ -54,9 +54,6 @@ impl StateReplacer {
 
     /// Writes a snapshot of the current state to an unnamed file. The stored snapshot is not
     /// enough: even at the same log index, it may predate the divergence.
-    ///
-    /// # Errors
-    /// The snapshot cannot be written.
     pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
         let exclusive = self.replace_lock.write().await;
         let (view, meta) =
@@ -77,7 +74,7 @@ impl StateReplacer {
         let Self { store, codec, health, snapshots, view_publisher: publisher, .. } = self;
         health.check()?;
         let position = rows::read_position(&*store)?;
-        let applied = position.applied.map_or(0, |log_id| log_id.index);
+        let applied = position.last_log_id.map_or(0, |log_id| log_id.index);
         log::for_each_entry(&*store, view.applied_index() + 1..=applied, |entry| {
             match &entry.payload {
                 EntryPayload::Normal(proposal) => {
@@ -94,7 +91,7 @@ impl StateReplacer {
         snapshot::write(&snapshots, meta.clone(), &view, &codec)?;
         let installation = Installation { store, codec, health: health.clone(), snapshots, meta };
         health.run_or_fail("replacing the state", || installation.replace_rows(&view))?;
-        publisher.replace(view, position.applied);
+        publisher.replace(view, position.last_log_id);
         Ok(applied)
     }
 }

@@ -16,7 +16,6 @@ const LAST_APPLIED_ROW_KEY: [u8; 1] = [0x01];
 
 const MEMBERSHIP_ROW_KEY: [u8; 1] = [0x02];
 
-/// How many rows are read from the store at a time.
 const ROWS_PER_SCAN: usize = 1024;
 /// How many bytes of rows are written at a time.
 const BATCH_BYTES: usize = 4 << 20;
@@ -40,8 +39,7 @@ impl Changes {
         }
     }
 
-    /// Returns the size of the retained changes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn size_in_bytes(&self) -> usize {
         self.bytes
     }
 
@@ -80,7 +78,7 @@ pub(super) fn put_all(store: &dyn Store, codec: &Codec, view: &View) -> io::Resu
 }
 
 pub(super) fn write_position(batch: &mut Batch, position: &AppliedPosition) {
-    match &position.applied {
+    match &position.last_log_id {
         Some(log_id) => batch.put(Column::State, LAST_APPLIED_ROW_KEY, log_id.encode()),
         None => batch.delete(Column::State, LAST_APPLIED_ROW_KEY),
     }
@@ -99,29 +97,23 @@ pub(super) fn wipe(batch: &mut Batch) {
 pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosition, View)> {
     let position = read_position(store)?;
     let mut rows = StateRows::new(store, codec);
-    let loaded = View::from_rows(&mut rows, position.applied.map_or(0, |log_id| log_id.index));
+    let loaded = View::from_rows(&mut rows, position.last_log_id.map_or(0, |log_id| log_id.index));
     rows.failure.map_or(Ok(()), Err)?;
     let view = loaded.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     Ok((position, view))
 }
 
 /// Returns the last log id and the membership that the stored state includes.
-///
-/// # Errors
-/// A row is damaged.
 pub(super) fn read_position(store: &dyn Store) -> io::Result<AppliedPosition> {
     let membership = store
         .get(Column::State, &MEMBERSHIP_ROW_KEY)?
         .map(|bytes| StoredMembership::decode(bytes, "membership"))
         .transpose()?
         .unwrap_or_default();
-    Ok(AppliedPosition { applied: last_applied(store)?, membership })
+    Ok(AppliedPosition { last_log_id: last_applied(store)?, membership })
 }
 
 /// The last entry that the stored state includes.
-///
-/// # Errors
-/// The row is damaged.
 pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
     let found = store.get(Column::State, &LAST_APPLIED_ROW_KEY)?;
     found.map(|bytes| LogId::decode(bytes, "last applied log id")).transpose()
@@ -196,7 +188,7 @@ mod tests {
             changes.extend(vec![change(1, Some(length)), change(2, Some(length))]);
         }
         changes.extend(vec![change(2, None), change(3, None), change(3, Some(10))]);
-        assert_eq!(changes.bytes(), (1 + 99) + 1 + (1 + 10));
+        assert_eq!(changes.size_in_bytes(), (1 + 99) + 1 + (1 + 10));
 
         let (store, mut batch) = (MemStore::new(), Batch::default());
         changes.write_to(&mut batch, &codec).unwrap();

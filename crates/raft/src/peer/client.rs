@@ -67,7 +67,6 @@ impl GrpcTransport {
         Self { identity: Arc::default(), seeds: seeds.into() }
     }
 
-    /// Sets the certificate of this node.
     pub fn set_identity(&self, identity: Arc<NodeTlsIdentity>) {
         self.identity.store(Some(identity));
     }
@@ -430,7 +429,7 @@ impl Peer for GrpcPeer {
 
 #[async_trait::async_trait]
 impl Pipeline for GrpcPeer {
-    async fn append_all(
+    async fn append_stream(
         &self,
         requests: AppendRequests,
         limit: Duration,

@@ -84,7 +84,6 @@ fn accepted_result(whole: bool, last: Option<LogId>) -> proto::append_response::
     proto::append_response::Result::Accepted(proto::Accepted { whole, last })
 }
 
-/// Encodes the response to a single append request.
 pub(super) fn encode_append_response(
     answer: &AppendEntriesResponse<TypeConfig>,
 ) -> proto::AppendResponse {

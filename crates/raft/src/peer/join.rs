@@ -37,7 +37,7 @@ pub use crate::cluster_identity::root_key_aad;
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";
 const EXPORT_LABEL: &[u8] = b"EXPORTER-keystead-join-v1";
 const CALLER_LABEL: &[u8] = b"keystead.v1.join.caller";
-const HOST_LABEL: &[u8] = b"keystead.v1.join.host";
+const RESPONDER_LABEL: &[u8] = b"keystead.v1.join.host";
 /// How long a seed may take to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum length of a secret: 32 hexadecimal characters are 128 bits.
@@ -52,16 +52,12 @@ pub struct Secret {
     token_header: Bytes,
 }
 
-/// The error for a secret that is too short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a join secret has at least {MIN_SECRET_LEN} random characters")]
 pub struct WeakSecret;
 
 impl Secret {
     /// Creates a secret from these bytes, without the surrounding white space.
-    ///
-    /// # Errors
-    /// The secret is too short.
     pub fn new(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let trimmed = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii();
         if trimmed.len() < MIN_SECRET_LEN {
@@ -75,7 +71,6 @@ impl Secret {
         Self { bytes: Arc::new(Zeroizing::new(secret.to_vec())), token_header: about.into() }
     }
 
-    /// Whether this secret belongs to a token.
     pub fn is_token(&self) -> bool {
         !self.token_header.is_empty()
     }
@@ -109,7 +104,6 @@ impl ChannelBinding {
 /// The information that a node gives about itself in response to a greeting request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
-    /// The name of the node.
     pub name: String,
     /// Whether the node belongs to a cluster.
     pub is_member: bool,
@@ -120,9 +114,7 @@ pub struct Greeting {
 /// The data that a new node needs to become a member.
 #[derive(Debug, Clone)]
 pub struct Admission {
-    /// The cluster.
     pub cluster_identity: ClusterIdentity,
-    /// The Region that the cluster serves.
     pub region: Region,
     /// The certificate of the new node, DER.
     pub certificate: Vec<u8>,
@@ -134,11 +126,9 @@ pub struct Admission {
     pub encrypted_root_key: Vec<u8>,
 }
 
-/// A node that asks to join.
 #[derive(Debug, Clone)]
 pub struct JoiningNode {
-    /// The id of the node.
-    pub node: NodeId,
+    pub node_id: NodeId,
     /// The node's public key: an uncompressed point on P-256.
     pub public_key: Vec<u8>,
     /// The public keys for which to encrypt the root key; empty if the node does not need it.
@@ -147,17 +137,13 @@ pub struct JoiningNode {
 
 /// Handles the requests of joining nodes.
 #[tonic::async_trait]
-pub trait JoinHost: Send + Sync + 'static {
-    /// Describes this node.
-    fn greet(&self) -> Greeting;
+pub trait JoinHandler: Send + Sync + 'static {
+    fn greeting(&self) -> Greeting;
 
     /// Returns the secret of the token with this public part, if the token is from this cluster.
     fn token_secret(&self, token: &[u8]) -> Option<Secret>;
 
     /// Signs the certificate of a new node. `token` is `None` if the node used the join secret.
-    ///
-    /// # Errors
-    /// Returns a sentence that explains the rejection.
     async fn admit(
         &self,
         applicant: JoiningNode,
@@ -165,9 +151,6 @@ pub trait JoinHost: Send + Sync + 'static {
     ) -> Result<Admission, String>;
 
     /// Adds a seal to the cluster, on behalf of the node that the token admitted.
-    ///
-    /// # Errors
-    /// Returns a sentence that explains the rejection.
     async fn add_seal(
         &self,
         node: NodeId,
@@ -176,9 +159,6 @@ pub trait JoinHost: Send + Sync + 'static {
     ) -> Result<(), String>;
 
     /// Encrypts the root key for a member that is still sealed, if the token permits that.
-    ///
-    /// # Errors
-    /// Returns a sentence that explains the rejection.
     async fn encrypt_root_key_for(
         &self,
         node: NodeId,
@@ -187,16 +167,12 @@ pub trait JoinHost: Send + Sync + 'static {
     ) -> Result<Vec<u8>, String>;
 }
 
-/// A failed request of the join protocol.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinRequestError {
-    /// The other node did not respond.
     #[error("{0}")]
     NoAnswer(String),
-    /// The other node has a different secret.
     #[error("the join secret does not match the one of the member")]
     SecretMismatch,
-    /// The other node rejected the request.
     #[error("the member refused: {0}")]
     Refused(String),
 }
@@ -211,7 +187,7 @@ pub fn greet<'a>(
         let (proof, token) = (secret.prove(CALLER_LABEL, &binding), secret.token_header.clone());
         let request = proto::GreetRequest { proof, token };
         let answer = await_response(client.greet(request)).await?;
-        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+        if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
         Ok(Greeting { name: answer.name, is_member: answer.member, instance_id: answer.life })
@@ -228,13 +204,13 @@ pub fn request_admission<'a>(
         let (mut client, binding) = connect(address).await?;
         let request = proto::JoinRequest {
             proof: secret.prove(CALLER_LABEL, &binding),
-            node_id: applicant.node.0,
+            node_id: applicant.node_id.0,
             public_key: applicant.public_key.into(),
             token: secret.token_header.clone(),
             letter_keys: applicant.recipient_public_keys.into(),
         };
         let answer = await_response(client.join(request)).await?;
-        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+        if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
         decode_admission(answer)
@@ -258,7 +234,7 @@ pub fn add_seal<'a>(
             root: Some(root.into()),
         };
         let answer = await_response(client.add_seal(request)).await?;
-        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+        if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
         Ok(())
@@ -281,7 +257,7 @@ pub fn request_root_key<'a>(
             letter_keys: letter_keys.into(),
         };
         let answer = await_response(client.unseal(request)).await?;
-        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+        if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
         Ok(answer.letter.into())
@@ -342,14 +318,13 @@ async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding),
     Ok((JoinClient::new(channel.map_err(|error| failed(&error))?), binding))
 }
 
-/// The gRPC service for joining nodes.
 pub(super) struct JoinService {
     secret: Option<Secret>,
-    host: Arc<dyn JoinHost>,
+    host: Arc<dyn JoinHandler>,
 }
 
 impl JoinService {
-    pub(super) fn new(secret: Option<Secret>, host: Arc<dyn JoinHost>) -> Self {
+    pub(super) fn new(secret: Option<Secret>, host: Arc<dyn JoinHandler>) -> Self {
         Self { secret, host }
     }
 
@@ -382,8 +357,8 @@ impl proto::join_server::Join for JoinService {
     ) -> Result<Response<proto::GreetResponse>, Status> {
         let proto::GreetRequest { proof, token } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
-        let Greeting { name, is_member: member, instance_id: life } = self.host.greet();
-        let proof = secret.prove(HOST_LABEL, &binding);
+        let Greeting { name, is_member: member, instance_id: life } = self.host.greeting();
+        let proof = secret.prove(RESPONDER_LABEL, &binding);
         Ok(Response::new(proto::GreetResponse { proof, name, member, life }))
     }
 
@@ -396,13 +371,16 @@ impl proto::join_server::Join for JoinService {
         let proto::JoinRequest { node_id, public_key, letter_keys, token, .. } =
             request.into_inner();
         let (public_key, letter_keys) = (public_key.into(), letter_keys.into());
-        let applicant =
-            JoiningNode { node: NodeId(node_id), public_key, recipient_public_keys: letter_keys };
+        let applicant = JoiningNode {
+            node_id: NodeId(node_id),
+            public_key,
+            recipient_public_keys: letter_keys,
+        };
         let token = (!token.is_empty()).then_some(&token[..]);
         let admission = self.host.admit(applicant, token).await;
         let admission = admission.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::JoinResponse {
-            proof: secret.prove(HOST_LABEL, &binding),
+            proof: secret.prove(RESPONDER_LABEL, &binding),
             cluster_id: admission.cluster_identity.cluster.bytes().to_vec().into(),
             incarnation: admission.cluster_identity.incarnation.0,
             region: admission.region.to_string(),
@@ -423,7 +401,7 @@ impl proto::join_server::Join for JoinService {
         let root = root.ok_or_else(|| Status::invalid_argument("there is no seal"))?;
         let added = self.host.add_seal(NodeId(node_id), &token, root.into()).await;
         added.map_err(Status::failed_precondition)?;
-        Ok(Response::new(proto::AddSealResponse { proof: secret.prove(HOST_LABEL, &binding) }))
+        Ok(Response::new(proto::AddSealResponse { proof: secret.prove(RESPONDER_LABEL, &binding) }))
     }
 
     async fn unseal(
@@ -435,7 +413,7 @@ impl proto::join_server::Join for JoinService {
         let letter = self.host.encrypt_root_key_for(NodeId(*node_id), token, letter_keys).await;
         let letter = letter.map_err(Status::failed_precondition)?.into();
         Ok(Response::new(proto::UnsealResponse {
-            proof: secret.prove(HOST_LABEL, &binding),
+            proof: secret.prove(RESPONDER_LABEL, &binding),
             letter,
         }))
     }
@@ -454,7 +432,6 @@ pub(super) fn join_server_config() -> Result<Arc<ServerConfig>, JoinTlsError> {
     Ok(Arc::new(config))
 }
 
-/// TLS for joining could not be set up.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum JoinTlsError {
     #[error("no certificate could be made: {0}")]
@@ -544,7 +521,7 @@ mod tests {
         let proof = secret.prove(CALLER_LABEL, &one);
         assert!(secret.verify_proof(CALLER_LABEL, &one, &proof));
         assert!(!secret.verify_proof(CALLER_LABEL, &other, &proof));
-        assert!(!secret.verify_proof(HOST_LABEL, &one, &proof));
+        assert!(!secret.verify_proof(RESPONDER_LABEL, &one, &proof));
         let stranger = Secret::new(&[b'y'; MIN_SECRET_LEN]).unwrap();
         assert!(!stranger.verify_proof(CALLER_LABEL, &one, &proof));
     }

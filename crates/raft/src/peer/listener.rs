@@ -21,18 +21,17 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
-use super::join::{self, JoinHost, JoinService, Secret};
+use super::join::{self, JoinHandler, JoinService, Secret};
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
 use super::service::{CallerNodeId, PeerService};
 use super::{MAX_MESSAGE_BYTES, NodeTlsIdentity};
 use crate::inbox::Inbox;
 
-/// How long the handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit on open connections: a few for each member and each joining node.
 const MAX_CONNECTIONS: usize = 256;
-const KEEP_ALIVE: Duration = Duration::from_secs(2);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a rejection is logged for one address and kind of error.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// How many rejections are logged within `LOG_INTERVAL`.
@@ -56,10 +55,6 @@ pub(super) struct Connection<C> {
 }
 
 impl PeerListener {
-    /// Binds an address.
-    ///
-    /// # Errors
-    /// The address is in use, or does not belong to this machine.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
@@ -76,7 +71,7 @@ impl PeerListener {
     pub async fn serve_greetings_until(
         self,
         secret: Secret,
-        host: Arc<dyn JoinHost>,
+        host: Arc<dyn JoinHandler>,
         stop: impl Future<Output = ()>,
     ) -> Self {
         let serving = async {
@@ -97,7 +92,7 @@ impl PeerListener {
         self,
         identity: Arc<NodeTlsIdentity>,
         inbox: Inbox,
-        joining: (Option<Secret>, Arc<dyn JoinHost>),
+        joining: (Option<Secret>, Arc<dyn JoinHandler>),
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let config = match join::join_server_config() {
@@ -113,7 +108,7 @@ impl PeerListener {
         identity: Option<Arc<NodeTlsIdentity>>,
         join_config: Arc<ServerConfig>,
         inbox: Option<Inbox>,
-        (secret, host): (Option<Secret>, Arc<dyn JoinHost>),
+        (secret, host): (Option<Secret>, Arc<dyn JoinHandler>),
     ) {
         let (peers, peer_streams) = mpsc::channel(BACKLOG);
         let (joiners, join_streams) = mpsc::channel(BACKLOG);
@@ -226,7 +221,7 @@ async fn serve_peers(
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let served = Server::builder()
-        .http2_keepalive_interval(Some(KEEP_ALIVE))
+        .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(8 << 20)
         .add_service(service)
@@ -238,7 +233,7 @@ async fn serve_peers(
 
 async fn serve_joiners(
     secret: Option<Secret>,
-    host: Arc<dyn JoinHost>,
+    host: Arc<dyn JoinHandler>,
     streams: mpsc::Receiver<(Connection<join::ChannelBinding>, ConnectionPermit)>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))

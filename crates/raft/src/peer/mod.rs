@@ -22,7 +22,7 @@ pub use seeds::resolve_addresses;
 pub use tls::{IdentityError, NodeTlsIdentity, is_member};
 
 /// The messages, the servers and the clients, generated from `proto/keystead/peer/v1`.
-#[allow(missing_docs, unused_qualifications, clippy::all, clippy::pedantic)]
+#[allow(unused_qualifications, clippy::all, clippy::pedantic)]
 pub(crate) mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.peer.v1.rs"));
 }

@@ -34,7 +34,7 @@ impl PeerService {
     }
 
     /// Returns the caller's id. Rejects a removed node, which may still have a valid certificate.
-    fn unremoved_caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+    fn authorise_caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let caller = self.authenticate(request)?;
         if self.inbox.is_removed(caller) {
             return Err(Status::permission_denied(format!("node {caller} was removed")));
@@ -82,7 +82,7 @@ impl PeerService {
             Asked::Confirm(asked) => {
                 let vote = convert::decode_vote(asked.vote).map_err(invalid_argument)?;
                 check_caller_vote(caller, &vote)?;
-                let answer = self.inbox.confirm_leader(vote).await.map_err(unavailable)?;
+                let answer = self.inbox.confirm_leadership(vote).await.map_err(unavailable)?;
                 let (follows, clock_ms) = (answer.follows_leader, answer.clock.0);
                 Ok(Told::Confirm(proto::ConfirmResponse { follows, clock_ms }))
             }
@@ -113,7 +113,7 @@ impl PeerService {
             }
             Asked::Digest(proto::DigestRequest { index }) => {
                 self.require_member(caller)?;
-                let digest = self.inbox.digest(index).await;
+                let digest = self.inbox.state_digest(index).await;
                 let digest = digest.map(|digest| Bytes::copy_from_slice(&digest.to_bytes()));
                 Ok(Told::Digest(proto::DigestResponse { digest }))
             }
@@ -177,7 +177,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let caller = self.unremoved_caller(&request)?;
+        let caller = self.authorise_caller(&request)?;
         // The first invalid request ends the stream, and the leader opens a new one.
         let requests = request.into_inner().map(move |request| {
             let request = convert::decode_append_request(request?).map_err(invalid_argument)?;
@@ -204,7 +204,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::AppendRequest>,
     ) -> Result<Response<proto::AppendResponse>, Status> {
-        let caller = self.unremoved_caller(&request)?;
+        let caller = self.authorise_caller(&request)?;
         let request =
             convert::decode_append_request(request.into_inner()).map_err(invalid_argument)?;
         check_caller_vote(caller, &request.vote)?;
@@ -216,7 +216,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        let caller = self.unremoved_caller(&request)?;
+        let caller = self.authorise_caller(&request)?;
         let pre = request.get_ref().pre;
         let request =
             convert::decode_vote_request(request.into_inner()).map_err(invalid_argument)?;
@@ -229,7 +229,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::TransferLeaderRequest>,
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
-        let caller = self.unremoved_caller(&request)?;
+        let caller = self.authorise_caller(&request)?;
         let request =
             convert::decode_transfer_request(request.into_inner()).map_err(invalid_argument)?;
         check_caller_vote(caller, request.from_leader())?;
@@ -242,7 +242,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<proto::SnapshotPart>>,
     ) -> Result<Response<proto::SnapshotResponse>, Status> {
-        let caller = self.unremoved_caller(&request)?;
+        let caller = self.authorise_caller(&request)?;
         let mut parts = request.into_inner();
         let (vote, meta) = snapshot_stream::read_header(&mut parts).await?;
         let vote = convert::decode_vote(vote).map_err(invalid_argument)?;
@@ -259,7 +259,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::FetchSnapshotRequest>,
     ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
-        self.require_member(self.unremoved_caller(&request)?)?;
+        self.require_member(self.authorise_caller(&request)?)?;
         let snapshot = self.inbox.fetch_snapshot(request.get_ref().at_least).await;
         let parts =
             snapshot_stream::snapshot_messages(Bytes::new(), snapshot.map_err(unavailable)?);
@@ -270,7 +270,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<proto::Question>>,
     ) -> Result<Response<Self::AskStream>, Status> {
-        let caller = self.unremoved_caller(&request)?;
+        let caller = self.authorise_caller(&request)?;
         let service = self.clone();
         let answers = request
             .into_inner()

@@ -13,7 +13,6 @@ use crate::traits::PeerSnapshot;
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
 use crate::wire::ProtoCodec;
 
-/// How many bytes of a snapshot are sent in one message.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Streams a snapshot as messages. `vote` is the encoded vote of the sending leader.

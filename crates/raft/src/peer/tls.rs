@@ -26,20 +26,13 @@ use crate::cluster_identity::{
     ClusterIdentity, cluster_dns_suffix, node_dns_labels, parse_node_id,
 };
 
-/// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file is not valid PEM, or lacks the expected item.
     #[error("the {file_kind} of this node cannot be read: {cause}")]
-    Pem {
-        /// The kind of file.
-        file_kind: &'static str,
-        /// The error of the PEM parser.
-        cause: pem::Error,
-    },
-    /// The certificate belongs to another node.
+    Pem { file_kind: &'static str, cause: pem::Error },
     #[error("the certificate is not that of node {0}")]
-    OtherNode(NodeId),
+    WrongNode(NodeId),
     /// rustls rejects the certificate or the key.
     #[error("the certificate of this node cannot be used: {0}")]
     Tls(#[from] rustls::Error),
@@ -129,7 +122,7 @@ impl NodeTlsIdentity {
             CertificateDer::from_pem_slice(certificate).map_err(pem("certificate"))?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(pem("private key"))?;
         if cluster_identity.node_id_of(&certificate) != Some(node) {
-            return Err(IdentityError::OtherNode(node));
+            return Err(IdentityError::WrongNode(node));
         }
         let roots = root_store(trusted)?;
         check_signature(&*member_verifier(Arc::new(roots.clone()))?, &certificate)?;
@@ -146,7 +139,7 @@ impl NodeTlsIdentity {
         authority: &[u8],
     ) -> Result<Arc<ClientConfig>, IdentityError> {
         let roots = root_store([CertificateDer::from(authority)])?;
-        let trusted = (Arc::new(roots), hybrid_provider());
+        let trusted = (Arc::new(roots), hybrid_only_provider());
         Ok(Arc::new(client_config(trusted, self.resolver.clone())?))
     }
 
@@ -156,7 +149,7 @@ impl NodeTlsIdentity {
         &self,
         verifier: Arc<dyn ClientCertVerifier>,
     ) -> Result<Arc<ServerConfig>, IdentityError> {
-        let trusted = (verifier, hybrid_provider());
+        let trusted = (verifier, hybrid_only_provider());
         Ok(Arc::new(server_config(trusted, self.resolver.clone())?))
     }
 
@@ -167,7 +160,7 @@ impl NodeTlsIdentity {
     pub fn renew(&self, certificate: &[u8]) -> Result<(), IdentityError> {
         let certificate = CertificateDer::from(certificate.to_vec());
         if self.cluster_identity.node_id_of(&certificate) != Some(self.node) {
-            return Err(IdentityError::OtherNode(self.node));
+            return Err(IdentityError::WrongNode(self.node));
         }
         self.resolver.0.store(CertResolver::certified_key(certificate, &self.key)?);
         Ok(())
@@ -192,7 +185,6 @@ impl NodeTlsIdentity {
         self.cluster_identity
     }
 
-    /// Returns the id of the node.
     pub fn node_id(&self) -> NodeId {
         self.node
     }
@@ -283,7 +275,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 }
 
 /// Returns the aws-lc-rs provider with only the hybrid post-quantum key exchange.
-fn hybrid_provider() -> Arc<CryptoProvider> {
+fn hybrid_only_provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![kx_group::X25519MLKEM768];
     Arc::new(CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() })
 }

@@ -12,7 +12,6 @@ use tokio::task::unconstrained;
 #[derive(Debug)]
 pub struct OrderedWatch;
 
-/// The sending half of the channel.
 #[derive(Debug)]
 pub struct Sender<T> {
     // Dropped first, so that a receiver woken by `changed` finds the channel closed.
@@ -20,7 +19,6 @@ pub struct Sender<T> {
     changed: NotifyOnDrop,
 }
 
-/// The receiving half of the channel.
 #[derive(Debug)]
 pub struct Receiver<T> {
     inner: watch::Receiver<T>,

@@ -14,7 +14,6 @@ pub struct MemStore {
 }
 
 impl MemStore {
-    /// An empty store.
     pub fn new() -> Self {
         Self::default()
     }

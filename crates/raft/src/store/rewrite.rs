@@ -54,7 +54,6 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
     Err(io::Error::other(format!("{} files are still there", old.len())))
 }
 
-/// Lists the files with the extension `kind`.
 fn list_files(folder: &Path, kind: &str) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {

@@ -23,35 +23,20 @@ const WATERMARK_FILE: &str = "promised";
 const MEMTABLE_BYTES: usize = 32 << 20;
 const MAX_WAL_BYTES: u64 = 256 << 20;
 const INFO_LOG_BYTES: usize = 8 << 20;
-const INFO_LOGS_KEPT: usize = 4;
+const MAX_INFO_LOGS: usize = 4;
 const MAX_OPEN_FILES: i32 = 512;
 const BACKGROUND_JOBS: i32 = 2;
 
-/// A store that could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process has the store open.
     #[error("another keystead process uses {0}: stop it first")]
     InUse(PathBuf),
-    /// The store exists, but is damaged.
     #[error("the database in {path} is damaged: {reason}; restore it or replace the node")]
-    Damaged {
-        /// The directory of the store.
-        path: PathBuf,
-        /// The error message of RocksDB.
-        reason: String,
-    },
-    /// Any other failure.
+    Damaged { path: PathBuf, reason: String },
     #[error("cannot open the database in {path}: {reason}")]
-    Io {
-        /// The directory of the store.
-        path: PathBuf,
-        /// The error message.
-        reason: String,
-    },
+    Io { path: PathBuf, reason: String },
 }
 
-/// A RocksDB store in a directory.
 pub struct RocksStore {
     path: PathBuf,
     // `None` once the store is closed.
@@ -176,7 +161,7 @@ fn database_options() -> Result<Options, rocksdb::Error> {
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_max_log_file_size(INFO_LOG_BYTES);
-    options.set_keep_log_file_num(INFO_LOGS_KEPT);
+    options.set_keep_log_file_num(MAX_INFO_LOGS);
     options.set_max_open_files(MAX_OPEN_FILES);
     options.set_max_background_jobs(BACKGROUND_JOBS);
     Ok(options)

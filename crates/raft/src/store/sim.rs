@@ -15,8 +15,8 @@ const MAX_WATERMARKS: usize = 16;
 
 /// A simulated disk.
 ///
-/// Batches are readable at once and durable after a sync. [`SimStore::crash`] returns the disk
-/// after a power failure, and [`SimStore::damage`] a disk that lost synced data.
+/// Batches are readable at once and durable after a sync. [`SimStore::after_crash`] returns the disk
+/// after a power failure, and [`SimStore::after_damage`] a disk that lost synced data.
 #[derive(Debug, Default)]
 pub struct SimStore {
     state: Mutex<State>,
@@ -111,7 +111,6 @@ impl SimStore {
         self.lock().syncs_held = true;
     }
 
-    /// Unblocks the syncs that [`SimStore::hold_syncs`] blocked.
     pub fn release_syncs(&self) {
         self.lock().syncs_held = false;
         self.changed.notify_all();
@@ -125,7 +124,6 @@ impl SimStore {
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
-    /// How many writes and syncs there have been.
     pub fn write_and_sync_counts(&self) -> (u64, u64) {
         let state = self.lock();
         (state.writes, state.syncs)

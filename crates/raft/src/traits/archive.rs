@@ -9,8 +9,5 @@ use keystead_state::View;
 pub trait Archive: Send + Sync + fmt::Debug + 'static {
     /// Writes a state durably under `name`, unless that name exists, and returns its file. `term`
     /// is the Raft term. This call blocks.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     fn save(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf>;
 }

@@ -46,7 +46,6 @@ fn system_time_suspended() -> Duration {
     with.saturating_sub(read(rustix::time::ClockId::Monotonic))
 }
 
-/// The operating system's clocks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemClock;
 

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-/// A failure of the random generator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the random generator failed")]
 pub struct EntropyError;

@@ -18,7 +18,6 @@ pub enum Column {
 }
 
 impl Column {
-    /// All columns.
     pub const ALL: [Self; 3] = [Self::RaftLog, Self::RaftMeta, Self::State];
 
     /// The name on disk.
@@ -31,10 +30,8 @@ impl Column {
     }
 }
 
-/// One change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
-    /// Sets a value.
     Put(Column, Vec<u8>, Vec<u8>),
     /// Removes a key, if it is there.
     Delete(Column, Vec<u8>),
@@ -50,7 +47,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Sets a value.
     pub fn put(&mut self, column: Column, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) {
         let (key, value) = (key.into(), value.into());
         self.bytes += key.len() + value.len();
@@ -81,29 +77,22 @@ impl Batch {
         self.bytes
     }
 
-    /// Whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }
 
-    /// The changes, in order.
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }
 }
 
-/// The lower and upper bound of a range of keys.
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-/// A callback that receives the result of a sync.
 pub type SyncCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// In which direction to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// The smallest key first.
     Ascending,
-    /// The greatest key first.
     Descending,
 }
 
@@ -142,23 +131,13 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns the last written watermark, if it is readable.
-    ///
-    /// # Errors
-    /// The disk failed.
     fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
         Ok(None)
     }
 
-    /// Reads one value.
-    ///
-    /// # Errors
-    /// The value could not be read or is damaged.
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>>;
 
     /// Reads at most `limit` rows of a range, all from the same point in time.
-    ///
-    /// # Errors
-    /// A row could not be read or is damaged.
     fn scan(
         &self,
         column: Column,

@@ -25,7 +25,6 @@ pub use crate::types::{
     VoteRequest, VoteResponse,
 };
 
-/// A snapshot that is sent to a peer.
 pub type PeerSnapshot = Snapshot<SnapshotData>;
 
 /// A future that resolves when a snapshot transfer is no longer needed.
@@ -45,13 +44,11 @@ pub enum ConnectionPurpose {
     Replication,
     /// Heartbeats and the confirmation of reads.
     Heartbeat,
-    /// Snapshots.
     Snapshot,
     /// Commands and membership changes that are forwarded to the leader.
     Forwarding,
 }
 
-/// Reaches other nodes.
 pub trait Transport: Send + Sync + fmt::Debug + 'static {
     /// Returns a handle to the node with this id and address or, without an id, to any member at
     /// the address. The handle connects on first use.
@@ -189,7 +186,7 @@ pub trait Peer: Send + Sync + 'static {
 #[async_trait::async_trait]
 pub trait Pipeline: Send + Sync {
     /// Sends the requests as they arrive, and returns their responses in the same order.
-    async fn append_all(
+    async fn append_stream(
         &self,
         requests: AppendRequests,
         limit: Duration,

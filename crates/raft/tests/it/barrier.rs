@@ -54,7 +54,7 @@ async fn entries_without_commands_advance_the_applied_index() {
     )
     .await
     .unwrap();
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     // The log has only the membership at 0 and the leader's blank entry at 1. No call waits for the
     // blank entry, so poll for it.
     let moved = async {
@@ -63,7 +63,7 @@ async fn entries_without_commands_advance_the_applied_index() {
         }
     };
     timeout(Duration::from_secs(5), moved).await.unwrap();
-    assert_eq!(node.status().applied, Some(1));
+    assert_eq!(node.status().applied_index, Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -88,12 +88,13 @@ async fn a_panic_in_consensus_stops_the_node() {
 async fn a_full_disk_rejects_writes_but_serves_reads() {
     let free = Arc::new(AtomicU64::new(1000));
     let seen = Arc::clone(&free);
-    let probe = move || Ok(DiskSpace { free: seen.load(Ordering::SeqCst), total: 10_000 });
+    let probe =
+        move || Ok(DiskSpace { free_bytes: seen.load(Ordering::SeqCst), total_bytes: 10_000 });
     let cluster = TestCluster::new();
     let mut options = cluster.options(Arc::new(MemStore::new()), SnapshotStore::in_memory());
     options.disk_guard = DiskGuard::with_probe(probe, MinFree::Bytes(100));
     let node = Node::start(options).await.unwrap();
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();
 
     free.store(99, Ordering::SeqCst);

@@ -61,8 +61,9 @@ impl DataDir {
         let mut cluster = TestCluster::with_root_key(&root);
         cluster.metadata = format;
         cluster.wrapped_domain_key = fs::read(self.path.join("domain")).unwrap();
-        cluster.timings = Timings { snapshot_every: 10, keep_entries: 3, ..cluster.timings };
-        let snapshots = SnapshotStore::in_dir(&self.path.join("snapshots")).unwrap();
+        cluster.timings =
+            Timings { snapshot_threshold: 10, trailing_entries: 3, ..cluster.timings };
+        let snapshots = SnapshotStore::open_dir(&self.path.join("snapshots")).unwrap();
         let node = Node::start(cluster.options(store, snapshots)).await.unwrap();
         (cluster, node)
     }
@@ -105,12 +106,12 @@ impl DataDir {
         let (cluster, node) = self.start().await;
         if acknowledged.is_empty() {
             // The child may have crashed before it initialised the cluster or the Region.
-            let _ = node.initialize().await;
+            let _ = node.initialise().await;
             node.propose(cluster.init_command()).await.unwrap();
         }
         let view = node.barrier(test_deadline()).await.unwrap();
         check_state(&cluster, &view, &acknowledged);
-        assert_eq!(node.status().applied, Some(view.applied_index()));
+        assert_eq!(node.status().applied_index, Some(view.applied_index()));
 
         let (_, index) = node.propose(create_account(1_000_000)).await.unwrap();
         let view = node.barrier(test_deadline()).await.unwrap();
@@ -138,7 +139,7 @@ async fn workload(folder: &DataDir) {
     let (cluster, node) = folder.start().await;
     let node = Arc::new(node);
     // An earlier child may have crashed before, between or after these two steps.
-    let _ = node.initialize().await;
+    let _ = node.initialise().await;
     if !node.barrier(test_deadline()).await.unwrap().is_initialised() {
         node.propose(cluster.init_command()).await.unwrap();
     }
@@ -208,7 +209,7 @@ async fn snapshot_installation_is_repeated_after_a_crash() {
     // node begins in the first term, and its snapshot must not be from a later term.
     let aside = TempDir::new().unwrap();
     copy_files(&made.path.join("snapshots"), aside.path());
-    let snapshots = SnapshotStore::in_dir(aside.path()).unwrap();
+    let snapshots = SnapshotStore::open_dir(aside.path()).unwrap();
     let (index, _) = snapshots.current_digest().unwrap();
     let (cluster, node) = made.start().await;
     node.shutdown().await.unwrap();

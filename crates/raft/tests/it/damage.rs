@@ -180,11 +180,11 @@ async fn start_fails_only_if_acknowledged_entries_are_lost() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_file_is_ignored() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
-    let snapshots = || SnapshotStore::in_dir(folder.path()).unwrap();
+    let snapshots = || SnapshotStore::open_dir(folder.path()).unwrap();
     let disk = Arc::new(SimStore::new());
     let node =
         Node::start(cluster.options(Arc::<SimStore>::clone(&disk), snapshots())).await.unwrap();
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
     while node.status().snapshot.is_none() {

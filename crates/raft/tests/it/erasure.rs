@@ -94,7 +94,7 @@ struct Disk {
 impl Disk {
     fn open(&self) -> (Arc<dyn Store>, SnapshotStore) {
         let store = RocksStore::open(&self.dir.path().join("db")).unwrap();
-        let snapshots = SnapshotStore::in_dir(&self.dir.path().join("snapshots")).unwrap();
+        let snapshots = SnapshotStore::open_dir(&self.dir.path().join("snapshots")).unwrap();
         (Arc::new(store), snapshots)
     }
 
@@ -129,7 +129,7 @@ async fn erase_removes_deleted_key_material_from_all_files() {
     let disk = Disk { cluster: TestCluster::new(), dir: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
     let node = Node::start(disk.cluster.options(store.clone(), snapshots)).await.unwrap();
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     propose_ok(&node, disk.cluster.init_command()).await;
     propose_ok(&node, track_erasures()).await;
     propose_ok(&node, create_account(1)).await;
@@ -181,7 +181,7 @@ async fn erase_fails_on_a_full_disk() {
     let disk = Disk { cluster: TestCluster::new(), dir: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
     let mut options = disk.cluster.options(store, snapshots);
-    let space = || Ok(keystead_raft::DiskSpace { free: 1, total: 100 });
+    let space = || Ok(keystead_raft::DiskSpace { free_bytes: 1, total_bytes: 100 });
     options.disk_guard = keystead_raft::DiskGuard::with_probe(space, MinFree::Bytes(10));
     let node = Node::start(options).await.unwrap();
     assert!(matches!(node.erase_through(0).await, Err(EraseError::DiskFull)));

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 fn open_stores(folder: &Path) -> (Arc<dyn Store>, SnapshotStore) {
     let store = RocksStore::open(&folder.join("db")).unwrap();
-    (Arc::new(store), SnapshotStore::in_dir(&folder.join("snapshots")).unwrap())
+    (Arc::new(store), SnapshotStore::open_dir(&folder.join("snapshots")).unwrap())
 }
 
 async fn start(cluster: &TestCluster, folder: &Path) -> Node {
@@ -24,7 +24,7 @@ async fn start(cluster: &TestCluster, folder: &Path) -> Node {
 
 async fn bootstrap(cluster: &TestCluster, folder: &Path) -> Node {
     let node = start(cluster, folder).await;
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();
     node
 }
@@ -74,7 +74,7 @@ async fn retried_requests_are_applied_once_across_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_survives_a_restart_with_a_purged_log() {
     let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
-    cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
+    cluster.timings = Timings { snapshot_threshold: 8, trailing_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create_accounts(&node, 1..60).await;
     wait_until(|| node.status().purged_index.is_some_and(|purged| purged > 40)).await;
@@ -89,7 +89,7 @@ async fn state_survives_a_restart_with_a_purged_log() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_snapshot_is_rebuilt() {
     let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
-    cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
+    cluster.timings = Timings { snapshot_threshold: 8, trailing_entries: 3, ..cluster.timings };
     let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create_accounts(&node, 1..30).await;
     wait_until(|| node.status().purged_index.is_some()).await;

@@ -66,7 +66,7 @@ async fn trap_01_votes_and_entries_are_on_disk_before_success() {
     store.hold_syncs();
     let founding = tokio::spawn({
         let node = Arc::clone(&node);
-        async move { node.initialize().await }
+        async move { node.initialise().await }
     });
     wait_for_blocked_sync(&store).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -106,13 +106,13 @@ async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
     store.hold_syncs();
     let founding = tokio::spawn({
         let node = Arc::clone(&node);
-        async move { node.initialize().await }
+        async move { node.initialise().await }
     });
     wait_for_blocked_sync(&store).await;
     // The node must start from each prefix of the vote, the membership and the later writes.
     for survivors in 0..=store.unsynced_count() {
         let back = restart_after_crash(&cluster, &store, survivors).await;
-        match back.initialize().await {
+        match back.initialise().await {
             Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
             Err(error) => panic!("after {survivors} batches: {error}"),
         }
@@ -159,7 +159,7 @@ async fn trap_04_a_failed_write_stops_the_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_05_node_restarts_from_a_purged_log() {
     let mut cluster = TestCluster::new();
-    cluster.timings = Timings { keep_entries: 3, ..cluster.timings };
+    cluster.timings = Timings { trailing_entries: 3, ..cluster.timings };
     let (store, node) = bootstrapped_node(&cluster).await;
     let mut acknowledged = Vec::new();
     for number in 1..=10 {
@@ -178,9 +178,9 @@ async fn trap_05_node_restarts_from_a_purged_log() {
 async fn trap_06_incomplete_snapshots_are_ignored() {
     let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let store = Arc::new(SimStore::blocking());
-    let snapshots = || SnapshotStore::in_dir(folder.path()).unwrap();
+    let snapshots = || SnapshotStore::open_dir(folder.path()).unwrap();
     let node = Node::start(cluster.options(as_store(&store), snapshots())).await.unwrap();
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
     wait_until(|| node.status().snapshot.is_some()).await;
@@ -219,7 +219,8 @@ async fn trap_07_state_and_applied_index_are_written_atomically() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_08_snapshot_contents_match_the_snapshot_index() {
     let mut cluster = TestCluster::new();
-    cluster.timings = Timings { snapshot_every: 7, keep_entries: 1_000_000, ..cluster.timings };
+    cluster.timings =
+        Timings { snapshot_threshold: 7, trailing_entries: 1_000_000, ..cluster.timings };
     let (_, node) = bootstrapped_node(&cluster).await;
     let mut order = vec![None; 400];
     for round in 0..20 {
@@ -337,10 +338,10 @@ async fn trap_16_barrier_waits_until_the_request_deadline() {
 #[test]
 fn trap_18_default_timings_tolerate_slow_disks() {
     let timings = Timings::default();
-    assert_eq!(timings.heartbeat, Duration::from_millis(100));
-    assert_eq!(timings.election_min, Duration::from_millis(200));
-    assert_eq!(timings.election_max, Duration::from_millis(400));
-    assert_eq!((timings.snapshot_every, timings.keep_entries), (50_000, 20_000));
+    assert_eq!(timings.heartbeat_interval, Duration::from_millis(100));
+    assert_eq!(timings.election_timeout_min, Duration::from_millis(200));
+    assert_eq!(timings.election_timeout_max, Duration::from_millis(400));
+    assert_eq!((timings.snapshot_threshold, timings.trailing_entries), (50_000, 20_000));
 }
 
 #[test]
@@ -357,10 +358,10 @@ fn trap_21_a_disk_is_formatted_once() {
 async fn trap_22_a_cluster_is_initialised_once() {
     let cluster = TestCluster::new();
     let (store, node) = bootstrapped_node(&cluster).await;
-    let again = node.initialize().await;
+    let again = node.initialise().await;
     assert!(matches!(again, Err(InitialiseError::AlreadyInitialised)));
     let back = restart_after_crash(&cluster, &store, 0).await;
-    assert!(matches!(back.initialize().await, Err(InitialiseError::AlreadyInitialised)));
+    assert!(matches!(back.initialise().await, Err(InitialiseError::AlreadyInitialised)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -370,7 +371,7 @@ async fn trap_24_timed_out_command_takes_effect_at_most_once() {
     let mut options = cluster.options(as_store(&store), SnapshotStore::in_memory());
     options.propose_timeout = Duration::from_millis(200);
     let node = Arc::new(Node::start(options).await.unwrap());
-    node.initialize().await.unwrap();
+    node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();
 
     store.hold_syncs();

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const SECOND_NS: u64 = 1_000_000_000;
+const NANOS_PER_SEC: u64 = 1_000_000_000;
 
 /// A bucket that holds one second's worth of tokens and starts full. It stores the time, in
 /// nanoseconds, at which it is full again. Taking a token delays that time by `1 / rate` seconds.
@@ -12,11 +12,11 @@ pub(super) struct Bucket(AtomicU64);
 impl Bucket {
     /// Takes a token at time `now`, given `rate` tokens per second. Returns `false` if the bucket
     /// is empty.
-    pub(super) fn take(&self, now: u64, rate: u32) -> bool {
-        let Some(one) = SECOND_NS.checked_div(u64::from(rate)) else { return false };
+    pub(super) fn try_take(&self, now: u64, rate: u32) -> bool {
+        let Some(one) = NANOS_PER_SEC.checked_div(u64::from(rate)) else { return false };
         let take = |full_at: u64| {
             let full_at = full_at.max(now) + one;
-            (full_at <= now + SECOND_NS).then_some(full_at)
+            (full_at <= now + NANOS_PER_SEC).then_some(full_at)
         };
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
@@ -26,10 +26,10 @@ impl Bucket {
 mod tests {
     use super::*;
 
-    const START_NS: u64 = 17 * SECOND_NS;
+    const START_NS: u64 = 17 * NANOS_PER_SEC;
 
     fn drain_tokens(bucket: &Bucket, now: u64, rate: u32) -> usize {
-        (0..10_000).take_while(|_| bucket.take(now, rate)).count()
+        (0..10_000).take_while(|_| bucket.try_take(now, rate)).count()
     }
 
     #[test]
@@ -39,12 +39,12 @@ mod tests {
             assert_eq!(drain_tokens(&bucket, START_NS, rate), tokens, "{rate}: full");
             assert_eq!(drain_tokens(&bucket, START_NS, rate), 0, "{rate}: empty");
             assert_eq!(
-                drain_tokens(&bucket, START_NS + SECOND_NS / u64::from(rate), rate),
+                drain_tokens(&bucket, START_NS + NANOS_PER_SEC / u64::from(rate), rate),
                 1,
                 "{rate}: one"
             );
             assert_eq!(
-                drain_tokens(&bucket, START_NS + 60 * SECOND_NS, rate),
+                drain_tokens(&bucket, START_NS + 60 * NANOS_PER_SEC, rate),
                 tokens,
                 "{rate}: no more"
             );
@@ -54,17 +54,18 @@ mod tests {
     #[test]
     fn sustained_throughput_equals_the_refill_rate() {
         let bucket = Bucket::default();
-        let asked = (0..20_000u64).filter(|at| bucket.take(START_NS + at * SECOND_NS / 2000, 100));
+        let asked =
+            (0..20_000u64).filter(|at| bucket.try_take(START_NS + at * NANOS_PER_SEC / 2000, 100));
         // Over ten seconds, the bucket gives its initial 100 tokens and 1,000 refilled ones.
         assert!((1099..=1100).contains(&asked.count()));
     }
 
     #[test]
     fn zero_rate_or_backward_clock_yields_no_extra_tokens() {
-        assert!(!Bucket::default().take(START_NS, 0));
+        assert!(!Bucket::default().try_take(START_NS, 0));
         let bucket = Bucket::default();
         assert_eq!(
-            drain_tokens(&bucket, START_NS, 5) + drain_tokens(&bucket, START_NS - SECOND_NS, 5),
+            drain_tokens(&bucket, START_NS, 5) + drain_tokens(&bucket, START_NS - NANOS_PER_SEC, 5),
             5
         );
     }

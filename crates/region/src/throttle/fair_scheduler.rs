@@ -18,7 +18,6 @@ use std::thread::available_parallelism;
 #[derive(Debug)]
 pub struct FairScheduler(Arc<FairSemaphore<SchedulingKey>>);
 
-/// The identity under which a request is scheduled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum SchedulingKey {
     Account(AccountId),

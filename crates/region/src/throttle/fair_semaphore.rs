@@ -30,7 +30,6 @@ struct Queue<K: Copy + Eq + Hash> {
 }
 
 impl<K: Copy + Eq + Hash> FairSemaphore<K> {
-    /// Creates a semaphore with `permits` permits and room for `max_waiting` waiters.
     pub fn new(permits: usize, max_waiting: usize) -> Arc<Self> {
         let (order, waiters) = (VecDeque::new(), HashMap::new());
         let queue = Queue { free_permits: permits, total_waiters: 0, order, waiters };
@@ -51,7 +50,6 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
         coming.await.ok()
     }
 
-    /// Returns the number of permits in use.
     pub fn permits_in_use(&self) -> usize {
         self.permits - self.queue().free_permits
     }
@@ -80,7 +78,6 @@ impl<K: Copy + Eq + Hash> Queue<K> {
         Some(receiver)
     }
 
-    /// Returns the number of waiters of an account.
     fn waiter_count(&self, account: K) -> usize {
         self.waiters.get(&account).map_or(0, VecDeque::len)
     }

@@ -72,12 +72,10 @@ impl Default for RequestQuotas {
 }
 
 impl RequestQuotas {
-    /// Creates quotas with specific rates for `accounts`, and `default_rates` for all others.
     pub fn new(default_rates: Rates, accounts: HashMap<AccountId, Rates>) -> Self {
         Self { default_rates, account_rates: accounts }
     }
 
-    /// Returns the rates of an account.
     pub fn rates_of(&self, account: AccountId) -> &Rates {
         self.account_rates.get(&account).unwrap_or(&self.default_rates)
     }
@@ -124,9 +122,6 @@ impl Throttle {
 
     /// Counts a new request as in flight, up to `MAX_IN_FLIGHT`. The account is not known yet; the
     /// per-account limits apply soon afterwards.
-    ///
-    /// # Errors
-    /// `ThrottlingException`.
     pub fn begin_request(&self) -> Result<InFlight<'_>, Error> {
         let in_flight = InFlight(self);
         if self.in_flight.fetch_add(1, Ordering::Relaxed) >= MAX_IN_FLIGHT {
@@ -136,13 +131,10 @@ impl Throttle {
     }
 
     /// Counts a request against the account's quota.
-    ///
-    /// # Errors
-    /// `ThrottlingException` if the quota is exhausted.
     pub fn charge_quota(&self, account: AccountId, class: Class) -> Result<(), Error> {
         let now = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX / 2);
         let rate = self.quotas.rates_of(account).get(class);
-        if self.usage(account).buckets[class as usize].take(now, rate) {
+        if self.usage(account).buckets[class as usize].try_take(now, rate) {
             return Ok(());
         }
         Err(throttling_error("quota", class.name()))
@@ -151,9 +143,6 @@ impl Throttle {
     /// Admits a request, unless its account holds as many slots as remain free. So one account can
     /// take half of the slots, and two accounts a third each, which always leaves a slot for
     /// another account.
-    ///
-    /// # Errors
-    /// `ThrottlingException`.
     pub fn admit(&self, account: AccountId) -> Result<Admitted<'_>, Error> {
         let usage = self.usage(account);
         let all = self.admitted_count.fetch_add(1, Ordering::Relaxed);

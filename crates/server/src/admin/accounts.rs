@@ -42,7 +42,7 @@ pub(super) async fn set_suspended(
     account: &str,
     suspended: bool,
 ) -> Result<(), Status> {
-    accounts::suspend_account(region, parse_account_id(account)?, suspended)
+    accounts::set_suspended(region, parse_account_id(account)?, suspended)
         .await
         .map_err(failed_precondition)
 }

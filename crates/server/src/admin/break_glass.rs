@@ -65,7 +65,7 @@ pub(super) async fn authorise(
 }
 
 /// Restores access to the key or account, after `record` has written the audit record.
-pub(super) async fn run(
+pub(super) async fn restore_access(
     region: &RegionServer,
     view: &View,
     what: &What,

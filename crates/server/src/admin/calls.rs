@@ -233,7 +233,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::SetServiceSuspendedResponse>, Status> {
         let proto::SetServiceSuspendedRequest { region, service, suspended } = request.get_ref();
         self.audit_call(&request, if *suspended { "SuspendService" } else { "ResumeService" })?;
-        services::suspend(self.region(region)?, service, *suspended).await?;
+        services::set_suspended(self.region(region)?, service, *suspended).await?;
         Ok(Response::new(proto::SetServiceSuspendedResponse {}))
     }
 

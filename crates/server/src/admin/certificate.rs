@@ -15,7 +15,6 @@ use rustls::{
     SignatureScheme, version,
 };
 
-/// The maximum length of an operator's name in bytes.
 const MAX_NAME_BYTES: usize = 255;
 
 /// The TLS configuration of the admin listener. It accepts only TLS 1.3, and requires a client

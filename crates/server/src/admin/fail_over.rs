@@ -37,10 +37,9 @@ pub(super) async fn run(
             .multi_region_keys()
             .filter_map(|id| failover_effect(view.key(&id)?, &lost))
             .collect(),
-        named => named
-            .iter()
-            .map(|id| required_failover_effect(view, *id, &lost))
-            .collect::<Result<_, _>>()?,
+        named => {
+            named.iter().map(|id| require_effect(view, *id, &lost)).collect::<Result<_, _>>()?
+        }
     };
     if request.carry_out {
         let keys = named.into_iter().map(Into::into).collect();
@@ -59,7 +58,7 @@ fn parse<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, Status> {
     text.parse().map_err(|_| Status::invalid_argument(format!("{text:?} is not {what}")))
 }
 
-fn required_failover_effect(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey, Status> {
+fn require_effect(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey, Status> {
     let key = view.key(&id).ok_or_else(|| Status::not_found(format!("there is no key {id}")))?;
     failover_effect(key, lost).ok_or_else(|| {
         Status::failed_precondition(format!("{id} has no related key in {lost} that it depends on"))
@@ -75,11 +74,11 @@ fn failover_effect(key: &Key, lost: &Region) -> Option<FailOverKey> {
         return there.then_some(of_key);
     }
     let incomplete = relatives.revision == Revision::default();
-    let rotation = key.rotation.as_deref().filter(|rotation| rotation.next <= clock::now());
+    let rotation = key.rotation.as_deref().filter(|rotation| rotation.next_at <= clock::now());
     let key = FailOverKey {
         promoted: !incomplete,
         incomplete,
-        rotation_ms: rotation.map(|rotation| rotation.next.0),
+        rotation_ms: rotation.map(|rotation| rotation.next_at.0),
         ..of_key
     };
     (relatives.primary == *lost).then_some(key)
@@ -107,16 +106,12 @@ fn incidents(key: &Key) -> Vec<proto::RegionIncident> {
         .map(|offer| incident(&offer.region, offer.at.0, What::Refused(offer.reason.to_string())));
     let given_up = relatives.discarded_changes.as_deref();
     let given_up = given_up.map(|given_up| {
-        incident(
-            &given_up.region,
-            given_up.at.0,
-            What::GivenUp(discarded_changes_to_proto(given_up)),
-        )
+        incident(&given_up.region, given_up.at.0, What::GivenUp(discarded_to_proto(given_up)))
     });
     refused.chain(given_up).collect()
 }
 
-fn discarded_changes_to_proto(given_up: &DiscardedChanges) -> proto::GivenUp {
+fn discarded_to_proto(given_up: &DiscardedChanges) -> proto::GivenUp {
     proto::GivenUp {
         key_material_ids: given_up.materials.iter().map(ToString::to_string).collect(),
         rotation_period_in_days: given_up.period_days,

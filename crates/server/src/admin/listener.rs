@@ -22,14 +22,9 @@ use crate::readiness::Readiness;
 /// The maximum number of concurrent connections. There are few operators.
 const MAX_CONNECTIONS: usize = 64;
 
-/// A bound listener for operators.
 pub struct AdminListener(Listener);
 
 impl AdminListener {
-    /// Binds an address.
-    ///
-    /// # Errors
-    /// The address is in use or does not belong to this machine.
     pub async fn bind(address: SocketAddr, tls: OperatorTls) -> Result<Self, ListenerError> {
         Listener::bind_trusted(address, Some(tls.into_identity()), MAX_CONNECTIONS).await.map(Self)
     }

@@ -13,7 +13,7 @@ use tonic::{Response, Status};
 use super::errors::{failed_precondition, internal};
 
 /// The maximum lifetime of a join token.
-const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY;
+const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY_MS;
 
 pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
     let status = region.node().status();
@@ -28,7 +28,7 @@ pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
         name: known.member.name,
         node_id: known.id.to_string(),
         address: known.member.address,
-        voter: known.voter,
+        voter: known.is_voter,
         matched: known.matched_index,
         answers: known.is_reachable,
     });

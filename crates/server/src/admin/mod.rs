@@ -48,7 +48,6 @@ const BACKLOG: u32 = 16;
 /// The maximum size of a request. Declared state can contain many policies.
 const MAX_REQUEST_BYTES: usize = 32 * 1024 * 1024;
 
-/// How long a call may take.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long calls may take to finish during shutdown.
@@ -57,16 +56,13 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for checking whether another process serves the socket.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The reason why the admin socket could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminSocketError {
-    /// Another process serves the socket.
     #[error("another process serves {0}: stop it first")]
     InUse(PathBuf),
     /// The node runs as another user.
     #[error("{0} belongs to user {1}: run this command as that user")]
     OtherOwner(PathBuf, u32),
-    /// The path exists and is not a socket.
     #[error("cannot create the admin socket: {0} exists and is not a socket")]
     NotASocket(PathBuf),
     /// An I/O operation failed.
@@ -75,7 +71,6 @@ pub enum AdminSocketError {
     Io {
         /// The path of the socket or directory.
         path: PathBuf,
-        /// The underlying error.
         cause: io::Error,
     },
 }
@@ -88,8 +83,7 @@ pub struct AdminSocket {
 }
 
 impl AdminSocket {
-    /// The name of the socket in a data directory.
-    pub const NAME: &'static str = "admin.sock";
+    pub const FILE_NAME: &'static str = "admin.sock";
 
     /// Binds the socket at `path` with mode 0600. It replaces a socket that a dead process left
     /// behind, but not a socket that is being served.
@@ -172,14 +166,15 @@ impl DataDirectoryLock {
             return Err(other_owner());
         }
         // Allow another owner: a Kubernetes volume belongs to root, and the node has group access.
-        let lock = lock_socket_path(&folder.join(AdminSocket::NAME)).map_err(|error| match error {
-            AdminSocketError::Io { cause, .. }
-                if owner != own && cause.kind() == io::ErrorKind::PermissionDenied =>
-            {
-                other_owner()
-            }
-            error => error,
-        });
+        let lock =
+            lock_socket_path(&folder.join(AdminSocket::FILE_NAME)).map_err(|error| match error {
+                AdminSocketError::Io { cause, .. }
+                    if owner != own && cause.kind() == io::ErrorKind::PermissionDenied =>
+                {
+                    other_owner()
+                }
+                error => error,
+            });
         Ok(Self { _lock: lock? })
     }
 }

@@ -11,7 +11,6 @@ use tonic::Status;
 
 use super::errors::failed_precondition;
 
-/// The maximum number of endpoints of a peer.
 const MAX_ENDPOINTS: usize = 16;
 
 /// Returns this Region's card: the identity and CA that peers need. Creates both if missing.
@@ -29,7 +28,6 @@ pub(super) async fn region_card(region: &RegionServer) -> Result<proto::RegionCa
     })
 }
 
-/// Adds a peer Region, which the card in the request identifies.
 pub(super) async fn add_peer(
     region: &RegionServer,
     request: &proto::AddRegionPeerRequest,

@@ -12,8 +12,8 @@ use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::JoinCredential;
 use keystead_lifecycle::seals::{
-    self, AutomaticSeals, ManualSeals, NewSeal, SealState, UnsealError, UnsealProgress,
-    has_manual_seal, seal_states, warnings,
+    self, AutomaticSeals, ManualSeals, NewSeal, SealStatus, UnsealError, UnsealProgress,
+    has_manual_seal, seal_statuses, warnings,
 };
 use keystead_lifecycle::{backup, backup_folder, rewrap};
 use keystead_region::region::RegionServer;
@@ -38,10 +38,10 @@ impl RootOfTrust for AdminService {
         self.audit_call(&request, "SealStatus")?;
         let waiting = self.unseal_gate().and_then(|unsealer| unsealer.sealed_status());
         let seals = match &waiting {
-            Some(waiting) => self.seal_states(&waiting.wrapped_root_keys).await?,
+            Some(waiting) => self.probe_seals(&waiting.wrapped_root_keys).await?,
             None => {
                 let region = self.region(&request.get_ref().region)?;
-                self.seal_states(region.view().wrapped_root_keys()).await?
+                self.probe_seals(region.view().wrapped_root_keys()).await?
             }
         };
         let warnings = warnings(&seals).into_iter().map(str::to_owned).collect();
@@ -96,7 +96,7 @@ impl RootOfTrust for AdminService {
             // Check for a manual seal first: an unreachable token or KMS must not delay sealing.
             if !has_manual_seal(view.wrapped_root_keys())
                 && !self
-                    .seal_states(view.wrapped_root_keys())
+                    .probe_seals(view.wrapped_root_keys())
                     .await?
                     .iter()
                     .any(|seal| seal.opens_automatically)
@@ -252,7 +252,7 @@ impl RootOfTrust for AdminService {
         break_glass::authorise(cluster, roots, secrets, &self.failed_secret_attempts).await?;
         let what =
             what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
-        break_glass::run(&region, &view, &what, |account, parameters| {
+        break_glass::restore_access(&region, &view, &what, |account, parameters| {
             self.audit_change(&operator, "BreakGlass", account, parameters)
         })
         .await
@@ -307,9 +307,9 @@ impl RootOfTrust for AdminService {
 
 impl AdminService {
     /// Tests which of these seals this node can open.
-    async fn seal_states(&self, roots: &[WrappedRootKey]) -> Result<Vec<SealState>, Status> {
+    async fn probe_seals(&self, roots: &[WrappedRootKey]) -> Result<Vec<SealStatus>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
-        let looking = tokio::task::spawn_blocking(move || seal_states(&roots, &automatic));
+        let looking = tokio::task::spawn_blocking(move || seal_statuses(&roots, &automatic));
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 
@@ -317,7 +317,7 @@ impl AdminService {
     /// new shares is not delayed.
     async fn seal_warnings(&self, region: &RegionServer) -> Result<Vec<String>, Status> {
         let view = region.view();
-        let found = match timeout(SEAL_CHECK_TIMEOUT, self.seal_states(view.wrapped_root_keys()))
+        let found = match timeout(SEAL_CHECK_TIMEOUT, self.probe_seals(view.wrapped_root_keys()))
             .await
         {
             Ok(seals) => warnings(&seals?),
@@ -372,7 +372,7 @@ fn unseal_error_status(error: &UnsealError) -> Status {
 
 fn progress_to_proto(progress: UnsealProgress) -> proto::UnsealProgress {
     let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
-    let (given, needed) = (number(progress.given), number(progress.needed));
+    let (given, needed) = (number(progress.shares_given), number(progress.shares_needed));
     proto::UnsealProgress { seal_id: progress.seal_id, given, needed }
 }
 

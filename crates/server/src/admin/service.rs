@@ -20,7 +20,6 @@ use crate::served_region::ServedRegion;
 /// The timeout of the read barrier, which waits for all acknowledged writes.
 const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Implements the admin API.
 pub(super) struct AdminService {
     pub(super) readiness: Arc<Readiness>,
     pub(super) audit: Arc<AuditTrail>,

@@ -16,7 +16,6 @@ use zeroize::Zeroizing;
 
 use super::errors::{failed_precondition, internal};
 
-/// Registers a service.
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
     let name = parse_service_name(name)?;
     // This name is reserved: trust policies use it to allow callers with client certificates.
@@ -56,17 +55,15 @@ pub(super) fn list(view: &View) -> proto::ListServicesResponse {
     proto::ListServicesResponse { services: services.collect() }
 }
 
-/// Suspends or resumes a service.
-pub(super) async fn suspend(
+pub(super) async fn set_suspended(
     region: &RegionServer,
     name: &str,
     suspended: bool,
 ) -> Result<(), Status> {
     let account = service_account(&region.view(), name)?.id;
-    accounts::suspend_account(region, account, suspended).await.map_err(failed_precondition)
+    accounts::set_suspended(region, account, suspended).await.map_err(failed_precondition)
 }
 
-/// Creates an additional access key for a service.
 pub(super) async fn create_access_key(
     region: &RegionServer,
     name: &str,
@@ -85,7 +82,6 @@ pub(super) async fn create_access_key(
     Ok(access_key_to_proto(&id, &secret))
 }
 
-/// Deletes an access key of a service.
 pub(super) async fn delete_access_key(
     region: &RegionServer,
     name: &str,

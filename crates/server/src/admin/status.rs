@@ -27,7 +27,7 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         term: status.term,
         leader: status.leader.map(|leader| leader.to_string()),
         last_log: status.last_log_index,
-        applied: status.applied,
+        applied: status.applied_index,
         snapshot: status.snapshot.map(|(index, digest)| proto::Snapshot {
             index,
             digest: keystead_types::lower_hex(&digest),

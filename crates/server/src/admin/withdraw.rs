@@ -30,7 +30,7 @@ pub(super) async fn withdraw_key(
     let names = view.aliases_of_key(id).filter(|name| published_keys::is_jwks_alias(name));
     let aliases: Vec<String> = names.map(ToString::to_string).collect();
     let parameters = Parameters::new().text("keyId", &Some(id.to_string()));
-    record(account, parameters.texts("aliasNames", &aliases))?;
+    record(account, parameters.text_list("aliasNames", &aliases))?;
     for name in &aliases {
         let delete = DeleteAlias { account: account.number(), name: name.clone() };
         match region.apply_system(command::Operation::DeleteAlias(delete)).await {

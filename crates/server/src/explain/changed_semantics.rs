@@ -17,9 +17,7 @@ pub struct ReinterpretedStatement {
     pub policy: String,
     /// The number of the statement, counted from 1.
     pub statement: u32,
-    /// The `Sid` of the statement.
     pub sid: Option<String>,
-    /// A description of the change.
     pub change: &'static str,
     /// The ARNs of the affected principals.
     pub principals: Vec<String>,
@@ -50,7 +48,7 @@ pub fn reinterpreted_statements(view: &View) -> Vec<ReinterpretedStatement> {
         let arn = KeyArn { region: region.clone(), account: key.account, id: key.id }.to_string();
         all.extend(cross_account_statements(view, key, &arn));
         // Most policies have no affected statement, so skip the check for each principal.
-        if key.policy.document.statements_with_changed_meaning(&Context::new()).is_empty() {
+        if key.policy.document.changed_statements(&Context::new()).is_empty() {
             continue;
         }
         for (name, known, _) in &everybody {
@@ -85,7 +83,7 @@ struct AffectedPrincipals {
 
 impl AffectedStatements {
     fn add(&mut self, policy: &str, document: &Document, known: &Context, principal: &str) {
-        for (place, sid) in document.statements_with_changed_meaning(known) {
+        for (place, sid) in document.changed_statements(known) {
             let statement =
                 (policy.to_owned(), to_proto::statement_number(place), sid.map(str::to_owned));
             let affected = self.statements.entry(statement).or_default();
@@ -100,8 +98,7 @@ impl AffectedStatements {
 }
 
 fn cross_account_statements(view: &View, key: &Key, arn: &str) -> Vec<ReinterpretedStatement> {
-    let statements =
-        key.policy.document.ineffective_cross_account_statements(key.account).into_iter();
+    let statements = key.policy.document.ineffective_allows(key.account).into_iter();
     let told = statements.map(|((place, sid), principals)| ReinterpretedStatement {
         policy: arn.to_owned(),
         statement: to_proto::statement_number(place),

@@ -24,10 +24,8 @@ use simulated_request::SimulatedRequest;
 
 pub use changed_semantics::{ReinterpretedStatement, reinterpreted_statements};
 
-/// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ExplainError {
-    /// The query is invalid.
     #[error("{0}")]
     Invalid(String),
     /// The principal, account or key does not exist.
@@ -44,29 +42,25 @@ pub(crate) struct Explainer<'a> {
 
 impl Explainer<'_> {
     /// Returns whether a principal may perform an action on a key, and how each policy contributes.
-    ///
-    /// # Errors
-    /// The principal, key, action or context is unknown or invalid.
     pub(crate) fn explain(
         &self,
         principal: &str,
         asked: &proto::Supposition,
     ) -> Result<proto::ExplainResponse, ExplainError> {
         let principal = self.resolve_principal(principal)?;
-        let supposition = SimulatedRequest::parse(asked)?;
-        let account = supposition.account.unwrap_or(principal.account());
-        let resource = supposition.resolve_resource(self, account)?;
+        let simulated = SimulatedRequest::parse(asked)?;
+        let account = simulated.account.unwrap_or(principal.account());
+        let resource = simulated.resolve_resource(self, account)?;
         let key =
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
-        let requester = Requester::new(&principal, self.condition_context(&supposition.simulation));
+        let requester = Requester::new(&principal, self.condition_inputs(&simulated.simulation));
         let suspended = self.is_suspended(&principal).then(|| principal.account());
-        let answer = requester.with_query(&resource, |question| {
-            self.decision_and_other_statements(question, key, suspended)
-        });
+        let answer = requester
+            .with_query(&resource, |question| self.decision_and_steps(question, key, suspended));
         // An existing key always has an owner.
         let (decision, others) =
             answer.ok_or_else(|| ExplainError::NotFound("Nobody owns the key.".into()))?;
-        let mut notes = obstacle_notes(supposition.action, key);
+        let mut notes = obstacle_notes(simulated.action, key);
         notes.extend(child_grant_note(resource.action, &decision));
         Ok(proto::ExplainResponse {
             principal: principal.to_string(),
@@ -84,7 +78,7 @@ impl Explainer<'_> {
         Simulation { time: keystead_region::clock::now(), overrides: Vec::new() }
     }
 
-    fn condition_context<'c>(&'c self, simulation: &'c Simulation) -> ConditionInputs<'c> {
+    fn condition_inputs<'c>(&'c self, simulation: &'c Simulation) -> ConditionInputs<'c> {
         ConditionInputs {
             view: self.view,
             region: self.region.name(),
@@ -143,7 +137,7 @@ impl Explainer<'_> {
 
     /// Returns the decision, and the statements and grants that were not decisive. These include
     /// grants for other principals or operations, which a real request skips.
-    fn decision_and_other_statements(
+    fn decision_and_steps(
         &self,
         question: &AuthorisationQuery<'_, '_>,
         key: &Key,
@@ -154,14 +148,14 @@ impl Explainer<'_> {
             question.policies.grants.iter().map(|grant| grant.id).collect();
         let grants = self.view.grants_on(key.id, None).map(|grant| PreparedGrant::new(grant));
         let grants: Vec<_> = grants.collect();
-        let others = grants.iter().map(PreparedGrant::grant);
+        let others = grants.iter().map(PreparedGrant::as_policy_grant);
         let others = others.filter(|grant| !looked_at.contains(grant.id));
         let misses = others.map(|grant| grant.explanation_step(&question.query));
         let (decision, deciding) = match suspended {
             Some(account) => (to_proto::suspended_account_decision(account), Vec::new()),
             None => (to_proto::decision_proto(&verdict), to_proto::deciding_sources(&verdict)),
         };
-        let steps = steps.into_iter().chain(misses).filter(|step| !deciding.contains(&step.by));
+        let steps = steps.into_iter().chain(misses).filter(|step| !deciding.contains(&step.source));
         let steps = steps
             .map(|step| to_proto::other_statement_proto(&step, question.query.context))
             .collect();

@@ -5,7 +5,7 @@ use keystead_admin_api::proto;
 use keystead_kms::published_keys;
 use keystead_policy::{Caller, Context};
 use keystead_region::clock;
-use keystead_state::{Account, Credential, Key, User};
+use keystead_state::{AccessKey, Account, Key, User};
 use keystead_types::{AccountId, KeyArn, Principal, UnixMillis};
 
 use super::{Explainer, ReinterpretedStatement, reinterpreted_statements, to_proto};
@@ -60,7 +60,7 @@ impl Explainer<'_> {
         let contexts =
             OUTSIDER_ADDRESSES.map(|address| outsider_context(stranger, address, key.account));
         let statements =
-            key.policy.document.statements_open_to(&Caller::root(stranger), &arn, &contexts);
+            key.policy.document.public_statements(&Caller::root(stranger), &arn, &contexts);
         let open = statements.into_iter().map(|statement| proto::OpenKey {
             key: arn.clone(),
             statement: to_proto::statement_number(statement.index),
@@ -83,7 +83,9 @@ impl Explainer<'_> {
             of_root.map(|credential| access_key_to_proto(credential, root.clone(), now)).collect();
         for user in self.view.users_of(account.id, None) {
             let of_user = self.view.access_keys_of(account.id, Some(&user.id));
-            found.extend(of_user.map(|credential| access_key_to_proto(credential, arn(user), now)));
+            found.extend(
+                of_user.map(|credential| access_key_to_proto(credential, user_arn(user), now)),
+            );
         }
         found
     }
@@ -96,15 +98,11 @@ impl From<ReinterpretedStatement> for proto::CorrectedStatement {
     }
 }
 
-fn arn(user: &User) -> String {
+fn user_arn(user: &User) -> String {
     user.arn().to_string()
 }
 
-fn access_key_to_proto(
-    credential: &Credential,
-    owner: String,
-    now: UnixMillis,
-) -> proto::AccessKey {
+fn access_key_to_proto(credential: &AccessKey, owner: String, now: UnixMillis) -> proto::AccessKey {
     proto::AccessKey {
         id: credential.id.to_string(),
         owner,

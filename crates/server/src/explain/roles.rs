@@ -16,12 +16,10 @@ const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
 const SIMULATED_SESSION_NAME: &str = "any";
 
-/// Returns the roles of all accounts.
 pub(super) fn all_roles(view: &View) -> impl Iterator<Item = &Arc<Role>> {
     view.accounts().flat_map(|account| view.roles_of(account.id, None))
 }
 
-/// Returns a simulated session of a role.
 pub(super) fn simulated_session(role: &Role) -> Principal {
     Principal::Session {
         account: role.account,
@@ -76,7 +74,7 @@ impl Explainer<'_> {
             resolved_target: ResolvedTarget::Role(role.clone()),
         };
         let simulation = self.empty_simulation();
-        let requester = Requester::new(principal, self.condition_context(&simulation));
+        let requester = Requester::new(principal, self.condition_inputs(&simulation));
         !self.is_suspended(principal)
             && requester
                 .with_query(&resource, |question| question.decide().is_allow())
@@ -84,7 +82,6 @@ impl Explainer<'_> {
     }
 }
 
-/// Returns the root users and IAM users of all accounts.
 pub(super) fn all_roots_and_users(view: &View) -> impl Iterator<Item = Principal> {
     view.accounts().flat_map(|account| {
         let users = view.users_of(account.id, None).map(|user| Principal::User {

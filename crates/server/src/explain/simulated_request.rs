@@ -21,7 +21,6 @@ const ENCRYPTION_CONTEXT_PREFIX: &str = "kms:EncryptionContext:";
 const MAX_VALUES: usize = 1000;
 const MAX_CONTEXT_BYTES: usize = 64 * 1024;
 
-/// A simulated request for an action on a key.
 pub(super) struct SimulatedRequest<'a> {
     pub(super) action: &'static Action,
     pub(super) key: &'a str,
@@ -32,10 +31,6 @@ pub(super) struct SimulatedRequest<'a> {
 }
 
 impl<'a> SimulatedRequest<'a> {
-    /// Parses and validates the operator's query.
-    ///
-    /// # Errors
-    /// The action, account or condition key is invalid, or a condition key has too many values.
     pub(super) fn parse(asked: &'a proto::Supposition) -> Result<Self, ExplainError> {
         let action = actions::find_action(&asked.action).ok_or_else(|| {
             let text = format!(
@@ -74,9 +69,6 @@ impl<'a> SimulatedRequest<'a> {
     }
 
     /// Resolves the key, and attaches the facts that a real request would supply.
-    ///
-    /// # Errors
-    /// There is no such key.
     pub(super) fn resolve_resource(
         &self,
         explainer: &Explainer<'_>,
@@ -84,8 +76,8 @@ impl<'a> SimulatedRequest<'a> {
     ) -> Result<Resource<'_>, ExplainError> {
         let Explainer { view, region } = *explainer;
         let target = Target::key_or_alias(self.key, self.action.name)
-            .with_condition_values(self.action.condition_values.clone())
-            .encryption_context(&self.encryption_context);
+            .with_condition_values(self.action.default_conditions.clone())
+            .with_encryption_context(&self.encryption_context);
         let now = self.simulation.time.max(view.clock());
         let via_service = false;
         let resolver = Resolver { view, region, account, via_service, now };

@@ -33,7 +33,7 @@ pub(super) fn suspended_account_decision(account: AccountId) -> proto::Decision 
 /// Converts a statement or grant that did not decide the verdict.
 pub(super) fn other_statement_proto(step: &ExplanationEntry<'_>, context: &Context) -> proto::Step {
     proto::Step {
-        source: Some(source_proto(&step.by)),
+        source: Some(source_proto(&step.source)),
         denies: step.effect == Effect::Deny,
         miss: step.mismatch.map(|miss| match miss {
             Mismatch::Condition { key, .. } if context.values(key).is_empty() => {

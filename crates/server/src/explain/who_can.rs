@@ -21,19 +21,16 @@ const MAX_LISTED_NAMES: usize = 100_000;
 
 impl Explainer<'_> {
     /// Returns the principals that may perform an action on a key, and why each is allowed.
-    ///
-    /// # Errors
-    /// The key, action or context is unknown or invalid.
     pub(crate) fn who_can(
         &self,
         asked: &proto::Supposition,
     ) -> Result<proto::WhoCanResponse, ExplainError> {
-        let supposition = SimulatedRequest::parse(asked)?;
-        let account = supposition.account.or_else(|| self.infer_account(supposition.key));
+        let simulated = SimulatedRequest::parse(asked)?;
+        let account = simulated.account.or_else(|| self.infer_account(simulated.key));
         let account = account.ok_or_else(|| {
             ExplainError::Invalid("Name the account too, or the key by its ARN.".to_owned())
         })?;
-        let resource = supposition.resolve_resource(self, account)?;
+        let resource = simulated.resolve_resource(self, account)?;
         let key =
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
         let decide = |requester: &Requester<'_>| {
@@ -46,7 +43,7 @@ impl Explainer<'_> {
             all_roots_and_users(self.view).filter(|principal| !self.is_suspended(principal))
         {
             let requester =
-                Requester::new(&principal, self.condition_context(&supposition.simulation));
+                Requester::new(&principal, self.condition_inputs(&simulated.simulation));
             let kind = if principal.user_id().is_some() { "user" } else { "root" };
             let name = principal.to_string();
             able.extend(
@@ -58,8 +55,7 @@ impl Explainer<'_> {
         let (mut questions, mut names, mut left_out) = (0, 0, Vec::new());
         for role in roles::all_roles(self.view) {
             let session = roles::simulated_session(role);
-            let requester =
-                Requester::new(&session, self.condition_context(&supposition.simulation));
+            let requester = Requester::new(&session, self.condition_inputs(&simulated.simulation));
             if let Some(decision) = decide(&requester).filter(|_| !self.is_suspended(&session)) {
                 let mut one = allowed_principal(&role.arn().to_string(), "role", decision);
                 if questions < MAX_QUERIES && names < MAX_LISTED_NAMES {
@@ -73,14 +69,14 @@ impl Explainer<'_> {
             }
         }
         for service in named_services(self.view, key) {
-            let simulation = service_simulation(service, &supposition.simulation);
+            let simulation = service_simulation(service, &simulated.simulation);
             let requester =
-                Requester::external(Caller::service(service), self.condition_context(&simulation));
+                Requester::external(Caller::service(service), self.condition_inputs(&simulation));
             able.extend(
                 decide(&requester).map(|decision| allowed_principal(service, "service", decision)),
             );
         }
-        let mut notes = obstacle_notes(supposition.action, key);
+        let mut notes = obstacle_notes(simulated.action, key);
         notes.extend(left_out.first().map(|first| {
             format!(
                 "There are too many users and roles: for the last {} roles, from {first} on, this \

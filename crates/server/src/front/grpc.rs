@@ -32,7 +32,6 @@ const ERROR_DOMAIN: &str = "keystead";
 const REGION_HEADER: &str = "keystead-region";
 
 const ENCODING_HEADER: &str = "grpc-encoding";
-/// The header that lists the accepted encodings.
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 const TIMEOUT_HEADER: &str = "grpc-timeout";
 
@@ -102,7 +101,6 @@ fn bearer_credentials(
     })
 }
 
-/// Returns the response for a call whose deadline has passed.
 pub(super) fn deadline_exceeded() -> Response<Body> {
     Status::deadline_exceeded("The deadline of the call has passed.").into_http()
 }

@@ -15,20 +15,19 @@ use super::routes::is_grpc;
 use super::{body_error, health};
 use crate::readiness::Readiness;
 
-/// The path prefixes of the standard gRPC services.
 const HEALTH_PREFIX: &str = "/grpc.health.";
 const REFLECTION_PREFIX: &str = "/grpc.reflection.";
 
 /// The maximum size of a health or reflection request, which names a service, symbol or file.
-const MAX_STANDARD_REQUEST_BYTES: usize = 4096;
+const MAX_REQUEST_BYTES: usize = 4096;
 
 /// The memory that a stalled reflection call can hold: its requests and a few descriptors.
 const REFLECTION_MEMORY_BYTES: usize = 2 * CLIENT_WINDOW_BYTES as usize;
 
 /// The descriptors of all served services.
 const DESCRIPTORS: [&[u8]; 6] = [
-    keystead_api::FILE_DESCRIPTOR_SET,
-    keystead_api::STS_FILE_DESCRIPTOR_SET,
+    keystead_api::KMS_DESCRIPTOR_SET,
+    keystead_api::STS_DESCRIPTOR_SET,
     tonic_health::pb::FILE_DESCRIPTOR_SET,
     // For the error details.
     tonic_types::pb::FILE_DESCRIPTOR_SET,
@@ -50,8 +49,7 @@ impl StandardServices {
     /// Handles a call for which [`is_standard_service`] returns `true`.
     pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION_PREFIX);
-        let bytes =
-            if is_reflection { REFLECTION_MEMORY_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
+        let bytes = if is_reflection { REFLECTION_MEMORY_BYTES } else { MAX_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
             return error_to_status(&body_error(error), None).into_http();
         }
@@ -61,7 +59,7 @@ impl StandardServices {
 
     fn build_routes(&self) -> Routes {
         let health = health::service(self.readiness.clone());
-        let routes = Routes::new(health.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES));
+        let routes = Routes::new(health.max_decoding_message_size(MAX_REQUEST_BYTES));
         let reflection = || {
             let builder = tonic_reflection::server::Builder::configure();
             DESCRIPTORS.into_iter().fold(builder, |builder, descriptors| {
@@ -70,8 +68,8 @@ impl StandardServices {
         };
         match (reflection().build_v1(), reflection().build_v1alpha()) {
             (Ok(current), Ok(older)) => routes
-                .add_service(current.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
-                .add_service(older.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
+                .add_service(current.max_decoding_message_size(MAX_REQUEST_BYTES))
+                .add_service(older.max_decoding_message_size(MAX_REQUEST_BYTES))
                 .prepare(),
             (Err(error), _) | (_, Err(error)) => {
                 tracing::error!(%error, "gRPC reflection is not available");

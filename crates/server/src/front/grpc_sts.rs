@@ -107,14 +107,12 @@ fn flatten_into_params(form: &mut Params, name: &str, value: &Value) {
     }
 }
 
-/// Converts a JSON result to a protobuf message.
 fn result_to_protobuf<M: Message>(result: &Value) -> Option<Bytes> {
     let text = if result.is_null() { "{}".to_owned() } else { result.to_string() };
     let message: M = keystead_api::decode(Wire::AwsJson, text.as_bytes()).ok()?;
     Some(keystead_api::encode(Wire::Proto, &message))
 }
 
-/// Converts an STS error to the error that gRPC callers get.
 fn to_grpc_error(fault: &Fault) -> Error {
     let code = match fault.code() {
         FaultCode::AccessDenied => ErrorCode::AccessDeniedException,

@@ -12,7 +12,6 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use super::grpc_sts;
 use crate::readiness::Readiness;
 
-/// The name of the KMS gRPC service.
 pub(super) const KMS_SERVICE: &str = "keystead.kms.v1.KeyManagementService";
 
 /// Returns the health service. The process and each of its services have the same status.

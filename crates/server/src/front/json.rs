@@ -44,7 +44,6 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
     response
 }
 
-/// Builds an AWS JSON error response.
 pub(super) fn error_response(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -49,7 +49,6 @@ const MAX_BODY_BYTES: usize = 1024 * 1024;
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Options for handling client requests.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FrontendOptions {
     /// Accept gRPC calls with `authorization: Bearer ACCESS_KEY:SECRET`.
@@ -92,7 +91,6 @@ impl Frontend {
         Self { proxies: Proxies::new(proxies), ..self }
     }
 
-    /// Returns the served Regions.
     pub fn regions(&self) -> &[Arc<ServedRegion>] {
         &self.regions
     }
@@ -159,7 +157,8 @@ impl Service for Frontend {
                     let _permit = permit;
                     let (head, _) = request.into_parts();
                     let answering = self.route(head, body, &info);
-                    let mut response = self.scheduler.run(&info.connection, answering).await;
+                    let mut response =
+                        self.scheduler.run(&info.throttle_connection, answering).await;
                     // Close the connection: load balancers avoid a diverged node only for new ones.
                     if self.regions.iter().any(|region| region.server.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
@@ -190,7 +189,7 @@ impl Frontend {
         body: Result<Bytes, Error>,
         info: &ConnectionInfo,
     ) -> Response<Body> {
-        let route = Route::of(&head);
+        let route = Route::for_request(&head);
         let body = match route {
             Route::Jwks => return Box::pin(jwks::serve(self, &head)).await,
             _ if self.is_blocked_browser_request(&head.headers) => {
@@ -227,7 +226,7 @@ fn body_error(error: BodyError) -> Error {
         }
         BodyError::ReadFailed => serialization_error("The request body could not be read."),
         BodyError::TimedOut => serialization_error("The request body did not arrive in time."),
-        BodyError::NoMemory => {
+        BodyError::BudgetExhausted => {
             let text = "The node's memory for large requests is used up. Try again.";
             Error::new(ErrorCode::ThrottlingException, text)
         }

@@ -32,7 +32,7 @@ pub struct ConnectionInfo {
     tls: Option<TlsDetails>,
     /// The identity in the client certificate, if there is one.
     pub(super) cert_identity: Option<CertIdentity>,
-    pub(super) connection: Arc<Connection>,
+    pub(super) throttle_connection: Arc<Connection>,
     pub(super) request_permits: Arc<Semaphore>,
 }
 
@@ -49,7 +49,7 @@ impl ConnectionInfo {
             remote_ip: peer,
             tls,
             cert_identity: certified,
-            connection: Connection::new(peer),
+            throttle_connection: Connection::new(peer),
             request_permits: permits,
         }
     }
@@ -86,7 +86,7 @@ impl HttpRequest {
             source_account: text("x-amz-source-account"),
         };
         let trace = RequestTrace::start(header_text(headers, TRACEPARENT_HEADER));
-        let mut context = RequestContext::new(client, info.connection.clone(), trace)?;
+        let mut context = RequestContext::new(client, info.throttle_connection.clone(), trace)?;
         if let (Some(id), Ok(body)) =
             (text(INVOCATION_ID_HEADER).or_else(|| text(GRPC_REQUEST_ID_HEADER)), &body)
         {

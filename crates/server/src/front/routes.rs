@@ -31,7 +31,7 @@ const RULES: [Rule; 6] = [
 ];
 
 impl Route {
-    pub(super) fn of(head: &Parts) -> Self {
+    pub(super) fn for_request(head: &Parts) -> Self {
         RULES.iter().find(|(matches, _)| matches(head)).map_or(Self::AwsJson, |(_, route)| *route)
     }
 }

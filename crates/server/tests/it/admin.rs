@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 fn temp_socket_path() -> (TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(AdminSocket::NAME);
+    let path = folder.path().join(AdminSocket::FILE_NAME);
     (folder, path)
 }
 

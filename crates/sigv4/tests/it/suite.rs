@@ -161,7 +161,7 @@ fn verifier_accepts_all_cases_except_the_unsigned_token() {
         let mut expect = ExpectedScope::new(&regions, &services);
         expect.path_rule = case.path_rule;
         let key = signing_key(&authorization, case.secret);
-        let now = UnixMillis(u64::try_from(authorization.date.seconds).unwrap() * 1000);
+        let now = UnixMillis(u64::try_from(authorization.date.unix_secs).unwrap() * 1000);
         let verdict = verify(&request, &authorization, &key, now, &expect);
         let expected = match case.name.as_str() {
             // This case adds its session token after signing.
@@ -191,7 +191,7 @@ fn signer_output_matches_the_suite() {
             secret_access_key: case.secret,
             session_token: expected.session_token,
         };
-        let now = UnixMillis(u64::try_from(expected.date.seconds).unwrap() * 1000);
+        let now = UnixMillis(u64::try_from(expected.date.unix_secs).unwrap() * 1000);
         let (region, service) = (expected.region, expected.service);
         let added = sign(&message.request(), &credentials, region, service, now).unwrap();
         for (name, value) in &added {

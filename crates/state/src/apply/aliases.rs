@@ -68,7 +68,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias
 /// so the key gets the same staleness check as a key that the command names.
 fn target_unless_stale(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
     let id = alias.target;
-    let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
+    let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.is_multi_region() };
     customer_key_unless_stale(next, at, Some(&reference))
 }
 

@@ -3,7 +3,7 @@
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
 use super::{FIRST_VERSION, OpResult, done};
-use crate::model::{Account, Cluster, Credential, StoredCa};
+use crate::model::{AccessKey, Account, Cluster, StoredCa};
 use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
@@ -121,7 +121,7 @@ pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccoun
     if next.view.account(id).is_some() {
         return Err(Reason::AccountExists.into());
     }
-    if next.view.credential(&access_key).is_some() {
+    if next.view.access_key(&access_key).is_some() {
         return Err(Reason::AccessKeyExists.into());
     }
     let service: Option<ServiceName> = match op.service.as_str() {
@@ -143,7 +143,7 @@ pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccoun
         suspension_cutoff: UnixMillis(0),
         service,
     });
-    next.put_credential(Credential {
+    next.put_credential(AccessKey {
         id: access_key,
         account: id,
         user: None,

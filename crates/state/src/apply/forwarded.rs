@@ -30,7 +30,7 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordForwarded) -> 
 fn prune_expired(next: &mut Transition<'_>) {
     for _ in 0..MAX_PRUNED_PER_COMMAND {
         let Some(first) =
-            next.view.forwarded_calls.first().filter(|first| is_expired(next, *first))
+            next.view.forwarded_calls.oldest().filter(|first| is_expired(next, *first))
         else {
             return;
         };

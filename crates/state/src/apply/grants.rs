@@ -18,7 +18,7 @@ pub(super) fn create(
 ) -> OpResult {
     let grant = op.grant.clone().and_then(read_grant).ok_or(Reason::Malformed)?;
     let reference =
-        proto::KeyRef { id: grant.key.bytes().to_vec(), multi_region: grant.key.multi_region() };
+        proto::KeyRef { id: grant.key.bytes().to_vec(), multi_region: grant.key.is_multi_region() };
     let key = key_unless_stale(next, at, Some(&reference))?;
     crate::apply::refuse_pending_deletion(&key)?;
     let grantee = resolve_principal(next, grant.grantee)?;

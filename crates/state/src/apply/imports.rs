@@ -13,7 +13,7 @@ use crate::transition::Transition;
 
 pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMaterial) -> OpResult {
     let clock = next.view.clock;
-    let mut key = key_with_external_origin(next, at, op.key.as_ref())?;
+    let mut key = external_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     let material = parse_material(op, clock).ok_or(Reason::Malformed)?;
     if op.token_expires_ms <= clock.0 {
@@ -29,7 +29,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         ImportIntent::New => true,
         ImportIntent::Existing => false,
     };
-    if new && key.awaits_take_over() {
+    if new && key.awaits_successor() {
         // The Region that is taking over as the primary would not receive the new key material.
         return Err(Reason::KeyUpdating.into());
     }
@@ -52,7 +52,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMaterial) -> OpResult {
-    let mut key = key_with_external_origin(next, at, op.key.as_ref())?;
+    let mut key = external_key(next, at, op.key.as_ref())?;
     let material = match op.material_id.as_slice() {
         [] => key.current_material(),
         id => {
@@ -89,7 +89,7 @@ pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> 
 }
 
 /// Returns the named key without its expired key material. Rejects origins other than `EXTERNAL`.
-fn key_with_external_origin(
+fn external_key(
     next: &Transition<'_>,
     authorised_at: u64,
     key: Option<&proto::KeyRef>,

@@ -83,7 +83,7 @@ pub(super) fn create(
         deletion_at: None,
         pending_window_days: 0,
         backing_key: op.stored.clone().map(Box::new),
-        multi_region: id.multi_region().then(related),
+        multi_region: id.is_multi_region().then(related),
         rotation: None,
         rights_removed_at: 0,
     };
@@ -156,7 +156,7 @@ pub(super) fn schedule_deletion(
         next.put_key(key);
         return Ok(done());
     }
-    let deletion_at = next.view.clock.plus(u64::from(op.window_days) * UnixMillis::DAY);
+    let deletion_at = next.view.clock.plus(u64::from(op.window_days) * UnixMillis::DAY_MS);
     key.state = KeyState::PendingDeletion;
     key.deletion_at = Some(deletion_at);
     key.rights_removed_at = next.index();

@@ -15,8 +15,7 @@ use crate::proto::{self, Reason};
 use crate::records::read_material;
 use crate::transition::Transition;
 
-/// The period of automatic rotation.
-const ROTATION_DAYS: u32 = 365;
+const ROTATION_PERIOD_DAYS: u32 = 365;
 
 pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> OpResult {
     let key = Key::aws_managed(op).ok_or(Reason::Malformed)?;
@@ -40,7 +39,7 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
         materials: Box::new([material]),
         current_material: Some(0),
         policy: next.intern_policy_text(&op.policy),
-        rotation: Some(Box::new(rotation::schedule_from_now(next, ROTATION_DAYS))),
+        rotation: Some(Box::new(rotation::schedule_from_now(next, ROTATION_PERIOD_DAYS))),
         ..key
     };
     next.put_key(key);
@@ -53,7 +52,7 @@ impl Key {
     /// so that policies can be evaluated before the key exists. `None` if `op` is malformed.
     pub fn aws_managed(op: &proto::CreateManagedKey) -> Option<Self> {
         Some(Self {
-            id: parse_key_id(op.key.as_ref()).ok().filter(|id| !id.multi_region())?,
+            id: parse_key_id(op.key.as_ref()).ok().filter(|id| !id.is_multi_region())?,
             account: AccountId::from_number(op.account)?,
             manager: KeyManager::Aws,
             spec: KeySpec::SymmetricDefault,
@@ -84,6 +83,6 @@ fn alias_of(service: &str) -> Option<AliasName> {
 }
 
 fn key_created_outcome(id: KeyId) -> OutcomeResult {
-    let key = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
+    let key = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.is_multi_region() };
     OutcomeResult::KeyCreated(proto::KeyCreated { key: Some(key) })
 }

@@ -36,10 +36,8 @@ use crate::view::View;
 
 pub use versions::{AWS_POLICY_VERSION, CLUSTER_VERSION, required_version};
 
-/// The result of applying a command.
 #[derive(Debug)]
 pub struct Applied {
-    /// The outcome for the proposer of the command.
     pub outcome: Outcome,
     /// The changed rows, in the order in which they were written.
     pub changes: Vec<RowChange>,
@@ -97,7 +95,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         return Err(Reason::NotInitialised.into());
     }
     iam::check_author(next, command)?;
-    let (at, quotas) = (command.authorised_at, Quotas::of(command));
+    let (at, quotas) = (command.authorised_at, Quotas::from_command(command));
     match operation {
         Operation::Initialise(_) => Err(Reason::AlreadyInitialised.into()),
         Operation::CreateAuthority(op) => cluster::create_ca(next, op),

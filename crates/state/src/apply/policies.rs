@@ -127,13 +127,13 @@ pub(super) fn refuse_lockout(
         rules: rules_for_cluster_version(view),
     };
     let identity: Vec<NamedDocument<'_>> =
-        own.identity.iter().map(NamedPolicy::as_attached).collect();
+        own.identity.iter().map(NamedPolicy::as_document).collect();
     let session = session_policies(view, command, check)?;
-    let session: Vec<NamedDocument<'_>> = session.iter().map(NamedPolicy::as_attached).collect();
+    let session: Vec<NamedDocument<'_>> = session.iter().map(NamedPolicy::as_document).collect();
     let policies = Policies {
         resource: Some(&policy.document),
         identity: &identity,
-        boundary: own.boundary.as_ref().map(NamedPolicy::as_attached),
+        boundary: own.boundary.as_ref().map(NamedPolicy::as_document),
         session: &session,
         ..Policies::default()
     };
@@ -145,7 +145,6 @@ fn rules_for_cluster_version(view: &View) -> Rules {
     if view.cluster_version() < AWS_POLICY_VERSION { Rules::Version8 } else { Rules::Current }
 }
 
-/// Returns the session policies of the command's author.
 fn session_policies(
     view: &View,
     command: &Command,
@@ -164,7 +163,6 @@ fn session_policies(
     inline.into_iter().chain(managed).collect()
 }
 
-/// Returns the command's author as a caller for the policy evaluator.
 fn author_as_caller(view: &View, command: &Command) -> Result<Caller, Reason> {
     let text = command.principal.as_str();
     if !command.role_id.is_empty() {

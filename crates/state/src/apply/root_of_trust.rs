@@ -80,7 +80,7 @@ pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken
 
 /// The minimum time until any key is deleted after a recovery or restore. The deletion may have
 /// been cancelled in the history that was lost.
-const DELETION_GRACE_MS: u64 = 7 * UnixMillis::DAY;
+const DELETION_GRACE_MS: u64 = 7 * UnixMillis::DAY_MS;
 
 /// Starts a new incarnation from the state of one node or of a backup. Later changes are lost and
 /// may include revocations, so all sessions are revoked.

@@ -5,13 +5,12 @@ use keystead_types::{KeyState, Origin, UnixMillis};
 use super::{OpResult, customer_key_unless_stale, done, parse_key_id, refuse_pending_deletion};
 use crate::apply::execution::refuse_until_resynced;
 use crate::limits::MAX_ON_DEMAND_ROTATIONS;
-use crate::model::{Key, Material, MaterialRotation, MaterialState, Rotation};
+use crate::model::{Key, Material, MaterialRotation, MaterialState, RotationSchedule};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::records::read_material;
 use crate::transition::Transition;
 
-/// The allowed periods of automatic rotation.
 const PERIOD_DAYS_RANGE: std::ops::RangeInclusive<u32> = 90..=2560;
 /// An on-demand rotation is rejected if an automatic one is due within this time.
 const MIN_ROTATION_GAP_MS: u64 = 20 * 60 * 1000;
@@ -126,14 +125,14 @@ fn check_state_allows_rotation(key: &Key) -> Result<(), Reason> {
         KeyState::Disabled => Err(Reason::KeyDisabled),
         KeyState::PendingImport => Err(Reason::KeyPendingImport),
         // The shared properties are frozen while another Region takes over as the primary.
-        KeyState::Updating if key.awaits_take_over() => Err(Reason::KeyUpdating),
+        KeyState::Updating if key.awaits_successor() => Err(Reason::KeyUpdating),
         _ => Ok(()),
     }
 }
 
-pub(super) fn schedule_from_now(next: &Transition<'_>, period_days: u32) -> Rotation {
-    let period = u64::from(period_days) * UnixMillis::DAY;
-    Rotation { period_days, next: next.view.clock.plus(period) }
+pub(super) fn schedule_from_now(next: &Transition<'_>, period_days: u32) -> RotationSchedule {
+    let period = u64::from(period_days) * UnixMillis::DAY_MS;
+    RotationSchedule { period_days, next_at: next.view.clock.plus(period) }
 }
 
 /// Makes new key material current; the old stays for decryption. If the key has replicas, the new
@@ -163,7 +162,6 @@ fn add_current_material(
     Ok(())
 }
 
-/// Rotates the key to its pending imported key material.
 fn rotate_to_pending(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
     let pending = key.materials.iter().position(|material| {
         material.state == MaterialState::PendingRotation && material.is_present()

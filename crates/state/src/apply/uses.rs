@@ -28,9 +28,9 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> Op
         }
     }
     for reported in op.identities.iter().map(IdentityUse::from_record) {
-        let reported = IdentityUse { at: reported.at.min(latest), ..reported };
+        let reported = IdentityUse { used_at: reported.used_at.min(latest), ..reported };
         let known = next.view.last_identity_use(&reported.id);
-        if known.is_none_or(|known| known.at < reported.at)
+        if known.is_none_or(|known| known.used_at < reported.used_at)
             && next.view.has_access_key_or_role(&reported.id)
         {
             next.put_identity_use(reported);

@@ -43,7 +43,7 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_VERSION,
         _ if attaches_aws_policy(operation) => AWS_POLICY_VERSION,
-        _ => match policy_in(operation) {
+        _ => match stored_policy(operation) {
             Some((kind, text)) if Document::is_rejected_by_version8(kind, text) => {
                 AWS_POLICY_VERSION
             }
@@ -73,7 +73,7 @@ fn attaches_aws_policy(operation: &Operation) -> bool {
 }
 
 /// Returns the policy that an operation stores, if any.
-fn policy_in(operation: &Operation) -> Option<(Kind, &str)> {
+fn stored_policy(operation: &Operation) -> Option<(Kind, &str)> {
     let (kind, text) = match operation {
         Operation::CreateKey(op) if op.policy_given => (Kind::Key, &op.policy),
         Operation::PutKeyPolicy(op) => (Kind::Key, &op.policy),

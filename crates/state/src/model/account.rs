@@ -5,9 +5,7 @@ use keystead_types::{AccessKeyId, AccountId, Principal, ServiceName, UnixMillis,
 /// An account in this Region, owned by a customer or by a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// The account id.
     pub id: AccountId,
-    /// The creation time.
     pub created: UnixMillis,
     /// Whether the account is suspended, which blocks all requests of its principals.
     pub suspended: bool,
@@ -33,16 +31,13 @@ impl Account {
 
 /// An access key. It authenticates a user, or the root of its account.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Credential {
-    /// The access key id.
+pub struct AccessKey {
     pub id: AccessKeyId,
-    /// The account that the access key belongs to.
     pub account: AccountId,
     /// The user that owns the access key, or `None` for the account root.
     pub user: Option<UserId>,
     /// The secret, sealed for the purpose "credential" and bound to the id.
     pub sealed_secret: Vec<u8>,
-    /// The creation time.
     pub created: UnixMillis,
     /// Whether the access key may sign requests.
     pub active: bool,

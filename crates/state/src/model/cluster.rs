@@ -23,9 +23,7 @@ pub(crate) struct Cluster {
 pub struct DomainKey {
     /// The epoch number, starting at 1.
     pub epoch: u32,
-    /// The wrapped key.
     pub wrapped: Vec<u8>,
-    /// The creation time.
     pub created: UnixMillis,
     /// The log index at which the domain key was added; 0 for the first one.
     pub added_at_index: u64,
@@ -38,7 +36,6 @@ pub struct StoredCa {
     pub certificate: Vec<u8>,
     /// The CA's private key, in PKCS#8, sealed.
     pub encrypted_key: Vec<u8>,
-    /// The creation time.
     pub created: UnixMillis,
     /// A counter that increases with each step of a CA replacement.
     pub ca_rotation_step: u64,
@@ -49,7 +46,6 @@ pub struct StoredCa {
 }
 
 impl StoredCa {
-    /// Returns whether the CA is being replaced.
     pub fn is_rotating(&self) -> bool {
         self.next.is_some() || self.previous.is_some()
     }

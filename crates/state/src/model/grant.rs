@@ -9,23 +9,17 @@ use keystead_types::{AccountId, GrantId, GrantOperation, KeyId, UnixMillis};
 /// A permission for one principal to use one key, in addition to policies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
-    /// The grant id.
     pub id: GrantId,
-    /// The key that the grant applies to.
     pub key: KeyId,
     /// The account of the principal that created the grant.
     pub issuing_account: AccountId,
     /// The name, which makes `CreateGrant` idempotent; empty if the grant has none.
     pub name: Box<str>,
-    /// The principal that may use the key.
     pub grantee: GrantPrincipal,
-    /// The principal that may retire the grant.
     pub retiring_principal: Option<GrantPrincipal>,
     /// The allowed operations, sorted and without duplicates.
     pub operations: Box<[GrantOperation]>,
-    /// The conditions under which the grant applies.
     pub constraints: GrantConstraints,
-    /// The creation time.
     pub created: UnixMillis,
 }
 
@@ -52,9 +46,9 @@ impl GrantPrincipal {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GrantConstraints {
     /// The encryption context must equal these pairs.
-    pub equals: Option<BTreeMap<String, String>>,
+    pub context_equals: Option<BTreeMap<String, String>>,
     /// The encryption context must include these pairs.
-    pub subset: Option<BTreeMap<String, String>>,
+    pub context_subset: Option<BTreeMap<String, String>>,
     /// The request must be made for this resource.
     pub source_arn: Option<Box<str>>,
 }

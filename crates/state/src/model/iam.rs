@@ -13,7 +13,6 @@ use crate::model::{Policy, policy_size};
 /// The policies of a user, a group or a role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Permissions {
-    /// The inline policies, by name.
     pub inline: BTreeMap<PolicyName, Arc<Policy>>,
     /// The attached managed policies.
     pub attached: BTreeSet<PolicyId>,
@@ -26,26 +25,18 @@ impl Permissions {
     }
 }
 
-/// An IAM user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// The unique id.
     pub id: UserId,
-    /// The account that the user belongs to.
     pub account: AccountId,
-    /// The IAM path.
     pub path: IamPath,
     /// The name, unique in the account, ignoring case.
     pub name: UserName,
-    /// The creation time.
     pub created: UnixMillis,
     /// The tags. No two tag keys differ only in case.
     pub tags: BTreeMap<String, String>,
-    /// The user's inline and attached policies.
     pub permissions: Permissions,
-    /// The permissions boundary.
     pub boundary: Option<PolicyId>,
-    /// The groups that the user belongs to.
     pub groups: BTreeSet<GroupId>,
     /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
@@ -54,7 +45,6 @@ pub struct User {
 }
 
 impl User {
-    /// Returns the user's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::User(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
@@ -64,27 +54,18 @@ impl User {
 /// An IAM role, which users, services and federated identities assume to get a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Role {
-    /// The unique id.
     pub id: RoleId,
-    /// The account that the role belongs to.
     pub account: AccountId,
-    /// The IAM path.
     pub path: IamPath,
     /// The name, unique in the account, ignoring case. It never changes.
     pub name: RoleName,
-    /// The description.
     pub description: Box<str>,
-    /// The maximum session duration, in seconds.
     pub max_session_seconds: u32,
-    /// The policy that says which principals may assume the role.
     pub trust_policy: Arc<Policy>,
-    /// The creation time.
     pub created: UnixMillis,
     /// The tags. No two tag keys differ only in case.
     pub tags: BTreeMap<String, String>,
-    /// The role's inline and attached policies.
     pub permissions: Permissions,
-    /// The permissions boundary.
     pub boundary: Option<PolicyId>,
     /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
@@ -93,7 +74,6 @@ pub struct Role {
 }
 
 impl Role {
-    /// Returns the role's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::Role(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
@@ -103,7 +83,6 @@ impl Role {
 /// An OpenID Connect identity provider whose tokens an account accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OidcProvider {
-    /// The unique id.
     pub id: OidcProviderId,
     /// The account that accepts the provider's tokens.
     pub account: AccountId,
@@ -115,31 +94,24 @@ pub struct OidcProvider {
     pub thumbprints: Vec<String>,
     /// The tags. Tag keys are case-sensitive from cluster version 9.
     pub tags: BTreeMap<String, String>,
-    /// The creation time.
     pub created: UnixMillis,
     /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
 }
 
 impl OidcProvider {
-    /// Returns the provider's ARN.
     pub fn arn(&self) -> OidcProviderArn {
         OidcProviderArn { account: self.account, issuer: self.issuer.clone() }
     }
 }
 
-/// A group of users.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// The unique id.
     pub id: GroupId,
-    /// The account that the group belongs to.
     pub account: AccountId,
-    /// The IAM path.
     pub path: IamPath,
     /// The name, unique in the account, ignoring case.
     pub name: GroupName,
-    /// The creation time.
     pub created: UnixMillis,
     /// The policies that apply to the group's members.
     pub permissions: Permissions,
@@ -148,7 +120,6 @@ pub struct Group {
 }
 
 impl Group {
-    /// Returns the group's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::Group(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
@@ -158,17 +129,12 @@ impl Group {
 /// A policy that users, groups and roles share, in up to five versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ManagedPolicy {
-    /// The unique id.
     pub id: PolicyId,
-    /// The account that the policy belongs to.
     pub account: AccountId,
-    /// The IAM path.
     pub path: IamPath,
     /// The name, unique in the account, ignoring case.
     pub name: PolicyName,
-    /// The description.
     pub description: Box<str>,
-    /// The creation time.
     pub created: UnixMillis,
     /// The time of the last change to the versions.
     pub updated: UnixMillis,
@@ -184,25 +150,20 @@ pub struct ManagedPolicy {
     pub rights_removed_at: u64,
 }
 
-/// One version of a managed policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyVersion {
     /// The version number, shown as `v1`; never reused.
     pub number: u32,
-    /// The document.
     pub policy: Arc<Policy>,
-    /// The creation time.
     pub created: UnixMillis,
 }
 
 impl ManagedPolicy {
-    /// Returns the policy's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::Policy(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
     }
 
-    /// Returns the version with this number.
     pub fn version(&self, number: u32) -> Option<&PolicyVersion> {
         self.versions.iter().find(|version| version.number == number)
     }

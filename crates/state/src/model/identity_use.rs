@@ -11,21 +11,19 @@ use crate::proto;
 pub struct IdentityUse {
     /// The access key's id, or the role's unique id.
     pub id: Arc<str>,
-    /// The time of the request.
-    pub at: UnixMillis,
+    pub used_at: UnixMillis,
     /// The service that received the request, such as `kms`.
     pub service: Arc<str>,
 }
 
 impl IdentityUse {
-    /// Converts the use to its protobuf record.
     pub fn to_record(&self) -> proto::IdentityUseRecord {
         let (id, service) = (self.id.to_string(), self.service.to_string());
-        proto::IdentityUseRecord { id, at_ms: self.at.0, service }
+        proto::IdentityUseRecord { id, at_ms: self.used_at.0, service }
     }
 
     pub(crate) fn from_record(record: &proto::IdentityUseRecord) -> Self {
         let (id, service) = (record.id.as_str().into(), record.service.as_str().into());
-        Self { id, at: UnixMillis(record.at_ms), service }
+        Self { id, used_at: UnixMillis(record.at_ms), service }
     }
 }

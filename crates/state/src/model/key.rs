@@ -11,7 +11,6 @@ use keystead_types::{
 use crate::model::{MultiRegion, Policy};
 use crate::proto::StoredKey;
 
-/// The state of one version of a key's material.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MaterialState {
     /// Encrypts and decrypts.
@@ -28,15 +27,11 @@ pub enum MaterialState {
 /// One version of a key's material.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Material {
-    /// The key material id.
     pub id: MaterialId,
     /// The bytes, wrapped under a domain key; empty if imported material was deleted or expired.
     pub wrapped: Box<[u8]>,
-    /// The origin of the key material.
     pub origin: Origin,
-    /// Whether the key material is current, earlier or pending.
     pub state: MaterialState,
-    /// The time when the key material was added to the key.
     pub created: UnixMillis,
     /// When imported material expires.
     pub expires: Option<UnixMillis>,
@@ -49,19 +44,15 @@ pub struct Material {
 /// The rotation that made a key material current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaterialRotation {
-    /// The time of the rotation.
     pub at: UnixMillis,
-    /// Whether the rotation was on demand, not automatic.
     pub on_demand: bool,
 }
 
 /// The schedule of a key's automatic rotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rotation {
-    /// The days between rotations.
+pub struct RotationSchedule {
     pub period_days: u32,
-    /// The time of the next rotation.
-    pub next: UnixMillis,
+    pub next_at: UnixMillis,
 }
 
 impl Material {
@@ -80,34 +71,23 @@ impl Material {
     }
 }
 
-/// A KMS key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Key {
     /// The key id, unique across all accounts of the Region.
     pub id: KeyId,
-    /// The account that owns the key.
     pub account: AccountId,
-    /// Whether the key is customer managed or AWS managed.
     pub manager: KeyManager,
-    /// The key spec.
     pub spec: KeySpec,
-    /// The key usage.
     pub usage: KeyUsage,
-    /// The origin of the key material.
     pub origin: Origin,
-    /// The key state.
     pub state: KeyState,
-    /// The description.
     pub description: Box<str>,
-    /// The creation time.
     pub created: UnixMillis,
     /// All key material, oldest first.
     pub materials: Box<[Material]>,
     /// The index in `materials` of the current key material, once there is one.
     pub current_material: Option<u32>,
-    /// The key policy.
     pub policy: Arc<Policy>,
-    /// The tags.
     pub tags: BTreeMap<String, String>,
     /// The end of the deletion window, while the key is pending deletion.
     pub deletion_at: Option<UnixMillis>,
@@ -118,13 +98,12 @@ pub struct Key {
     /// The backing key in the custom key store, if the key is in one.
     pub backing_key: Option<Box<StoredKey>>,
     /// The rotation schedule, while automatic rotation is enabled.
-    pub rotation: Option<Box<Rotation>>,
+    pub rotation: Option<Box<RotationSchedule>>,
     /// The log index of the last change that removed a permission.
     pub rights_removed_at: u64,
 }
 
 impl Key {
-    /// Returns the current key material, which is used for encryption.
     pub fn current_material(&self) -> Option<&Material> {
         self.materials.get(usize::try_from(self.current_material?).ok()?)
     }
@@ -196,7 +175,6 @@ impl Key {
         self.current_material = place.and_then(|place| u32::try_from(place).ok());
     }
 
-    /// Returns whether the key's deletion window has ended.
     pub fn is_deletion_due(&self, clock: UnixMillis) -> bool {
         self.deletion_at.is_some_and(|deletion_at| deletion_at <= clock)
     }
@@ -207,10 +185,9 @@ impl Key {
         let rotates = self.state == KeyState::Enabled
             && self.as_replica().is_none()
             && !self.is_propagating();
-        self.rotation.as_ref().filter(|_| rotates).map(|rotation| rotation.next)
+        self.rotation.as_ref().filter(|_| rotates).map(|rotation| rotation.next_at)
     }
 
-    /// Returns how many times the key was rotated on demand.
     pub fn on_demand_rotation_count(&self) -> usize {
         let rotations = self.materials.iter().filter_map(|material| material.rotation);
         rotations.filter(|rotation| rotation.on_demand).count()
@@ -223,14 +200,10 @@ impl Key {
     }
 }
 
-/// A use of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyUse {
-    /// The key that was used.
     pub key: KeyId,
-    /// The time of the use.
     pub at: UnixMillis,
-    /// The cryptographic operation.
     pub operation: CryptographicOperation,
     /// The request id that the caller received.
     pub request_id: RequestId,
@@ -238,16 +211,13 @@ pub struct KeyUse {
     pub event_id: RequestId,
 }
 
-/// A name for a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alias {
-    /// The account that the alias belongs to.
     pub account: AccountId,
     /// The name, prefix included.
     pub name: AliasName,
     /// The target key, which is in the same account.
     pub target: KeyId,
-    /// The creation time.
     pub created: UnixMillis,
     /// The time when the target was last set.
     pub updated: UnixMillis,

@@ -12,13 +12,13 @@ mod policy;
 mod regions;
 mod related_keys;
 
-pub use account::{Account, Credential};
+pub use account::{AccessKey, Account};
 pub(crate) use cluster::Cluster;
 pub use cluster::{DomainKey, StoredCa};
 pub use grant::{Grant, GrantConstraints, GrantPrincipal};
 pub use iam::{Group, ManagedPolicy, OidcProvider, Permissions, PolicyVersion, Role, User};
 pub use identity_use::IdentityUse;
-pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, Rotation};
+pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, RotationSchedule};
 pub use keystead_crypto::seal::WrappedRootKey;
 pub use policy::{Policy, policy_size};
 pub use regions::{RegionIdentity, RegionPeer, RegionStream};

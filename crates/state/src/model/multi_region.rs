@@ -29,12 +29,13 @@ impl Key {
         let waits = self.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
         match (self.state, self.deletion_at) {
             (KeyState::PendingReplicaDeletion, _) if !waits => {
-                let window = u64::from(self.pending_window_days) * UnixMillis::DAY;
+                let window = u64::from(self.pending_window_days) * UnixMillis::DAY_MS;
                 self.state = KeyState::PendingDeletion;
                 (self.deletion_at, self.pending_window_days) = (Some(clock.plus(window)), 0);
             }
             (KeyState::PendingDeletion, Some(deletion_at)) if waits => {
-                let days = deletion_at.0.saturating_sub(clock.0).div_ceil(UnixMillis::DAY).max(1);
+                let days =
+                    deletion_at.0.saturating_sub(clock.0).div_ceil(UnixMillis::DAY_MS).max(1);
                 self.state = KeyState::PendingReplicaDeletion;
                 self.pending_window_days = u32::try_from(days).unwrap_or(u32::MAX);
                 self.deletion_at = None;
@@ -44,7 +45,7 @@ impl Key {
     }
 
     /// Returns whether this key is a primary that has asked another Region to take over.
-    pub(crate) fn awaits_take_over(&self) -> bool {
+    pub(crate) fn awaits_successor(&self) -> bool {
         self.as_primary().is_some_and(|primary| primary.successor.is_some())
     }
 
@@ -59,7 +60,7 @@ impl Key {
     }
 
     /// Ends the state `Updating` of a new primary, once the old primary has become a replica.
-    pub(crate) fn finish_take_over(&mut self) {
+    pub(crate) fn finish_promotion(&mut self) {
         let Some(related) = self.as_primary().filter(|primary| primary.successor.is_none()) else {
             return;
         };

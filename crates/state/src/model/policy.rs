@@ -7,15 +7,14 @@ use keystead_policy::{Document, Kind, PolicyError};
 /// A policy document. Keys and entities with equal documents share one instance.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The row key: a hash of the text and principals, from [`Policy::new`] or [`Policy::trust`].
+    /// The row key: a hash of the text and principals.
     pub id: [u8; 32],
     /// The document as it was given.
     pub text: String,
     /// For a key or trust policy: the unique id that each ARN referred to when the policy was set.
-    pub principals: BTreeMap<String, String>,
+    pub principal_ids: BTreeMap<String, String>,
     /// The parsed document. If the text is invalid, this document denies everything.
     pub document: Document,
-    /// The parse error, if the text is invalid.
     pub parse_error: Option<PolicyError>,
 }
 
@@ -38,21 +37,23 @@ impl Policy {
         kind: Kind,
         parsed: Result<Document, PolicyError>,
         text: &str,
-        principals: BTreeMap<String, String>,
+        principal_ids: BTreeMap<String, String>,
     ) -> Self {
         // No policy contains a zero byte, so this encoding is unambiguous.
-        let bound = principals.iter().flat_map(|(arn, id)| [arn.as_str(), id.as_str()]);
+        let bound = principal_ids.iter().flat_map(|(arn, id)| [arn.as_str(), id.as_str()]);
         let mut identity = text.as_bytes().to_vec();
         for part in bound.chain((kind == Kind::Trust).then_some("trust")) {
             identity.push(0);
             identity.extend_from_slice(part.as_bytes());
         }
         let (document, error) = match parsed {
-            Ok(document) => (document.bind_to_unique_ids(|arn| principals.get(arn).cloned()), None),
+            Ok(document) => {
+                (document.bind_to_unique_ids(|arn| principal_ids.get(arn).cloned()), None)
+            }
             Err(error) => (Document::deny_all(kind), Some(error)),
         };
         let id = keystead_crypto::digest::sha256(&identity);
-        Self { id, text: text.to_owned(), principals, document, parse_error: error }
+        Self { id, text: text.to_owned(), principal_ids, document, parse_error: error }
     }
 
     pub(crate) fn is_trust_policy(&self) -> bool {

@@ -9,16 +9,13 @@ pub struct RegionIdentity {
     pub public_keys: Vec<u8>,
     /// The private signing keys, sealed for the purpose "credential".
     pub encrypted_private_keys: Vec<u8>,
-    /// The creation time.
     pub created: UnixMillis,
 }
 
 /// Another Region that an operator connected with this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegionPeer {
-    /// The peer's Region name.
     pub region: Region,
-    /// The id of the peer's cluster.
     pub cluster: ClusterId,
     /// The peer's public signing keys.
     pub public_keys: Vec<u8>,
@@ -26,14 +23,12 @@ pub struct RegionPeer {
     pub ca_certificate: Vec<u8>,
     /// The peer's addresses, as `host:port`.
     pub endpoints: Vec<String>,
-    /// The time when the peer was connected.
     pub connected_at: UnixMillis,
 }
 
 /// The positions of the message streams to and from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegionStream {
-    /// The name of the stream to the peer.
     pub outgoing_name: [u8; 16],
     /// The sequence number of the last outgoing message; 0 if there is none.
     pub sent_sequence: u64,
@@ -54,7 +49,6 @@ pub struct RegionStream {
 }
 
 impl RegionStream {
-    /// Returns the initial positions for a newly connected peer.
     pub(crate) fn for_new_peer(random: [u8; 16]) -> Self {
         Self {
             outgoing_name: stream_name(random, 1),

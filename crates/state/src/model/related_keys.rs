@@ -84,14 +84,13 @@ impl RelatedKeysSecret {
 
 impl fmt::Debug for RelatedKeysSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Family(..)")
+        f.write_str("RelatedKeysSecret(..)")
     }
 }
 
 /// The primary's record of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// The replica's Region.
     pub region: Region,
     /// The revision that created the replica. It distinguishes successive replicas in one Region.
     pub offer_revision: Revision,
@@ -116,7 +115,6 @@ impl Replica {
 /// The multi-Region configuration of a key: its related keys and its revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MultiRegion {
-    /// The Region of the primary.
     pub primary: Region,
     /// The replicas, in the order in which they were added.
     pub replicas: Vec<Replica>,
@@ -161,9 +159,7 @@ impl DiscardedChanges {
 /// A replica offer that a Region refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedOffer {
-    /// The Region that refused.
     pub region: Region,
-    /// The reason for the refusal.
     pub reason: Reason,
     /// The time when this Region received the refusal.
     pub at: UnixMillis,
@@ -190,7 +186,6 @@ impl MultiRegion {
         self.primary == *region || self.replica(region).is_some()
     }
 
-    /// Returns the replica in `region`.
     pub fn replica(&self, region: &Region) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.region == *region)
     }

@@ -14,7 +14,7 @@ pub(crate) fn encode_grant(grant: &Grant) -> Vec<u8> {
     proto::GrantRecord {
         id: grant.id.bytes().to_vec(),
         key_id: grant.key.bytes().to_vec(),
-        key_multi_region: grant.key.multi_region(),
+        key_multi_region: grant.key.is_multi_region(),
         issuing_account: grant.issuing_account.number(),
         name: grant.name.to_string(),
         grantee: Some(principal_record(&grant.grantee)),
@@ -82,16 +82,16 @@ fn constraints_record(constraints: &GrantConstraints) -> proto::GrantConstraints
     let context =
         |pairs: &BTreeMap<String, String>| proto::EncryptionContextRecord { pairs: pairs.clone() };
     proto::GrantConstraintsRecord {
-        equals: constraints.equals.as_ref().map(context),
-        subset: constraints.subset.as_ref().map(context),
+        equals: constraints.context_equals.as_ref().map(context),
+        subset: constraints.context_subset.as_ref().map(context),
         source_arn: constraints.source_arn.as_deref().unwrap_or_default().to_owned(),
     }
 }
 
 fn read_constraints(record: proto::GrantConstraintsRecord) -> GrantConstraints {
     GrantConstraints {
-        equals: record.equals.map(|context| context.pairs),
-        subset: record.subset.map(|context| context.pairs),
+        context_equals: record.equals.map(|context| context.pairs),
+        context_subset: record.subset.map(|context| context.pairs),
         source_arn: Some(record.source_arn.into_boxed_str()).filter(|arn| !arn.is_empty()),
     }
 }

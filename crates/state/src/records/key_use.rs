@@ -7,11 +7,10 @@ use crate::proto;
 use crate::records::enum_from_code;
 
 impl KeyUse {
-    /// Converts the use to its protobuf record.
     pub fn to_record(&self) -> proto::KeyUseRecord {
         proto::KeyUseRecord {
             key_id: self.key.bytes().to_vec(),
-            key_multi_region: self.key.multi_region(),
+            key_multi_region: self.key.is_multi_region(),
             at_ms: self.at.0,
             operation: self.operation.code().into(),
             request_id: self.request_id.bytes().to_vec(),

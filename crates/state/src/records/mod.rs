@@ -15,8 +15,8 @@ use keystead_types::{
 use prost::Message;
 
 use crate::model::{
-    Account, Alias, Cluster, Credential, DomainKey, Key, Material, MaterialRotation, MaterialState,
-    Policy, Rotation, StoredCa, WrappedRootKey,
+    AccessKey, Account, Alias, Cluster, DomainKey, Key, Material, MaterialRotation, MaterialState,
+    Policy, RotationSchedule, StoredCa, WrappedRootKey,
 };
 use crate::proto;
 
@@ -160,7 +160,7 @@ pub(crate) fn read_account(record: &proto::AccountRecord) -> Option<Account> {
     })
 }
 
-pub(crate) fn encode_credential(credential: &Credential) -> Vec<u8> {
+pub(crate) fn encode_credential(credential: &AccessKey) -> Vec<u8> {
     proto::CredentialRecord {
         access_key_id: credential.id.to_string(),
         account: credential.account.number(),
@@ -174,8 +174,8 @@ pub(crate) fn encode_credential(credential: &Credential) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn read_credential(record: proto::CredentialRecord) -> Option<Credential> {
-    Some(Credential {
+pub(crate) fn read_credential(record: proto::CredentialRecord) -> Option<AccessKey> {
+    Some(AccessKey {
         id: record.access_key_id.parse().ok()?,
         account: AccountId::from_number(record.account)?,
         user: match record.user_id.as_str() {
@@ -191,14 +191,14 @@ pub(crate) fn read_credential(record: proto::CredentialRecord) -> Option<Credent
 }
 
 pub(crate) fn encode_policy(policy: &Policy) -> Vec<u8> {
-    let (text, principals) = (policy.text.clone(), policy.principals.clone());
+    let (text, principals) = (policy.text.clone(), policy.principal_ids.clone());
     proto::PolicyRecord { text, principals, trust: policy.is_trust_policy() }.encode_to_vec()
 }
 
 pub(crate) fn encode_key(key: &Key) -> Vec<u8> {
     proto::KeyRecord {
         id: key.id.bytes().to_vec(),
-        multi_region: key.id.multi_region(),
+        multi_region: key.id.is_multi_region(),
         account: key.account.number(),
         manager: key.manager.code().into(),
         spec: key.spec.code().into(),
@@ -252,12 +252,12 @@ pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<
     })
 }
 
-pub(crate) fn rotation_record(rotation: &Rotation) -> proto::RotationRecord {
-    proto::RotationRecord { period_days: rotation.period_days, next_ms: rotation.next.0 }
+pub(crate) fn rotation_record(rotation: &RotationSchedule) -> proto::RotationRecord {
+    proto::RotationRecord { period_days: rotation.period_days, next_ms: rotation.next_at.0 }
 }
 
-pub(crate) fn read_rotation(record: proto::RotationRecord) -> Rotation {
-    Rotation { period_days: record.period_days, next: UnixMillis(record.next_ms) }
+pub(crate) fn read_rotation(record: proto::RotationRecord) -> RotationSchedule {
+    RotationSchedule { period_days: record.period_days, next_at: UnixMillis(record.next_ms) }
 }
 
 pub(crate) fn material_record(material: &Material) -> proto::MaterialRecord {
@@ -310,7 +310,7 @@ pub(crate) fn encode_alias(alias: &Alias) -> Vec<u8> {
         account: alias.account.number(),
         name: alias.name.to_string(),
         key_id: alias.target.bytes().to_vec(),
-        key_multi_region: alias.target.multi_region(),
+        key_multi_region: alias.target.is_multi_region(),
         created_ms: alias.created.0,
         updated_ms: alias.updated.0,
     }

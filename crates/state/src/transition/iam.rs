@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::model::{
-    Credential, Group, ManagedPolicy, OidcProvider, Permissions, Policy, Role, User,
+    AccessKey, Group, ManagedPolicy, OidcProvider, Permissions, Policy, Role, User,
 };
 use crate::transition::Transition;
 use crate::{records, rows};
@@ -116,11 +116,11 @@ impl Transition<'_> {
         self.view.iam.oidc_providers.remove(provider);
     }
 
-    pub(crate) fn remove_credential(&mut self, credential: &Credential) {
+    pub(crate) fn remove_credential(&mut self, credential: &AccessKey) {
         self.remove_identity_use(credential.id.as_str());
-        let old = self.view.credential(&credential.id).map(|old| records::encode_credential(old));
+        let old = self.view.access_key(&credential.id).map(|old| records::encode_credential(old));
         self.delete_row(rows::credential(&credential.id), old);
-        self.view.credentials.remove_mut(&credential.id);
+        self.view.access_keys.remove_mut(&credential.id);
         let entry = (credential.account, credential.user, credential.id.clone());
         self.view.iam.access_keys.remove_mut(&entry);
     }
@@ -133,7 +133,6 @@ impl Transition<'_> {
         }
     }
 
-    /// Returns the interned policy with this id.
     pub(crate) fn interned_policy(&self, id: &[u8]) -> Option<Arc<Policy>> {
         let id = <[u8; 32]>::try_from(id).ok()?;
         self.view.policies.get(&id).map(|shared| shared.policy.clone())

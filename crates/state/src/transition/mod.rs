@@ -16,7 +16,7 @@ use crate::erasures::{DeletedMaterial, ErasureReport, removes_material};
 use crate::forwarded::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{
-    Account, Alias, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
+    AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
     StoredCa,
 };
 use crate::records;
@@ -112,13 +112,13 @@ impl<'v> Transition<'v> {
         self.view.accounts.insert_mut(account.id, account);
     }
 
-    pub(crate) fn put_credential(&mut self, credential: Credential) {
+    pub(crate) fn put_credential(&mut self, credential: AccessKey) {
         let row = rows::credential(&credential.id);
-        let old = self.view.credential(&credential.id).map(|old| records::encode_credential(old));
+        let old = self.view.access_key(&credential.id).map(|old| records::encode_credential(old));
         self.put_row(row, old, records::encode_credential(&credential));
         let owner = (credential.account, credential.user, credential.id.clone());
         self.view.iam.access_keys.insert_mut(owner);
-        self.view.credentials.insert_mut(credential.id.clone(), Arc::new(credential));
+        self.view.access_keys.insert_mut(credential.id.clone(), Arc::new(credential));
     }
 
     /// Returns the interned policy with this text, storing it first if it is new.
@@ -160,13 +160,13 @@ impl<'v> Transition<'v> {
             Some(old) => {
                 self.reindex_key(&old, &key);
                 if removes_material(&old, Some(&key)) {
-                    self.record_lost_material(&key);
+                    self.record_deleted_material(&key);
                 }
             }
             None => {
                 self.view.keys_by_account.insert_mut((key.account, key.id));
-                if key.id.multi_region() {
-                    self.view.regions.keys.insert_mut(key.id);
+                if key.id.is_multi_region() {
+                    self.view.regions.multi_region_keys.insert_mut(key.id);
                 }
                 if let Some(stored) = &key.backing_key {
                     self.view.key_stores.keys.insert_mut(stored.index_entry());
@@ -233,9 +233,9 @@ impl<'v> Transition<'v> {
             self.view.keys.get(&key.id).map(|old| records::encode_key(old)),
         );
         self.view.keys.remove_mut(&key.id);
-        self.view.regions.keys.remove_mut(&key.id);
+        self.view.regions.multi_region_keys.remove_mut(&key.id);
         if removes_material(key, None) {
-            self.record_lost_material(key);
+            self.record_deleted_material(key);
         }
     }
 
@@ -247,12 +247,12 @@ impl<'v> Transition<'v> {
     }
 
     /// Records that every node must erase key material of this key.
-    fn record_lost_material(&mut self, key: &Key) {
+    fn record_deleted_material(&mut self, key: &Key) {
         let (index, at) = (self.index(), self.view.clock);
-        self.put_lost_material(DeletedMaterial { key: key.id, account: key.account, index, at });
+        self.put_deleted_material(DeletedMaterial { key: key.id, account: key.account, index, at });
     }
 
-    pub(crate) fn put_lost_material(&mut self, lost: DeletedMaterial) {
+    pub(crate) fn put_deleted_material(&mut self, lost: DeletedMaterial) {
         let old =
             self.view.erasures.last_deletion(&lost.key).map(|old| old.to_record().encode_to_vec());
         self.put_row(rows::deleted_material(&lost.key), old, lost.to_record().encode_to_vec());
@@ -260,7 +260,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Removes the record that a key lost key material.
-    pub(crate) fn remove_lost_material(&mut self, key: &KeyId) {
+    pub(crate) fn remove_deleted_material(&mut self, key: &KeyId) {
         let old = self.view.erasures.last_deletion(key).map(|old| old.to_record().encode_to_vec());
         self.delete_row(rows::deleted_material(key), old);
         self.view.erasures.remove_deletion(key);

@@ -26,7 +26,6 @@ pub enum PolicyUse {
 }
 
 impl PolicyUse {
-    /// Returns whether the policy is used as a permissions boundary.
     pub fn is_boundary(&self) -> bool {
         matches!(self, Self::UserBoundary(_) | Self::RoleBoundary(_))
     }
@@ -201,7 +200,7 @@ impl<E: Entity> Table<E> {
             .map(|(_, entity)| entity)
     }
 
-    pub(crate) fn count(&self, account: AccountId) -> usize {
+    pub(crate) fn count_in_account(&self, account: AccountId) -> usize {
         self.counts.get(&account).copied().unwrap_or_default()
     }
 
@@ -233,7 +232,7 @@ impl<E: Entity> Table<E> {
     }
 
     fn adjust_count(&mut self, account: AccountId, add: bool) {
-        let count = self.count(account);
+        let count = self.count_in_account(account);
         let count = if add { count + 1 } else { count.saturating_sub(1) };
         if count == 0 {
             self.counts.remove_mut(&account);

@@ -10,7 +10,7 @@ use keystead_types::{
 
 use crate::model::aws_policies;
 use crate::model::{
-    Credential, Group, ManagedPolicy, OidcProvider, Permissions, Policy, Role, User,
+    AccessKey, Group, ManagedPolicy, OidcProvider, Permissions, Policy, Role, User,
 };
 use crate::view::{PolicyUse, View};
 
@@ -19,12 +19,10 @@ use crate::view::{PolicyUse, View};
 pub struct NamedPolicy {
     /// The source, such as `user/alice/notes` or the ARN of a managed policy.
     pub name: String,
-    /// The document.
     pub policy: Arc<Policy>,
 }
 
 impl View {
-    /// Returns the user with this unique id.
     pub fn user(&self, id: &UserId) -> Option<&Arc<User>> {
         self.iam.users.get(*id)
     }
@@ -43,7 +41,6 @@ impl View {
         self.iam.users.in_account(account, after.map(UserName::case_folded))
     }
 
-    /// Returns the role with this unique id.
     pub fn role(&self, id: &RoleId) -> Option<&Arc<Role>> {
         self.iam.roles.get(*id)
     }
@@ -62,7 +59,6 @@ impl View {
         self.iam.roles.in_account(account, after.map(RoleName::case_folded))
     }
 
-    /// Returns the group with this unique id.
     pub fn group(&self, id: &GroupId) -> Option<&Arc<Group>> {
         self.iam.groups.get(*id)
     }
@@ -81,7 +77,6 @@ impl View {
         self.iam.groups.in_account(account, after.map(GroupName::case_folded))
     }
 
-    /// Returns the managed policy with this unique id.
     pub fn managed_policy(&self, id: &PolicyId) -> Option<&Arc<ManagedPolicy>> {
         self.iam.policies.get(*id).or_else(|| aws_policies::by_id(id))
     }
@@ -118,12 +113,10 @@ impl View {
         aws_policies::all()
     }
 
-    /// Returns the OIDC provider with this unique id.
     pub fn oidc_provider(&self, id: &OidcProviderId) -> Option<&Arc<OidcProvider>> {
         self.iam.oidc_providers.get(*id)
     }
 
-    /// Returns the account's OIDC provider for an issuer.
     pub fn oidc_provider_by_issuer(
         &self,
         account: AccountId,
@@ -132,7 +125,6 @@ impl View {
         self.iam.oidc_providers.get_by_name(account, issuer.to_arc())
     }
 
-    /// Returns the OIDC provider with this ARN.
     pub fn oidc_provider_by_arn(&self, arn: &OidcProviderArn) -> Option<&Arc<OidcProvider>> {
         self.oidc_provider_by_issuer(arn.account, &arn.issuer)
     }
@@ -193,19 +185,19 @@ impl View {
         &self,
         account: AccountId,
         user: Option<&UserId>,
-    ) -> impl Iterator<Item = &Arc<Credential>> {
+    ) -> impl Iterator<Item = &Arc<AccessKey>> {
         let owner = (account, user.copied());
         let start = (owner.0, owner.1, keystead_types::AccessKeyId::min_value());
         self.iam
             .access_keys
             .range((Bound::Included(start), Bound::Unbounded))
             .take_while(move |(account, user, _)| (*account, *user) == owner)
-            .filter_map(|(_, _, id)| self.credentials.get(id))
+            .filter_map(|(_, _, id)| self.access_keys.get(id))
     }
 
     /// Returns a user's identity policies: its inline and attached policies, followed by those of
     /// each of its groups.
-    pub fn identity_policies(&self, user: &User) -> Vec<NamedPolicy> {
+    pub fn user_policies(&self, user: &User) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
         self.append_policies(&format!("user/{}", user.name), &user.permissions, &mut list);
         for group in user.groups.iter().filter_map(|id| self.group(id)) {
@@ -221,7 +213,6 @@ impl View {
         list
     }
 
-    /// Returns the policies that a group gives its members.
     pub fn group_policies(&self, group: &Group) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
         self.append_policies(&format!("group/{}", group.name), &group.permissions, &mut list);
@@ -233,8 +224,7 @@ impl View {
         id.and_then(|id| self.managed_policy(&id)).map(|policy| default_version_policy(policy))
     }
 
-    /// Returns the permissions boundary of a user.
-    pub fn boundary_of(&self, user: &User) -> Option<NamedPolicy> {
+    pub fn user_boundary(&self, user: &User) -> Option<NamedPolicy> {
         self.boundary_by_id(user.boundary)
     }
 

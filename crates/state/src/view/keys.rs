@@ -24,12 +24,10 @@ impl View {
         self.key_counts.get(&account).copied().unwrap_or_default()
     }
 
-    /// Returns the number of grants on a key.
     pub fn grant_count(&self, key: KeyId) -> usize {
         self.grant_counts.get(&key).copied().unwrap_or_default()
     }
 
-    /// Returns the key with this id.
     pub fn key(&self, id: &KeyId) -> Option<&Arc<Key>> {
         self.keys.get(id)
     }
@@ -48,12 +46,10 @@ impl View {
         Some(key)
     }
 
-    /// Returns the custom key stores.
     pub fn key_stores(&self) -> &KeyStores {
         &self.key_stores
     }
 
-    /// Returns the last known use of a key.
     pub fn last_use(&self, key: &KeyId) -> Option<&KeyUse> {
         self.key_uses.get(key)
     }
@@ -106,7 +102,6 @@ impl View {
         })
     }
 
-    /// Returns the account's alias with this name.
     pub fn alias(&self, account: AccountId, name: &AliasName) -> Option<&Alias> {
         self.aliases.get(&(account, name.clone())).map(|alias| &**alias)
     }
@@ -135,7 +130,6 @@ impl View {
             .map(|(_, name)| name)
     }
 
-    /// Returns the grant with this id.
     pub fn grant(&self, id: &GrantId) -> Option<&Arc<Grant>> {
         self.grants.get(id)
     }
@@ -213,7 +207,6 @@ impl View {
             .map(|(_, id)| *id)
     }
 
-    /// Returns when the next deletion window ends.
     pub fn next_deletion_time(&self) -> Option<UnixMillis> {
         self.keys_by_deletion_time.first().map(|(due, _)| *due)
     }

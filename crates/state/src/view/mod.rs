@@ -23,7 +23,7 @@ use crate::erasures::Erasures;
 use crate::forwarded::ForwardedCalls;
 use crate::key_stores::KeyStores;
 use crate::model::{
-    Account, Alias, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
+    AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
     StoredCa, WrappedRootKey,
 };
 use crate::requests::RequestChunk;
@@ -44,7 +44,7 @@ pub struct View {
     pub(crate) domain_keys: RedBlackTreeMapSync<u32, Arc<DomainKey>>,
     pub(crate) ca: Option<Arc<StoredCa>>,
     pub(crate) accounts: RedBlackTreeMapSync<AccountId, Account>,
-    pub(crate) credentials: HashTrieMapSync<AccessKeyId, Arc<Credential>>,
+    pub(crate) access_keys: HashTrieMapSync<AccessKeyId, Arc<AccessKey>>,
     pub(crate) policies: HashTrieMapSync<[u8; 32], InternedPolicy>,
     pub(crate) keys: HashTrieMapSync<KeyId, Arc<Key>>,
     pub(crate) key_uses: HashTrieMapSync<KeyId, KeyUse>,
@@ -56,7 +56,6 @@ pub struct View {
     pub(crate) aliases_by_key: RedBlackTreeSetSync<(KeyId, AliasName)>,
     pub(crate) keys_by_deletion_time: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) keys_by_rotation_time: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
-    /// Keys ordered by the earliest expiry of their key material.
     pub(crate) keys_by_material_expiry: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
@@ -74,14 +73,13 @@ pub struct View {
     pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<RequestChunk>>,
 }
 
-/// A policy and its reference count.
 #[derive(Debug, Clone)]
 pub(crate) struct InternedPolicy {
     pub(crate) policy: Arc<Policy>,
     pub(crate) refcount: u64,
 }
 
-/// The branching factor of the `requests` trie, the largest map, whose keys are random. An insert
+/// The branching factor of the trie of requests, the largest map, whose keys are random. An insert
 /// copies every node on its path, so narrow nodes are cheaper despite the longer path.
 const REQUEST_TRIE_DEGREE: u8 = 8;
 
@@ -95,7 +93,7 @@ impl Default for View {
             domain_keys: RedBlackTreeMapSync::default(),
             ca: None,
             accounts: RedBlackTreeMapSync::default(),
-            credentials: HashTrieMapSync::default(),
+            access_keys: HashTrieMapSync::default(),
             policies: HashTrieMapSync::default(),
             keys: HashTrieMapSync::default(),
             key_uses: HashTrieMapSync::default(),
@@ -129,7 +127,6 @@ impl View {
         Self::default()
     }
 
-    /// Returns the index of the last log entry that this View includes.
     pub fn applied_index(&self) -> u64 {
         self.applied_index
     }
@@ -145,12 +142,10 @@ impl View {
         Self { applied_index: applied, ..self.clone() }
     }
 
-    /// Returns whether the Region has been initialised.
     pub fn is_initialised(&self) -> bool {
         self.cluster.is_some()
     }
 
-    /// Returns the id of the cluster, once initialised.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.cluster.as_ref().map(|cluster| cluster.id)
     }
@@ -160,7 +155,6 @@ impl View {
         self.cluster.as_ref().map_or(Incarnation::FIRST, |cluster| cluster.incarnation)
     }
 
-    /// Returns the Region, once initialised.
     pub fn region(&self) -> Option<&Region> {
         self.cluster.as_ref().map(|cluster| &cluster.region)
     }
@@ -180,7 +174,6 @@ impl View {
         self.clock
     }
 
-    /// Returns the domain key of an epoch.
     pub fn domain_key(&self, epoch: u32) -> Option<&DomainKey> {
         self.domain_keys.get(&epoch).map(|key| &**key)
     }
@@ -201,12 +194,10 @@ impl View {
         self.ca.as_deref()
     }
 
-    /// Returns the account with this id.
     pub fn account(&self, id: AccountId) -> Option<&Account> {
         self.accounts.get(&id)
     }
 
-    /// Returns the account of a service.
     pub fn service_account(&self, name: &ServiceName) -> Option<&Account> {
         self.accounts().find(|account| account.service.as_ref() == Some(name))
     }
@@ -216,14 +207,13 @@ impl View {
         self.accounts.values()
     }
 
-    /// Returns the access key with this id.
-    pub fn credential(&self, id: &AccessKeyId) -> Option<&Arc<Credential>> {
-        self.credentials.get(id)
+    pub fn access_key(&self, id: &AccessKeyId) -> Option<&Arc<AccessKey>> {
+        self.access_keys.get(id)
     }
 
     /// Returns the approximate number of [`View::rows`]; a few rows are not counted.
-    pub fn row_count(&self) -> usize {
-        let small = self.domain_keys.size() + self.accounts.size() + self.credentials.size();
+    pub fn approx_row_count(&self) -> usize {
+        let small = self.domain_keys.size() + self.accounts.size() + self.access_keys.size();
         let others = self.policies.size() + self.aliases.size() + self.request_chunks.size();
         let directory = &self.iam;
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();

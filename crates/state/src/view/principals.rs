@@ -9,18 +9,15 @@ use crate::model::{IdentityUse, Role, User};
 use crate::view::{NamedPolicy, View};
 
 impl NamedPolicy {
-    /// Returns the policy in the form that the evaluator takes.
-    pub fn as_attached(&self) -> NamedDocument<'_> {
+    pub fn as_document(&self) -> NamedDocument<'_> {
         NamedDocument { name: &self.name, document: &self.policy.document }
     }
 }
 
-/// The policies of a principal.
 #[derive(Debug, Clone, Default)]
 pub struct PrincipalPolicies {
     /// The inline and attached policies of the principal and of its groups.
     pub identity: Vec<NamedPolicy>,
-    /// The permissions boundary.
     pub boundary: Option<NamedPolicy>,
 }
 
@@ -38,8 +35,8 @@ impl View {
         }
         let user = self.user_by_id(id)?;
         Some(PrincipalPolicies {
-            identity: self.identity_policies(user),
-            boundary: self.boundary_of(user),
+            identity: self.user_policies(user),
+            boundary: self.user_boundary(user),
         })
     }
 
@@ -84,9 +81,8 @@ impl View {
         self.identity_uses.get(id)
     }
 
-    /// Returns whether an access key or role with this id exists.
     pub fn has_access_key_or_role(&self, id: &str) -> bool {
-        let is_key = |id: AccessKeyId| self.credential(&id).is_some();
+        let is_key = |id: AccessKeyId| self.access_key(&id).is_some();
         self.role_by_id(id).is_some() || id.parse().is_ok_and(is_key)
     }
 

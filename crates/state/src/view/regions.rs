@@ -19,8 +19,7 @@ pub(crate) struct Regions {
     pub(crate) streams: RedBlackTreeMapSync<Region, RegionStream>,
     /// The messages that peers have not confirmed, by peer and sequence number.
     pub(crate) outbox: RedBlackTreeMapSync<(Region, u64), Arc<RegionMessage>>,
-    /// The multi-Region keys.
-    pub(crate) keys: RedBlackTreeSetSync<KeyId>,
+    pub(crate) multi_region_keys: RedBlackTreeSetSync<KeyId>,
 }
 
 impl View {
@@ -34,7 +33,6 @@ impl View {
         self.regions.peers.values()
     }
 
-    /// Returns the peer with this name, if it is connected.
     pub fn region_peer(&self, region: &Region) -> Option<&Arc<RegionPeer>> {
         self.regions.peers.get(region)
     }
@@ -109,8 +107,7 @@ impl View {
         self.regions.streams.values().any(RegionStream::awaits_resync)
     }
 
-    /// Returns the ids of all multi-Region keys.
     pub fn multi_region_keys(&self) -> impl Iterator<Item = KeyId> {
-        self.regions.keys.iter().copied()
+        self.regions.multi_region_keys.iter().copied()
     }
 }

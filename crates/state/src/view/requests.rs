@@ -37,7 +37,6 @@ impl View {
         chunk.requests().find(|request| request.index == index)
     }
 
-    /// Returns whether a result from time `at` is older than the retention time.
     pub(crate) fn is_result_expired(&self, at: UnixMillis) -> bool {
         at.plus(REQUEST_RETENTION_MS) < self.clock
     }

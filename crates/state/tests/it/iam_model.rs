@@ -55,7 +55,7 @@ fn model_role(role: &Role) -> ModelRole {
         max_session_seconds: role.max_session_seconds,
         trust_policy: (
             role.trust_policy.text.clone(),
-            role.trust_policy.principals.values().next().cloned(),
+            role.trust_policy.principal_ids.values().next().cloned(),
         ),
         created: role.created.0,
         tags: role.tags.clone(),
@@ -216,10 +216,10 @@ fn check_user(view: &View, model: &Model, user: &ModelUser) {
     check_access_keys(view, model, user.account, Some(&user.id));
     let there = view.user(&user.id.parse().unwrap()).unwrap();
     let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
-    let policies: Vec<_> = view.identity_policies(there).into_iter().map(named).collect();
+    let policies: Vec<_> = view.user_policies(there).into_iter().map(named).collect();
     assert_eq!(policies, model.identity_policies(user));
     let boundary = user.boundary.as_ref().map(|id| model.policies[id].arn_and_default_document());
-    assert_eq!(view.boundary_of(there).map(named), boundary);
+    assert_eq!(view.user_boundary(there).map(named), boundary);
 }
 
 fn check_access_keys(view: &View, model: &Model, owner: u64, user: Option<&str>) {
@@ -236,7 +236,7 @@ fn check_access_keys(view: &View, model: &Model, owner: u64, user: Option<&str>)
         expected.map(|(id, key)| (id.clone(), key.active, key.deactivated_at_index)).collect();
     assert_eq!(listed, expected);
     for (id, active, _) in listed {
-        assert_eq!(view.credential(&id.parse().unwrap()).unwrap().active, active);
+        assert_eq!(view.access_key(&id.parse().unwrap()).unwrap().active, active);
     }
 }
 

@@ -247,7 +247,7 @@ fn an_inactive_access_key_counts_towards_the_limit() {
     replica.run(create_access_key("alice", "AKIA3"));
     let limit = rejected(keystead_state::proto::Reason::AccessKeyLimit);
     assert_eq!(replica.run(create_access_key("alice", "AKIA4")), limit);
-    let key = replica.view.credential(&"AKIA0".parse().unwrap()).unwrap();
+    let key = replica.view.access_key(&"AKIA0".parse().unwrap()).unwrap();
     assert!(!key.active);
 }
 

@@ -60,7 +60,7 @@ fn managed_keys_have_the_same_properties_as_in_aws() {
     assert_eq!((&*made.description, &*made.policy.text), ("protects s3", "{}"));
     assert_eq!((made.created, made.current_material().unwrap().created), (now, now));
     let rotation = made.rotation.as_ref().unwrap();
-    assert_eq!((rotation.period_days, rotation.next), (365, now.plus(365 * DAY)));
+    assert_eq!((rotation.period_days, rotation.next_at), (365, now.plus(365 * DAY)));
     assert!(made.tags.is_empty() && made.multi_region.is_none() && made.deletion_at.is_none());
 }
 
@@ -171,7 +171,7 @@ fn managed_keys_rotate_every_year() {
         let key = key(&replica, 1);
         assert_eq!(key.materials.len(), 1 + usize::from(year));
         assert_eq!(key.current_material().unwrap().id.bytes()[0], 10 + year);
-        assert_eq!(key.rotation.unwrap().next, replica.view.clock().plus(365 * DAY));
+        assert_eq!(key.rotation.unwrap().next_at, replica.view.clock().plus(365 * DAY));
     }
     assert_eq!(replica.run(create_managed_key(4, "s3")), key_created(1));
 }

@@ -238,7 +238,7 @@ impl Model {
 
     fn create_managed_key(&mut self, account: u64, name: &'static str, number: u8) -> ModelResult {
         let (id, now) = (key_id(number), self.clock);
-        ensure(!id.multi_region(), Reason::Malformed)?;
+        ensure(!id.is_multi_region(), Reason::Malformed)?;
         ensure(self.accounts.contains_key(&account), Reason::AccountNotFound)?;
         if let Some(alias) = self.aliases.get(&(account, name)) {
             return Ok(key_created((0..KEY_COUNT).find(|n| key_id(*n) == alias.target).unwrap()));
@@ -390,7 +390,7 @@ fn key_type(key: &ModelKey) -> u8 {
 }
 
 fn model_key(key: &Key) -> ModelKey {
-    assert_eq!(key.multi_region.is_some(), key.id.multi_region());
+    assert_eq!(key.multi_region.is_some(), key.id.is_multi_region());
     assert_eq!(key.current_material(), key.materials.last());
     for material in &key.materials {
         let current = key.current_material().is_some_and(|current| current.id == material.id);
@@ -406,7 +406,7 @@ fn model_key(key: &Key) -> ModelKey {
         description: key.description.to_string(),
         created: key.created.0,
         materials: key.materials.iter().map(model_material).collect(),
-        rotation: key.rotation.as_ref().map(|rotation| (rotation.period_days, rotation.next.0)),
+        rotation: key.rotation.as_ref().map(|rotation| (rotation.period_days, rotation.next_at.0)),
         policy: key.policy.text.clone(),
         tags: key.tags.clone(),
         deletion_at: key.deletion_at.map(|deletion_at| deletion_at.0),
@@ -434,7 +434,7 @@ fn check_view(view: &View, model: &Model) {
     let accounts: BTreeMap<_, _> = view.accounts().map(|a| (a.id.number(), a.created.0)).collect();
     assert_eq!(accounts, model.accounts);
     for name in actions::ALL_ACCESS_KEYS {
-        let there = view.credential(&name.parse().unwrap()).is_some();
+        let there = view.access_key(&name.parse().unwrap()).is_some();
         assert_eq!(there, model.access_keys.contains_key(name), "{name}");
     }
     assert_eq!(view.usage_tracked_since().map(|since| since.0), model.usage_tracked_since);

@@ -50,7 +50,7 @@ fn grant_record(id: u8, name: &str, grantee: &str) -> proto::GrantRecord {
     proto::GrantRecord {
         id: vec![id; 32],
         key_id: key_id(1).bytes().to_vec(),
-        key_multi_region: key_id(1).multi_region(),
+        key_multi_region: key_id(1).is_multi_region(),
         issuing_account: OWNER,
         name: name.into(),
         grantee: grant_principal(grantee),
@@ -168,7 +168,7 @@ fn policies_and_grants_bind_principals_to_their_unique_ids() {
     assert_eq!(replica.run(put_key_policy(&policy_allowing(&[ALICE]), false)), done());
     assert_eq!(replica.run(create_grant(grant_record(7, "", ALICE))), grant_created(7));
     let old = replica.view.key(&key_id(1)).unwrap().policy.clone();
-    assert_eq!(old.principals[ALICE], user_id(0));
+    assert_eq!(old.principal_ids[ALICE], user_id(0));
     let names: Vec<_> = old.document.principals().cloned().collect();
     assert_eq!(names, [NamedPrincipal::UniqueId(user_id(0))]);
     assert_eq!(grantees(&replica.view), [NamedPrincipal::UniqueId(user_id(0))]);
@@ -186,7 +186,7 @@ fn policies_and_grants_bind_principals_to_their_unique_ids() {
     assert_eq!(replica.run(put_key_policy(&policy_allowing(&[ALICE]), false)), done());
     let new = replica.view.key(&key_id(1)).unwrap().policy.clone();
     assert_eq!((new.text == old.text, new.id == old.id), (true, false));
-    assert_eq!(new.principals[ALICE], user_id(2));
+    assert_eq!(new.principal_ids[ALICE], user_id(2));
 }
 
 #[test]

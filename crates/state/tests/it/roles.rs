@@ -90,7 +90,7 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     assert_eq!(replica.run(Operation::PutKeyPolicy(put)), done());
     assert_eq!(replica.run(put_trust_policy("deploy", &trust_policy_for(APP_ROLE_ARN))), done());
     let before = replica.view.key(&key_id(1)).unwrap().policy.clone();
-    assert_eq!(before.principals[APP_ROLE_ARN], role_id(0));
+    assert_eq!(before.principal_ids[APP_ROLE_ARN], role_id(0));
     for change in [
         detach(role("app"), "read"),
         delete_inline(role("app"), "in"),
@@ -107,7 +107,7 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     assert!(can_assume_role(&replica.view, "deploy", &old), "by its unique id");
     assert!(!can_assume_role(&replica.view, "deploy", &new));
     let after = &replica.view.key(&key_id(1)).unwrap().policy;
-    assert_eq!((after.id, &after.principals[APP_ROLE_ARN]), (before.id, &role_id(0)));
+    assert_eq!((after.id, &after.principal_ids[APP_ROLE_ARN]), (before.id, &role_id(0)));
     // The old role's id can no longer be used, and the name refers to the new role.
     assert_eq!(
         replica.run(put_trust_policy("deploy", &trust_policy_for(&role_id(0)))),

@@ -55,7 +55,7 @@ fn a_key_rotates_when_its_period_is_over_and_not_before() {
     let rotation = rotated_key.current_material().unwrap().rotation.unwrap();
     assert_eq!((rotation.at, rotation.on_demand), (replica.view.clock(), false));
     assert_eq!(rotated_key.materials[0].rotation, None);
-    assert_eq!(rotated_key.rotation.unwrap().next, replica.view.clock().plus(90 * DAY));
+    assert_eq!(rotated_key.rotation.unwrap().next_at, replica.view.clock().plus(90 * DAY));
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
     assert_eq!(replica.run(enable_rotation(1, 365)), done());
     let rotation = key(&replica, 1).rotation.unwrap();
     let next = replica.view.clock().plus(365 * DAY);
-    assert_eq!((rotation.period_days, rotation.next), (365, next));
+    assert_eq!((rotation.period_days, rotation.next_at), (365, next));
     assert_eq!(replica.run(disable_rotation(1)), done());
     assert_eq!(key(&replica, 1).rotation, None);
     replica.advance_clock(9999 * DAY);

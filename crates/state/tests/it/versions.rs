@@ -139,7 +139,7 @@ fn first_release_rows_decode_to_the_expected_state() {
     assert_eq!(view.region().unwrap().as_str(), "eu-central-1");
     assert_eq!(view.wrapped_root_keys().len(), 1);
     assert_eq!(view.domain_key(1).unwrap().created, UnixMillis(START_MS));
-    assert_eq!(view.credential(&"ACCESS0".parse().unwrap()).unwrap().account, account(ACCOUNTS[0]));
+    assert_eq!(view.access_key(&"ACCESS0".parse().unwrap()).unwrap().account, account(ACCOUNTS[0]));
     let key = view.key(&key_id(1)).unwrap();
     assert_eq!((key.state, &*key.description), (KeyState::Disabled, "payroll"));
     assert_eq!(key.tags["stage"], "test");
@@ -152,7 +152,7 @@ fn first_release_rows_decode_to_the_expected_state() {
     assert_eq!(view.next_deletion_time(), view.key(&key_id(4)).unwrap().deletion_at);
 
     let view = View::from_rows(parse_rows(MORE_ROWS), 100).unwrap();
-    let credential = view.credential(&"ACCESS9".parse().unwrap()).unwrap();
+    let credential = view.access_key(&"ACCESS9".parse().unwrap()).unwrap();
     assert!(!credential.active);
     assert_eq!((credential.rights_removed_at, credential.version), (90, 80));
     let key = view.key(&key_id(9)).unwrap();
@@ -178,7 +178,7 @@ fn first_release_rotation_rows_decode_to_the_expected_state() {
     assert_eq!((materials(2), materials(3)), (vec![(2, None)], vec![(3, None)]));
     let schedule = |number| {
         let rotation = view.key(&key_id(number)).unwrap().rotation.as_ref()?;
-        Some((rotation.period_days, rotation.next))
+        Some((rotation.period_days, rotation.next_at))
     };
     assert_eq!(schedule(1), Some((90, day(181))));
     assert_eq!(schedule(2), None);
@@ -196,7 +196,7 @@ fn first_release_iam_rows_decode_to_the_expected_state() {
     assert_eq!((alicia.tags.len(), alicia.tags["Team"].as_str()), (1, "b"));
     assert!(alicia.rights_removed_at > 0);
     let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
-    let policies: Vec<_> = view.identity_policies(alicia).into_iter().map(named).collect();
+    let policies: Vec<_> = view.user_policies(alicia).into_iter().map(named).collect();
     let managed = |name: &str| format!("arn:aws:iam::111122223333:policy/{name}");
     assert_eq!(
         policies,
@@ -207,7 +207,7 @@ fn first_release_iam_rows_decode_to_the_expected_state() {
             (managed("read"), "{}".into()),
         ]
     );
-    let boundary = view.boundary_of(alicia).map(named);
+    let boundary = view.user_boundary(alicia).map(named);
     assert_eq!(boundary, Some((managed("read"), "{}".into())));
     let keys: Vec<_> = view.access_keys_of(owner, Some(&alicia.id)).collect();
     assert_eq!((keys.len(), keys[0].id.as_str(), keys[0].active), (1, "AKIA0", false));

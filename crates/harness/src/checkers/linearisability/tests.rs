@@ -1,6 +1,6 @@
 use fastrand::Rng;
 
-use super::super::example::{history_after_create, saw_state, succeeded, unknown_outcome};
+use super::super::example::{history_after_create, observed_state, succeeded, unknown_outcome};
 use super::*;
 use crate::history::KeyState::{Absent, Disabled, Enabled};
 use crate::history::OperationKind::{Create, Decrypt, Describe, Disable, Enable, Encrypt};
@@ -13,10 +13,10 @@ fn is_linearisable(operations: &[Operation]) -> bool {
 fn sequential_reads_must_see_the_latest_write() {
     assert!(is_linearisable(&[
         succeeded(Encrypt, 10, 11),
-        saw_state(Describe, 12, 13, Enabled),
+        observed_state(Describe, 12, 13, Enabled),
         succeeded(Disable, 20, 21),
-        saw_state(Encrypt, 30, 31, Disabled),
-        saw_state(Describe, 32, 33, Disabled),
+        observed_state(Encrypt, 30, 31, Disabled),
+        observed_state(Describe, 32, 33, Disabled),
         succeeded(Enable, 40, 41),
         succeeded(Decrypt, 50, 51),
     ]));
@@ -25,22 +25,24 @@ fn sequential_reads_must_see_the_latest_write() {
         "stale use"
     );
     assert!(
-        !is_linearisable(&[succeeded(Disable, 10, 11), saw_state(Describe, 12, 13, Enabled)]),
+        !is_linearisable(&[succeeded(Disable, 10, 11), observed_state(Describe, 12, 13, Enabled)]),
         "stale reading"
     );
-    assert!(!is_linearisable(&[saw_state(Encrypt, 10, 11, Disabled)]), "nobody disabled it");
-    assert!(!is_linearisable(&[saw_state(Describe, 10, 11, Absent)]), "lost");
+    assert!(!is_linearisable(&[observed_state(Encrypt, 10, 11, Disabled)]), "nobody disabled it");
+    assert!(!is_linearisable(&[observed_state(Describe, 10, 11, Absent)]), "lost");
     assert!(!is_linearisable(&[
         succeeded(Disable, 10, 11),
         succeeded(Enable, 12, 13),
-        saw_state(Encrypt, 14, 15, Disabled)
+        observed_state(Encrypt, 14, 15, Disabled)
     ]));
 }
 
 #[test]
 fn key_must_be_created_once_and_before_use() {
     assert!(
-        check(&[saw_state(Describe, 1, 2, Absent), succeeded(Create, 3, 4)]).violations.is_empty()
+        check(&[observed_state(Describe, 1, 2, Absent), succeeded(Create, 3, 4)])
+            .violations
+            .is_empty()
     );
     assert!(!check(&[succeeded(Encrypt, 1, 2), succeeded(Create, 3, 4)]).violations.is_empty());
     assert!(
@@ -53,14 +55,19 @@ fn key_must_be_created_once_and_before_use() {
 fn concurrent_writes_allow_either_order() {
     let toggles = [succeeded(Disable, 10, 20), succeeded(Enable, 15, 25)];
     for end in [Enabled, Disabled] {
-        assert!(is_linearisable(&[&toggles[..], &[saw_state(Describe, 30, 31, end)]].concat()));
+        assert!(is_linearisable(
+            &[&toggles[..], &[observed_state(Describe, 30, 31, end)]].concat()
+        ));
     }
     // All reads must agree on one order.
     let seen = |first, second| {
         is_linearisable(
             &[
                 &toggles[..],
-                &[saw_state(Describe, 30, 31, first), saw_state(Describe, 32, 33, second)],
+                &[
+                    observed_state(Describe, 30, 31, first),
+                    observed_state(Describe, 32, 33, second),
+                ],
             ]
             .concat(),
         )
@@ -74,7 +81,7 @@ fn later_reads_must_not_see_older_state() {
     let disabling = succeeded(Disable, 10, 100);
     let seen = |first, second| {
         let (first, second) =
-            (saw_state(Describe, 20, 21, first), saw_state(Describe, 30, 31, second));
+            (observed_state(Describe, 20, 21, first), observed_state(Describe, 30, 31, second));
         is_linearisable(&[disabling.clone(), first, second])
     };
     assert!(seen(Enabled, Disabled));
@@ -86,10 +93,10 @@ fn mutation_applied_twice_is_detected() {
     // The client retried its DisableKey, and the retry was applied a second time.
     assert!(!is_linearisable(&[
         succeeded(Disable, 10, 50),
-        saw_state(Describe, 20, 21, Disabled),
+        observed_state(Describe, 20, 21, Disabled),
         succeeded(Enable, 22, 23),
-        saw_state(Describe, 24, 25, Enabled),
-        saw_state(Describe, 60, 61, Disabled),
+        observed_state(Describe, 24, 25, Enabled),
+        observed_state(Describe, 60, 61, Disabled),
     ]));
 }
 
@@ -99,7 +106,7 @@ fn write_with_unknown_outcome_takes_effect_at_most_once() {
     assert!(is_linearisable(&[
         disabling.clone(),
         succeeded(Encrypt, 20, 21),
-        saw_state(Encrypt, 30, 31, Disabled)
+        observed_state(Encrypt, 30, 31, Disabled)
     ]));
     assert!(is_linearisable(&[
         disabling.clone(),
@@ -107,14 +114,14 @@ fn write_with_unknown_outcome_takes_effect_at_most_once() {
         succeeded(Encrypt, 30, 31)
     ]));
     assert!(
-        !is_linearisable(&[saw_state(Encrypt, 8, 9, Disabled), disabling.clone()]),
+        !is_linearisable(&[observed_state(Encrypt, 8, 9, Disabled), disabling.clone()]),
         "before it was sent"
     );
     let mut twice = vec![
         disabling,
-        saw_state(Describe, 20, 21, Disabled),
+        observed_state(Describe, 20, 21, Disabled),
         succeeded(Enable, 22, 23),
-        saw_state(Describe, 24, 25, Disabled),
+        observed_state(Describe, 24, 25, Disabled),
     ];
     assert!(!is_linearisable(&twice));
     twice.push(unknown_outcome(Disable, 11));
@@ -130,7 +137,6 @@ fn search_gives_up_above_the_in_flight_limit() {
     assert!(is_linearisable(&all[..MAX_IN_FLIGHT]));
 }
 
-/// Decides linearisability by trying every possible order.
 fn is_linearisable_by_brute_force(
     operations: &[Operation],
     order: &mut Vec<usize>,
@@ -162,8 +168,8 @@ fn random_operation(rng: &mut Rng) -> Operation {
     let returned = invoked + rng.u64(..6);
     let state = if rng.bool() { Enabled } else { Disabled };
     match kind {
-        Describe => saw_state(kind, invoked, returned, state),
-        Encrypt if rng.bool() => saw_state(kind, invoked, returned, Disabled),
+        Describe => observed_state(kind, invoked, returned, state),
+        Encrypt if rng.bool() => observed_state(kind, invoked, returned, Disabled),
         kind if kind.effect().is_some() && rng.u8(..3) == 0 => unknown_outcome(kind, invoked),
         kind => succeeded(kind, invoked, returned),
     }
@@ -202,7 +208,7 @@ fn correct_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
         all.push(match kind {
             kind if is_lost => unknown_outcome(kind, invoked),
             Encrypt | Decrypt if state == Enabled => succeeded(kind, invoked, returned),
-            Encrypt | Decrypt | Describe => saw_state(kind, invoked, returned, state),
+            Encrypt | Decrypt | Describe => observed_state(kind, invoked, returned, state),
             kind => succeeded(kind, invoked, returned),
         });
     }

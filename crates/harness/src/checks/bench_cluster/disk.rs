@@ -16,9 +16,6 @@ const MAX_DURATION: Duration = Duration::from_secs(5);
 
 /// Returns the median time, in milliseconds, to append 4 KiB to a file in `folder` and call
 /// `fdatasync`.
-///
-/// # Errors
-/// The folder cannot be written to.
 pub(super) fn median_sync_ms(folder: &Path) -> Result<f64> {
     let path = folder.join("fdatasync");
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;

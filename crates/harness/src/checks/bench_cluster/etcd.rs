@@ -56,19 +56,14 @@ struct ResponseHeader {
     member_id: u64,
 }
 
-/// A running cluster.
 pub(super) struct Etcd {
     processes: Vec<Process>,
     targets: Vec<Target>,
-    /// The version that etcd reports.
     pub(super) version: String,
 }
 
 impl Etcd {
     /// Starts a cluster and waits until all of its nodes know the leader.
-    ///
-    /// # Errors
-    /// The cluster does not form. The error includes a node's log.
     pub(super) async fn start(program: &Path, fixture: &Fixture) -> Result<Self> {
         let folder = fixture.create_dir("etcd")?;
         let authority = TestCa::new("etcd peers")?;
@@ -128,7 +123,7 @@ impl Etcd {
         for target in &self.targets {
             let request = grpc::request(target, STATUS_PATH, proto::frame(&[]))?;
             let answer = Client::new(target.clone()).send(request).await?;
-            ensure!(answer.code() == "OK", "{} {}", answer.code(), answer.message());
+            ensure!(answer.code() == "OK", "{} {}", answer.code(), answer.error_message());
             statuses.push(StatusResponse::decode(answer.payload())?);
         }
         let leader = statuses[0].leader;

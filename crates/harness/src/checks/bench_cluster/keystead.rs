@@ -33,7 +33,6 @@ pub(super) struct Keystead {
     keys: Vec<String>,
 }
 
-/// The folder and the listening addresses of a node.
 struct Node {
     name: String,
     dir: PathBuf,
@@ -44,9 +43,6 @@ struct Node {
 
 impl Keystead {
     /// Starts a cluster, waits until all nodes are ready voters, and creates `keys` keys.
-    ///
-    /// # Errors
-    /// The cluster does not form. The error includes the nodes' logs.
     pub(super) async fn start(binary: &Path, fixture: &Fixture, keys: usize) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let folder = fixture.create_dir("keystead")?;

@@ -31,17 +31,15 @@ pub(super) struct LoadRun {
     /// The node and the latency, in microseconds, of each call that succeeded before the run ended.
     latencies: Vec<(usize, u32)>,
     seconds: f64,
-    /// How many calls failed.
     pub(super) failed_calls: usize,
-    /// The error of the first failed call.
     pub(super) first_failure: Option<String>,
 }
 
 /// The median and 99th percentile of call latencies, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Percentiles {
-    pub(super) p50: f64,
-    pub(super) p99: f64,
+    pub(super) p50_ms: f64,
+    pub(super) p99_ms: f64,
 }
 
 impl LoadClient {
@@ -79,7 +77,7 @@ impl LoadClient {
                     }
                     continue;
                 }
-                Ok(answer) => format!("{} {}", answer.code(), answer.message()),
+                Ok(answer) => format!("{} {}", answer.code(), answer.error_message()),
                 Err(error) => format!("{error:#}"),
             };
             load.failed_calls += 1;
@@ -96,9 +94,6 @@ fn is_ok(answer: &GrpcResponse) -> bool {
 
 impl LoadRun {
     /// Runs all clients for `time`, starting when the last one has connected.
-    ///
-    /// # Errors
-    /// A client could not connect.
     pub(super) async fn run(callers: Vec<LoadClient>, time: Duration) -> Result<Self> {
         let connected = Arc::new(Barrier::new(callers.len()));
         let tasks: Vec<_> = callers
@@ -138,7 +133,7 @@ impl LoadRun {
             let index = took.len() * hundredths / 100;
             took.get(index).map_or(f64::NAN, |took| f64::from(*took) / 1000.0)
         };
-        Percentiles { p50: at(50), p99: at(99) }
+        Percentiles { p50_ms: at(50), p99_ms: at(99) }
     }
 }
 
@@ -154,10 +149,10 @@ mod tests {
             LoadRun { latencies: slow.chain(fast).collect(), seconds: 2.0, ..LoadRun::default() };
         assert_eq!(load.rate(), 550.0);
         let percentiles = load.percentiles(|node| node == 0);
-        assert_eq!(percentiles, Percentiles { p50: 0.501, p99: 0.991 });
+        assert_eq!(percentiles, Percentiles { p50_ms: 0.501, p99_ms: 0.991 });
         let percentiles = load.percentiles(|node| node == 1);
-        assert_eq!(percentiles, Percentiles { p50: 510.0, p99: 1000.0 });
-        assert!(load.percentiles(|_| false).p50.is_nan());
+        assert_eq!(percentiles, Percentiles { p50_ms: 510.0, p99_ms: 1000.0 });
+        assert!(load.percentiles(|_| false).p50_ms.is_nan());
     }
 
     #[tokio::test]

@@ -11,12 +11,10 @@ use crate::checks::bench::median;
 /// The measurements, with one value per round.
 #[derive(Default)]
 pub(super) struct Measurements {
-    /// `fdatasync` latencies, in milliseconds.
-    sync_ms: Vec<f64>,
+    fdatasync_ms: Vec<f64>,
     /// The read barrier latency of the leader and of a follower when idle, in milliseconds.
     read_barrier_ms: Option<(f64, f64)>,
-    /// Mutations per second.
-    rates: BTreeMap<(System, WriteRoute), Vec<f64>>,
+    mutations_per_sec: BTreeMap<(System, WriteRoute), Vec<f64>>,
     /// Encrypt latencies without writers (`false`) and with writers (`true`).
     latencies: BTreeMap<bool, Vec<Latency>>,
 }
@@ -30,23 +28,20 @@ pub(super) struct Latency {
 }
 
 impl Measurements {
-    /// Records an `fdatasync` latency.
-    pub(super) fn record_sync(&mut self, milliseconds: f64) {
-        self.sync_ms.push(milliseconds);
+    pub(super) fn record_fdatasync(&mut self, milliseconds: f64) {
+        self.fdatasync_ms.push(milliseconds);
     }
 
-    /// Records the read barrier latencies.
     pub(super) fn record_read_barrier(&mut self, leader: f64, follower: f64) {
         self.read_barrier_ms = Some((leader, follower));
     }
 
     /// Records a rate in mutations per second.
     pub(super) fn record_rate(&mut self, side: System, route: WriteRoute, rate: f64) {
-        self.rates.entry((side, route)).or_default().push(rate);
+        self.mutations_per_sec.entry((side, route)).or_default().push(rate);
     }
 
-    /// Records an Encrypt latency.
-    pub(super) fn record_latency(&mut self, busy: bool, latency: Latency) {
+    pub(super) fn record_encrypt(&mut self, busy: bool, latency: Latency) {
         self.latencies.entry(busy).or_default().push(latency);
     }
 
@@ -59,7 +54,7 @@ impl Measurements {
             etcd.unwrap_or("not measured")
         )];
         parts.extend(WriteRoute::ALL.map(|route| self.format_route(route)));
-        let sync = median(self.sync_ms.iter().copied());
+        let sync = median(self.fdatasync_ms.iter().copied());
         parts.push(format!("fdatasync of 4 KiB p50 {sync:.2} ms"));
         if let Some((leader, follower)) = self.read_barrier_ms {
             parts.push(format!(
@@ -96,7 +91,7 @@ impl Measurements {
     fn format_route(&self, route: WriteRoute) -> String {
         let mut parts = Vec::new();
         for side in [System::Keystead, System::Etcd] {
-            if let Some(rates) = self.rates.get(&(side, route)) {
+            if let Some(rates) = self.mutations_per_sec.get(&(side, route)) {
                 parts.push(format!("{} {:.0}", side.name(), median(rates.iter().copied())));
             }
         }
@@ -110,15 +105,15 @@ impl Measurements {
 
     /// Returns the median ratio of Keystead's rate on route `ours` to etcd's on route `theirs`.
     fn ratio(&self, ours: WriteRoute, theirs: WriteRoute) -> Option<f64> {
-        let ours = self.rates.get(&(System::Keystead, ours))?;
-        let theirs = self.rates.get(&(System::Etcd, theirs))?;
+        let ours = self.mutations_per_sec.get(&(System::Keystead, ours))?;
+        let theirs = self.mutations_per_sec.get(&(System::Etcd, theirs))?;
         Some(median(ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs)))
     }
 }
 
 impl Latency {
     /// Computes the latencies of a run during which `leader` was the leader.
-    pub(super) fn of(load: &LoadRun, leader: usize) -> Self {
+    pub(super) fn from_run(load: &LoadRun, leader: usize) -> Self {
         Self {
             all: load.percentiles(|_| true),
             leader: load.percentiles(|node| node == leader),
@@ -128,8 +123,8 @@ impl Latency {
 
     fn median(rounds: &[Self]) -> Self {
         let of = |part: fn(&Self) -> Percentiles| Percentiles {
-            p50: median(rounds.iter().map(|round| part(round).p50)),
-            p99: median(rounds.iter().map(|round| part(round).p99)),
+            p50_ms: median(rounds.iter().map(|round| part(round).p50_ms)),
+            p99_ms: median(rounds.iter().map(|round| part(round).p99_ms)),
         };
         Self {
             all: of(|round| round.all),
@@ -148,7 +143,7 @@ impl fmt::Display for Latency {
 
 impl fmt::Display for Percentiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.2}/{:.2}", self.p50, self.p99)
+        write!(f, "{:.2}/{:.2}", self.p50_ms, self.p99_ms)
     }
 }
 

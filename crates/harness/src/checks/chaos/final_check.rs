@@ -13,7 +13,6 @@ use super::recording_client::{Ciphertext, ClientLog, ClientSettings, RecordingCl
 use crate::cluster::{Cluster, NODES};
 use crate::history::{KeyState, ObservedResult, Operation, OperationKind};
 
-/// The number of concurrent clients per node.
 const CLIENTS_PER_NODE: usize = 8;
 
 const SETTINGS: ClientSettings = ClientSettings {
@@ -22,7 +21,6 @@ const SETTINGS: ClientSettings = ClientSettings {
     retry_timeout: Duration::from_secs(30),
 };
 
-/// The results of the final check.
 #[derive(Default)]
 pub(super) struct FinalCheckResult {
     pub(super) log: ClientLog,
@@ -38,8 +36,7 @@ pub(super) struct FinalCheckResult {
 pub(super) struct FinalChecker<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) run_start: Instant,
-    /// The number of the next client.
-    pub(super) next_client: usize,
+    pub(super) next_client_number: usize,
 }
 
 type Keys = BTreeSet<Arc<str>>;
@@ -47,9 +44,6 @@ type Keys = BTreeSet<Arc<str>>;
 impl FinalChecker<'_> {
     /// Lists and describes all keys on all nodes, enables them, and decrypts all ciphertexts on all
     /// nodes.
-    ///
-    /// # Errors
-    /// A client panicked.
     pub(super) async fn run(mut self, before: &ClientLog) -> Result<FinalCheckResult> {
         let mut final_check = FinalCheckResult::default();
         let made =
@@ -182,8 +176,8 @@ impl FinalChecker<'_> {
     }
 
     fn new_client(&mut self, nodes: impl IntoIterator<Item = usize>) -> RecordingClient {
-        let number = self.next_client;
-        self.next_client += 1;
+        let number = self.next_client_number;
+        self.next_client_number += 1;
         let rng = Rng::with_seed(number as u64);
         RecordingClient::new(self.cluster, nodes, number, SETTINGS, self.run_start, rng)
     }

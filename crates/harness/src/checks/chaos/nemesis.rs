@@ -22,7 +22,6 @@ const FAULT_INTERVAL_MS: (u64, u64) = (600, 1200);
 /// The minimum number of leader kills per minute: 20 in 5 minutes.
 const MIN_KILLS_PER_MINUTE: u64 = 4;
 
-/// The kinds of fault that a node can suffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FaultKind {
     Kill,
@@ -39,14 +38,12 @@ pub(super) enum FaultKind {
     Unplug,
 }
 
-/// The node that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Victim {
     Leader,
     Follower,
 }
 
-/// A kind of fault and the node that it hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fault(FaultKind, Victim);
 
@@ -94,10 +91,6 @@ pub(super) struct Nemesis<'a> {
 }
 
 impl<'a> Nemesis<'a> {
-    /// Creates a nemesis whose random choices derive from `seed`.
-    ///
-    /// # Errors
-    /// The cluster does not serve.
     pub(super) async fn new(cluster: &'a mut Cluster, seed: u64) -> Result<Self> {
         let probe = Probe::new(cluster).await?;
         let rng = Rng::with_seed(seed ^ 0x6e65_6d65_7369_7300);

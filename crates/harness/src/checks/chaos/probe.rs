@@ -28,9 +28,6 @@ pub(super) struct Probe {
 
 impl Probe {
     /// Creates a dedicated key for the probe's mutations.
-    ///
-    /// # Errors
-    /// The first node does not create the key.
     pub(super) async fn new(cluster: &Cluster) -> Result<Self> {
         let target = |node| cluster.target(node, Wire::Proto);
         let description = Some("the probe's".to_owned());

@@ -25,7 +25,6 @@ pub(super) struct RecordingClient {
     pub(super) log: ClientLog,
 }
 
-/// The wire format and the timeouts of a client.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ClientSettings {
     pub(super) wire: Wire,
@@ -245,7 +244,7 @@ impl RecordingClient {
         key: &Arc<str>,
         input: &I,
     ) -> (Operation, Option<O>) {
-        self.call_within(kind, key, input, Duration::ZERO).await
+        self.call_retrying_for(kind, key, input, Duration::ZERO).await
     }
 
     /// Retries a call, as SDKs do, until there is a definite response or the retry timeout passes.
@@ -255,10 +254,10 @@ impl RecordingClient {
         key: &Arc<str>,
         input: &I,
     ) -> (Operation, Option<O>) {
-        self.call_within(kind, key, input, self.retry_timeout).await
+        self.call_retrying_for(kind, key, input, self.retry_timeout).await
     }
 
-    async fn call_within<I: Message, O: Message>(
+    async fn call_retrying_for<I: Message, O: Message>(
         &mut self,
         kind: OperationKind,
         key: &Arc<str>,
@@ -266,19 +265,19 @@ impl RecordingClient {
         retry_timeout: Duration,
     ) -> (Operation, Option<O>) {
         let invocation = format!("{:032x}", self.rng.u128(..));
-        let (start, invoked) = (Instant::now(), self.now());
+        let (start, invoked) = (Instant::now(), self.elapsed_nanos());
         let mut attempts = 0;
-        let (node, observed, index, output) = loop {
+        let (node, observed, log_index, output) = loop {
             attempts += 1;
             let at = self.rng.usize(..self.nodes.len());
             let (node, client) = &mut self.nodes[at];
             let node = *node;
             match client.call(input, &invocation).await {
-                Ok(ApiResponse { result: Ok(output), index }) => {
-                    break (node, ObservedResult::Success, index, Some(output));
+                Ok(ApiResponse { result: Ok(output), log_index }) => {
+                    break (node, ObservedResult::Success, log_index, Some(output));
                 }
-                Ok(ApiResponse { result: Err(refusal), index }) if !refusal.transient => {
-                    break (node, self.classify_error(kind, &refusal), index, None);
+                Ok(ApiResponse { result: Err(refusal), log_index }) if !refusal.transient => {
+                    break (node, self.classify_error(kind, &refusal), log_index, None);
                 }
                 Ok(_) | Err(_) if start.elapsed() >= retry_timeout => {
                     break (node, ObservedResult::Unknown, None, None);
@@ -289,7 +288,7 @@ impl RecordingClient {
                 }
             }
         };
-        let (client, returned, key) = (self.number, self.now(), key.clone());
+        let (client, returned, key) = (self.number, self.elapsed_nanos(), key.clone());
         let operation = Operation {
             client,
             node,
@@ -298,7 +297,7 @@ impl RecordingClient {
             invoked_at: invoked,
             returned_at: returned,
             observed,
-            index,
+            log_index,
             attempts,
         };
         (operation, output)
@@ -306,9 +305,9 @@ impl RecordingClient {
 
     /// Maps an error to the key state that it implies, or records it as unexpected.
     fn classify_error(&mut self, kind: OperationKind, refusal: &ServiceError) -> ObservedResult {
-        if refusal.is(ErrorCode::NotFoundException) {
+        if refusal.has_code(ErrorCode::NotFoundException) {
             ObservedResult::State(KeyState::Absent)
-        } else if kind.uses_key_material() && refusal.is(ErrorCode::DisabledException) {
+        } else if kind.uses_key_material() && refusal.has_code(ErrorCode::DisabledException) {
             ObservedResult::State(KeyState::Disabled)
         } else {
             self.record_unexpected(&format!("{kind:?}: {}", refusal.code));
@@ -320,7 +319,7 @@ impl RecordingClient {
         *self.log.unexpected_errors.entry(unexpected.to_owned()).or_default() += 1;
     }
 
-    fn now(&self) -> u64 {
+    fn elapsed_nanos(&self) -> u64 {
         u64::try_from(self.run_start.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 }

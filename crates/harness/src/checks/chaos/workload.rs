@@ -16,7 +16,6 @@ use crate::cluster::{Cluster, NODES};
 pub(super) const CLIENTS: usize = 16;
 /// The number of keys in use at a time. New keys replace old ones to keep histories short.
 const ACTIVE_KEYS: usize = 32;
-/// The number of ciphertexts kept for decryption, per key.
 const CIPHERTEXTS_PER_KEY: usize = 8;
 /// Most clients time out quickly and try another node. Some wait longer, so that their requests are
 /// still pending when a paused node resumes.
@@ -44,7 +43,6 @@ struct Key {
 }
 
 impl Workload {
-    /// Starts the clients.
     pub(super) fn start(
         cluster: &Cluster,
         seed: u64,
@@ -58,18 +56,16 @@ impl Workload {
             let request_timeout = if number % 8 < 2 { LONG_TIMEOUT } else { SHORT_TIMEOUT };
             let settings = ClientSettings { wire, request_timeout, retry_timeout: RETRY_TIMEOUT };
             let rng = worker_rng(seed, number);
-            let caller = RecordingClient::new(cluster, 0..NODES, number, settings, run_start, rng);
-            let client = Client { number, caller, shared: shared.clone(), keys_created: 0 };
-            tokio::spawn(client.work())
+            let recorder =
+                RecordingClient::new(cluster, 0..NODES, number, settings, run_start, rng);
+            let client = Client { number, recorder, shared: shared.clone(), keys_created: 0 };
+            tokio::spawn(client.run())
         };
         let clients = (0..CLIENTS).map(client).collect();
         Self { shared, clients }
     }
 
     /// Stops the clients after their current operations and returns their records.
-    ///
-    /// # Errors
-    /// A client panicked.
     pub(super) async fn finish(self) -> anyhow::Result<ClientLog> {
         self.shared.stop.store(true, Ordering::Relaxed);
         let mut log = ClientLog::default();
@@ -82,39 +78,39 @@ impl Workload {
 
 struct Client {
     number: usize,
-    caller: RecordingClient,
+    recorder: RecordingClient,
     shared: Arc<Shared>,
     keys_created: usize,
 }
 
 impl Client {
-    async fn work(mut self) -> ClientLog {
+    async fn run(mut self) -> ClientLog {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            match self.shared.choose_key(self.caller.rng()) {
+            match self.shared.choose_key(self.recorder.rng()) {
                 Some(key) => self.run_operation(&key).await,
                 None => self.create_key().await,
             }
-            let pause = self.caller.rng().u64(..=self.shared.max_think_time_ms);
+            let pause = self.recorder.rng().u64(..=self.shared.max_think_time_ms);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
-        self.caller.log
+        self.recorder.log
     }
 
     async fn run_operation(&mut self, key: &Key) {
-        match self.caller.rng().u8(..200) {
+        match self.recorder.rng().u8(..200) {
             0 => self.create_key().await,
             1..20 => {
-                self.caller.enable(&key.id).await;
+                self.recorder.enable(&key.id).await;
             }
             20..40 => {
                 // A request straight after DisableKey returns is most likely to see stale state.
-                if self.caller.disable(&key.id).await && self.caller.rng().bool() {
+                if self.recorder.disable(&key.id).await && self.recorder.rng().bool() {
                     self.decrypt(key).await;
                 }
             }
             40..60 => self.encrypt(key).await,
             60..150 => self.decrypt(key).await,
-            _ => self.caller.describe(&key.id).await,
+            _ => self.recorder.describe(&key.id).await,
         }
     }
 
@@ -122,27 +118,27 @@ impl Client {
     async fn create_key(&mut self) {
         self.keys_created += 1;
         let description = format!("key {} of client {}", self.keys_created, self.number);
-        if let Some(id) = self.caller.create_key(&description).await {
+        if let Some(id) = self.recorder.create_key(&description).await {
             let key = Arc::new(Key { id, ciphertexts: Mutex::default() });
             self.encrypt(&key).await;
-            self.shared.add(key, self.caller.rng());
+            self.shared.add_key(key, self.recorder.rng());
         }
     }
 
     async fn encrypt(&mut self, key: &Key) {
-        if let Some(encrypted) = self.caller.encrypt(&key.id).await {
+        if let Some(encrypted) = self.recorder.encrypt(&key.id).await {
             let mut all = key.ciphertexts.lock().unwrap_or_else(PoisonError::into_inner);
-            push_or_replace(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.caller.rng());
+            push_or_replace(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.recorder.rng());
         }
     }
 
     async fn decrypt(&mut self, key: &Key) {
         let encrypted = {
             let encrypted = key.ciphertexts.lock().unwrap_or_else(PoisonError::into_inner);
-            self.caller.rng().choice(&*encrypted).cloned()
+            self.recorder.rng().choice(&*encrypted).cloned()
         };
         match encrypted {
-            Some(encrypted) => self.caller.decrypt(&encrypted).await,
+            Some(encrypted) => self.recorder.decrypt(&encrypted).await,
             None => self.encrypt(key).await,
         }
     }
@@ -155,7 +151,7 @@ impl Shared {
         if keys.len() < ACTIVE_KEYS { None } else { rng.choice(&*keys).cloned() }
     }
 
-    fn add(&self, key: Arc<Key>, rng: &mut Rng) {
+    fn add_key(&self, key: Arc<Key>, rng: &mut Rng) {
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         push_or_replace(&mut keys, key, ACTIVE_KEYS, rng);
     }

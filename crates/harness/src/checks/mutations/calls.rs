@@ -30,7 +30,6 @@ pub(super) struct Call {
     pub(super) request: Request<Full<Bytes>>,
     /// Whether the path names an existing operation.
     pub(super) known_method: bool,
-    /// Whether the request carries the correct token.
     pub(super) has_valid_token: bool,
 }
 

@@ -30,7 +30,6 @@ const DECODER_ERRORS: &[&str] = &["SerializationException", "ValidationException
 const AUTHENTICATION_ERRORS: &[&str] =
     &["InvalidSignatureException", "IncompleteSignatureException", "UnrecognizedClientException"];
 
-/// The counts of all responses.
 #[derive(Default)]
 pub(super) struct Counts {
     json: MutatedRequestCounts,
@@ -45,7 +44,7 @@ pub(super) struct Counts {
 struct MutatedRequestCounts {
     codes: BTreeMap<String, usize>,
     /// Operations for which decoding failed at least once; `decoded_ops` is the same for success.
-    undecoded_ops: BTreeSet<String>,
+    decode_failed_ops: BTreeSet<String>,
     decoded_ops: BTreeSet<String>,
 }
 
@@ -75,11 +74,14 @@ impl Counts {
         let code = answer.code();
         let rejected = call.has_valid_token && AUTHENTICATION_ERRORS.contains(&code.as_str());
         if answer.is_server_error() || rejected {
-            self.record_failure(&format!("{code} ({}) over gRPC", answer.message()), describe());
+            self.record_failure(
+                &format!("{code} ({}) over gRPC", answer.error_message()),
+                describe(),
+            );
         }
         if call.known_method
             && code == "SerializationException"
-            && answer.message() != GRPC_DECODE_ERROR
+            && answer.error_message() != GRPC_DECODE_ERROR
         {
             self.grpc.count_code(format!("{code} (frame)"));
         } else if call.known_method {
@@ -92,7 +94,6 @@ impl Counts {
         }
     }
 
-    /// Records the response to a damaged request.
     pub(super) fn record_damaged(&mut self, answer: &[u8], describe: impl Fn() -> String) {
         let kind = damage::classify(answer);
         let status = kind.strip_prefix("HTTP ").or_else(|| kind.strip_prefix("HTTP/2 "));
@@ -139,8 +140,8 @@ impl Counts {
             "{json} mutated before signing ({json_codes}); {grpc} mutated over gRPC \
              ({grpc_codes}); {damaged} damaged ({kinds}); {} operations reached over AWS JSON, {} \
              over gRPC",
-            self.json.undecoded_ops.len(),
-            self.grpc.undecoded_ops.len(),
+            self.json.decode_failed_ops.len(),
+            self.grpc.decode_failed_ops.len(),
         )
     }
 }
@@ -148,7 +149,7 @@ impl Counts {
 impl MutatedRequestCounts {
     fn record(&mut self, operation: &str, code: String) {
         if DECODER_ERRORS.contains(&code.as_str()) {
-            self.undecoded_ops.insert(operation.to_owned());
+            self.decode_failed_ops.insert(operation.to_owned());
         } else if !ERRORS_BEFORE_DECODING.contains(&code.as_str())
             && !code.starts_with("HTTP")
             && !code.starts_with("gRPC")
@@ -164,13 +165,13 @@ impl MutatedRequestCounts {
 
     fn merge(&mut self, other: Self) {
         merge(&mut self.codes, other.codes);
-        self.undecoded_ops.extend(other.undecoded_ops);
+        self.decode_failed_ops.extend(other.decode_failed_ops);
         self.decoded_ops.extend(other.decoded_ops);
     }
 
     fn report_violations(&self, wire: &str, operations: &[&str], outcome: &mut Outcome) {
         for name in operations {
-            outcome.require(self.undecoded_ops.contains(*name), || {
+            outcome.require(self.decode_failed_ops.contains(*name), || {
                 format!("no body over {wire} reached the decoder of {name} and was refused there")
             });
             outcome.require(self.decoded_ops.contains(*name), || {

@@ -11,7 +11,7 @@ impl Clock {
         Self(Instant::now())
     }
 
-    pub(super) fn now(self) -> u64 {
+    pub(super) fn elapsed_nanos(self) -> u64 {
         u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 

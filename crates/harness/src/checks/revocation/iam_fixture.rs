@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::owner::AccountOwner;
-use crate::checks::revocation::keys::{ACTIONS, TENANT, create_key, root_arn};
+use crate::checks::revocation::keys::{ACTIONS, OTHER_ACCOUNT, create_key, root_arn};
 use crate::client::AccessKey;
 use crate::node::ACCOUNT;
 use crate::query::xml_text;
@@ -25,7 +25,7 @@ pub(super) struct IamFixture {
     /// A group whose members may use the key.
     pub(super) group: String,
     /// The ARN of a managed policy that allows using the key.
-    pub(super) policy: String,
+    pub(super) policy_arn: String,
     /// A user that has no permissions of its own and only assumes roles.
     pub(super) assuming_user: String,
     pub(super) assuming_user_access_key: AccessKey,
@@ -36,17 +36,13 @@ pub(super) struct IamFixture {
 }
 
 impl IamFixture {
-    /// Creates the key and all the IAM entities.
-    ///
-    /// # Errors
-    /// The errors of [`AccountOwner::iam`], or a response lacks a required element.
     pub(super) async fn create(owner: &mut AccountOwner, number: usize) -> Result<Self> {
         let named = |what: &str| format!("{what}-{number}");
         let [user, allowed_user, assumer] = ["user", "entitled", "taker"].map(named);
         let [role, allowed_role] = ["role", "entitled-role"].map(named);
-        let [group, policy] = ["group", "policy"].map(named);
+        let [group, policy_arn] = ["group", "policy"].map(named);
         let document = allow_policy();
-        let key = create_key(owner, &root_arn(TENANT), &[]).await?;
+        let key = create_key(owner, &root_arn(OTHER_ACCOUNT), &[]).await?;
         create_user(owner, &user, false).await?;
         let user_key = create_access_key(owner, &user).await?;
         create_user(owner, &assumer, false).await?;
@@ -54,15 +50,17 @@ impl IamFixture {
         create_user(owner, &allowed_user, true).await?;
         let written = [("PolicyName", POLICY_NAME), ("PolicyDocument", &document)];
         let toggled_key = create_access_key(owner, &allowed_user).await?;
-        owner.iam("CreateGroup", &[("GroupName", &group)]).await?;
-        owner.iam("PutGroupPolicy", &[&[("GroupName", &*group)], &written[..]].concat()).await?;
-        let parameters = [("PolicyName", &*policy), ("PolicyDocument", &document)];
-        let made = owner.iam("CreatePolicy", &parameters).await?.output;
-        let policy = xml_text(&made, "Arn").context("CreatePolicy told no ARN")?.to_owned();
+        owner.call_iam("CreateGroup", &[("GroupName", &group)]).await?;
+        owner
+            .call_iam("PutGroupPolicy", &[&[("GroupName", &*group)], &written[..]].concat())
+            .await?;
+        let parameters = [("PolicyName", &*policy_arn), ("PolicyDocument", &document)];
+        let made = owner.call_iam("CreatePolicy", &parameters).await?.output;
+        let policy_arn = xml_text(&made, "Arn").context("CreatePolicy told no ARN")?.to_owned();
         create_role(owner, &role, &assumer).await?;
         create_role(owner, &allowed_role, &allowed_user).await?;
         let of_role = [("RoleName", &*allowed_role)];
-        owner.iam("PutRolePolicy", &[&of_role[..], &written[..]].concat()).await?;
+        owner.call_iam("PutRolePolicy", &[&of_role[..], &written[..]].concat()).await?;
         Ok(Self {
             key_arn: key,
             user,
@@ -70,7 +68,7 @@ impl IamFixture {
             allowed_user,
             toggled_access_key: toggled_key,
             group,
-            policy,
+            policy_arn,
             assuming_user: assumer,
             assuming_user_access_key: assumer_key,
             role,
@@ -85,44 +83,33 @@ pub(super) fn allow_policy() -> String {
     json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
 }
 
-/// Creates a user, with or without permission to use the key.
-///
-/// # Errors
-/// The errors of [`AccountOwner::iam`].
 pub(super) async fn create_user(
     owner: &mut AccountOwner,
     user: &str,
     with_right: bool,
 ) -> Result<()> {
-    owner.iam("CreateUser", &[("UserName", user)]).await?;
+    owner.call_iam("CreateUser", &[("UserName", user)]).await?;
     if with_right {
         let document = allow_policy();
         let written = [("PolicyName", POLICY_NAME), ("PolicyDocument", &*document)];
-        owner.iam("PutUserPolicy", &[&[("UserName", user)], &written[..]].concat()).await?;
+        owner.call_iam("PutUserPolicy", &[&[("UserName", user)], &written[..]].concat()).await?;
     }
     Ok(())
 }
 
 /// Creates a role that `user` may assume.
-///
-/// # Errors
-/// The errors of [`AccountOwner::iam`].
 pub(super) async fn create_role(owner: &mut AccountOwner, role: &str, user: &str) -> Result<()> {
     let principal = json!({ "AWS": format!("arn:aws:iam::{ACCOUNT}:user/{user}") });
     let statement =
         json!({ "Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole" });
     let trust = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
     let parameters = [("RoleName", role), ("AssumeRolePolicyDocument", &trust)];
-    owner.iam("CreateRole", &parameters).await?;
+    owner.call_iam("CreateRole", &parameters).await?;
     Ok(())
 }
 
-/// Creates an access key for a user.
-///
-/// # Errors
-/// The errors of [`AccountOwner::iam`], or the response has no access key.
 pub(super) async fn create_access_key(owner: &mut AccountOwner, user: &str) -> Result<AccessKey> {
-    let made = owner.iam("CreateAccessKey", &[("UserName", user)]).await?.output;
+    let made = owner.call_iam("CreateAccessKey", &[("UserName", user)]).await?.output;
     parse_access_key(&made).context("CreateAccessKey told no access key")
 }
 
@@ -130,5 +117,5 @@ pub(super) async fn create_access_key(owner: &mut AccountOwner, user: &str) -> R
 pub(super) fn parse_access_key(made: &str) -> Option<AccessKey> {
     let told = |name| xml_text(made, name).map(str::to_owned);
     let (id, secret) = (told("AccessKeyId")?, told("SecretAccessKey")?);
-    Some(AccessKey { id, secret, token: told("SessionToken") })
+    Some(AccessKey { id, secret, session_token: told("SessionToken") })
 }

@@ -8,7 +8,7 @@ use super::owner::AccountOwner;
 use crate::node::ACCOUNT;
 
 /// A second account, without keys. Its root user needs no permission but the key owner's.
-pub(super) const TENANT: &str = "444455556666";
+pub(super) const OTHER_ACCOUNT: &str = "444455556666";
 
 /// The actions that the races allow and then revoke.
 pub(super) const ACTIONS: [&str; 5] =
@@ -42,21 +42,21 @@ pub(super) async fn create_key(
 ) -> Result<String> {
     let policy = Some(key_policy(principal_arn, extra_statements));
     let input = kms::CreateKeyRequest { policy, ..Default::default() };
-    let made = owner.kms::<_, kms::CreateKeyResponse>(&input).await?;
+    let made = owner.call_kms::<_, kms::CreateKeyResponse>(&input).await?;
     let metadata = made.output.key_metadata.context("CreateKey told nothing")?;
     metadata.arn.context("CreateKey told no ARN")
 }
 
-/// Creates a grant for the root user of [`TENANT`] and returns the grant id.
+/// Creates a grant for the root user of [`OTHER_ACCOUNT`] and returns the grant id.
 pub(super) async fn create_grant(owner: &mut AccountOwner, key: &str) -> Result<String> {
     use kms::GrantOperation as Op;
     let operations = [Op::Encrypt, Op::Decrypt, Op::GenerateDataKey, Op::CreateGrant];
     let input = kms::CreateGrantRequest {
         key_id: Some(key.to_owned()),
-        grantee_principal: Some(root_arn(TENANT)),
+        grantee_principal: Some(root_arn(OTHER_ACCOUNT)),
         operations: operations.map(i32::from).into(),
         ..Default::default()
     };
-    let made = owner.kms::<_, kms::CreateGrantResponse>(&input).await?;
+    let made = owner.call_kms::<_, kms::CreateGrantResponse>(&input).await?;
     made.output.grant_id.context("CreateGrant told no id")
 }

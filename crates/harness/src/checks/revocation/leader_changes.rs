@@ -32,7 +32,6 @@ pub(super) enum Disruption {
 
 const DISRUPTIONS: [Disruption; 3] = [Disruption::Kill, Disruption::Transfer, Disruption::Pause];
 
-/// The leader changes of a run.
 #[derive(Debug, Default)]
 pub(super) struct LeaderChanges {
     /// The number of disruptions of each kind that led to a new term.
@@ -74,21 +73,21 @@ impl LeaderDisruptor<'_> {
     ) -> Result<()> {
         let mut leadership = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         for disruption in DISRUPTIONS.iter().cycle() {
-            let began = self.clock.now();
+            let began = self.clock.elapsed_nanos();
             let rest = self.random_duration(FAULT_INTERVAL_MS);
             let ended = tokio::time::timeout(rest, over.wait_for(|over| *over)).await.is_ok();
             let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
             if before.term != leadership.term {
                 changes.unforced_elections += before.term - leadership.term;
-                changes.intervals.push((began, self.clock.now()));
+                changes.intervals.push((began, self.clock.elapsed_nanos()));
             }
             if ended {
                 break;
             }
-            let began = self.clock.now();
+            let began = self.clock.elapsed_nanos();
             self.disrupt(*disruption, before).await?;
             leadership = self.wait_for_new_term(before).await?;
-            changes.intervals.push((began, self.clock.now()));
+            changes.intervals.push((began, self.clock.elapsed_nanos()));
             if leadership.term != before.term {
                 *changes.by_disruption.entry(*disruption).or_default() += 1;
             }

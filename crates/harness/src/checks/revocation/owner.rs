@@ -19,14 +19,11 @@ use crate::kms::{ApiResponse, KmsClient};
 use crate::node::{ACCOUNT, REGION};
 use crate::query::{QueryClient, Service};
 
-/// How long the owner waits for one response.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long the owner retries one call.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest pause between two attempts of one call, in milliseconds.
 const MAX_PAUSE_MS: u64 = 50;
 
-/// The error codes for a grant or an IAM entity that does not exist.
 const NOT_FOUND_CODES: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
 
 pub(super) struct AccountOwner {
@@ -46,7 +43,7 @@ pub(super) struct AcknowledgedCall<O> {
     /// When the first attempt began.
     pub(super) invoked_at: u64,
     pub(super) acknowledged_at: u64,
-    pub(super) index: Option<u64>,
+    pub(super) log_index: Option<u64>,
 }
 
 /// The state of a call across its attempts.
@@ -81,10 +78,7 @@ impl AccountOwner {
     }
 
     /// Calls KMS, retrying until there is a definite response.
-    ///
-    /// # Errors
-    /// The request is rejected, or no attempt succeeds within `RETRY_TIMEOUT`.
-    pub(super) async fn kms<I: Message, O: Message>(
+    pub(super) async fn call_kms<I: Message, O: Message>(
         &mut self,
         input: &I,
     ) -> Result<AcknowledgedCall<O>> {
@@ -101,10 +95,7 @@ impl AccountOwner {
     }
 
     /// Calls IAM with retries and returns the XML response.
-    ///
-    /// # Errors
-    /// The errors of [`AccountOwner::kms`].
-    pub(super) async fn iam(
+    pub(super) async fn call_iam(
         &mut self,
         action: &str,
         parameters: &[(&str, &str)],
@@ -122,22 +113,16 @@ impl AccountOwner {
     }
 
     /// Calls IAM with retries and discards the output.
-    ///
-    /// # Errors
-    /// The errors of [`AccountOwner::kms`].
-    pub(super) async fn iam_action(
+    pub(super) async fn run_iam_action(
         &mut self,
         (action, parameters): &IamAction,
     ) -> Result<AcknowledgedCall<()>> {
         let parameters = parameters.iter().map(|(name, value)| (*name, &**value));
-        Ok(self.iam(action, &parameters.collect::<Vec<_>>()).await?.without_output())
+        Ok(self.call_iam(action, &parameters.collect::<Vec<_>>()).await?.without_output())
     }
 
     /// Calls STS with retries, signing with `access_key`.
-    ///
-    /// # Errors
-    /// The errors of [`AccountOwner::kms`].
-    pub(super) async fn sts(
+    pub(super) async fn call_sts(
         &mut self,
         access_key: &AccessKey,
         action: &str,
@@ -156,9 +141,6 @@ impl AccountOwner {
     }
 
     /// Revokes the sessions of a role of the cluster's account, through any node's admin API.
-    ///
-    /// # Errors
-    /// No attempt succeeds within `RETRY_TIMEOUT`.
     pub(super) async fn revoke_sessions(&mut self, role: &str) -> Result<AcknowledgedCall<()>> {
         let request = proto::RevokeSessionsRequest {
             region: REGION.into(),
@@ -171,7 +153,7 @@ impl AccountOwner {
             let node = self.rng.usize(..NODES);
             let attempt = send_revoke_sessions(&self.admin_sockets[node], &request);
             let answer = match timeout(REQUEST_TIMEOUT, attempt).await {
-                Ok(Ok(())) => Ok(ApiResponse { result: Ok(()), index: None }),
+                Ok(Ok(())) => Ok(ApiResponse { result: Ok(()), log_index: None }),
                 Ok(Err(error)) => Err(error),
                 Err(late) => Err(late.into()),
             };
@@ -185,7 +167,7 @@ impl AccountOwner {
     fn begin_call<'a>(&mut self, name: &'a str) -> PendingCall<'a> {
         let (clock, start) = (self.clock, Instant::now());
         let invocation = format!("{:032x}", self.rng.u128(..));
-        let invoked = clock.now();
+        let invoked = clock.elapsed_nanos();
         PendingCall {
             name,
             clock,
@@ -218,25 +200,25 @@ impl PendingCall<'_> {
         answer: Result<ApiResponse<O>>,
     ) -> Result<Option<AcknowledgedCall<O>>> {
         let name = self.name;
-        let acknowledged = |output, index| {
-            let (invoked, acknowledged) = (self.invoked_at, self.clock.now());
+        let acknowledged = |output, log_index| {
+            let (invoked, acknowledged) = (self.invoked_at, self.clock.elapsed_nanos());
             Ok(Some(AcknowledgedCall {
                 output,
                 invoked_at: invoked,
                 acknowledged_at: acknowledged,
-                index,
+                log_index,
             }))
         };
         let said = match answer {
-            Ok(ApiResponse { result: Ok(output), index }) => {
-                return acknowledged(output, index);
+            Ok(ApiResponse { result: Ok(output), log_index }) => {
+                return acknowledged(output, log_index);
             }
             // The target is already deleted, so an earlier attempt took effect.
-            Ok(ApiResponse { result: Err(refusal), index })
+            Ok(ApiResponse { result: Err(refusal), log_index })
                 if self.maybe_applied && NOT_FOUND_CODES.contains(&&*refusal.code) =>
             {
                 self.already_deleted = true;
-                return acknowledged(O::default(), index);
+                return acknowledged(O::default(), log_index);
             }
             Ok(ApiResponse { result: Err(refusal), .. }) if !refusal.transient => {
                 bail!("{name}: {}", refusal.code)
@@ -253,17 +235,20 @@ impl PendingCall<'_> {
 }
 
 impl<O> AcknowledgedCall<O> {
-    /// Discards the output.
     pub(super) fn without_output(self) -> AcknowledgedCall<()> {
-        let Self { invoked_at: invoked, acknowledged_at: acknowledged, index, .. } = self;
-        AcknowledgedCall { output: (), invoked_at: invoked, acknowledged_at: acknowledged, index }
+        let Self { invoked_at: invoked, acknowledged_at: acknowledged, log_index, .. } = self;
+        AcknowledgedCall {
+            output: (),
+            invoked_at: invoked,
+            acknowledged_at: acknowledged,
+            log_index,
+        }
     }
 }
 
 /// An IAM action and its parameters.
 pub(super) type IamAction = (&'static str, Vec<(&'static str, String)>);
 
-/// Builds a [`IamAction`] from borrowed parameters.
 pub(super) fn iam_action(action: &'static str, parameters: &[(&'static str, &str)]) -> IamAction {
     (action, parameters.iter().map(|(name, value)| (*name, (*value).to_owned())).collect())
 }

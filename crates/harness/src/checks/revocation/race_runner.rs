@@ -33,15 +33,14 @@ const MAX_REVOCATION_DELAY_MS: u64 = 60;
 pub(super) struct RaceRunner {
     clock: Clock,
     rng: Rng,
-    number: usize,
+    lane_index: usize,
     owner: AccountOwner,
-    users: Vec<KmsClient>,
+    user_clients: Vec<KmsClient>,
     tenant_root_access_key: AccessKey,
     races_left: Arc<AtomicUsize>,
     results: Results,
 }
 
-/// The results of a lane's races.
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) race_counts: BTreeMap<RevocationKind, usize>,
@@ -54,29 +53,29 @@ pub(super) struct Results {
 }
 
 impl RaceRunner {
-    /// Creates lane `number`, which runs races until the shared counter `races_left` reaches zero.
+    /// Creates lane `lane_index`, which runs races until the shared counter `races_left` reaches zero.
     pub(super) fn new(
         cluster: &Cluster,
-        number: usize,
+        lane_index: usize,
         seed: u64,
         clock: Clock,
         tenant_key: AccessKey,
         races_left: Arc<AtomicUsize>,
     ) -> Self {
-        let mut rng = worker_rng(seed, number);
-        let wire = if number.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
+        let mut rng = worker_rng(seed, lane_index);
+        let wire = if lane_index.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
         let owner = AccountOwner::new(cluster, wire, clock, rng.fork());
         // Users call over AWS JSON, because the races need access keys, which gRPC does not use.
         let user = |node| {
             KmsClient::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, REQUEST_TIMEOUT)
         };
-        let users = (0..NODES).map(user).collect();
+        let user_clients = (0..NODES).map(user).collect();
         Self {
             clock,
             rng,
-            number,
+            lane_index,
             owner,
-            users,
+            user_clients,
             tenant_root_access_key: tenant_key,
             races_left,
             results: Results::default(),
@@ -84,11 +83,10 @@ impl RaceRunner {
     }
 
     pub(super) async fn run(mut self) -> Results {
-        match IamFixture::create(&mut self.owner, self.number).await {
+        match IamFixture::create(&mut self.owner, self.lane_index).await {
             Ok(iam_fixture) => {
                 let tenant_key = self.tenant_root_access_key.clone();
-                self.run_races(&Principals { tenant_root_access_key: tenant_key, iam_fixture })
-                    .await;
+                self.run_races(&Principals { tenant_root_key: tenant_key, iam_fixture }).await;
             }
             Err(error) => self.results.race_errors.push(format!("before the races: {error:#}")),
         }
@@ -105,7 +103,7 @@ impl RaceRunner {
             match self.run_race(kind, principals).await {
                 Ok(findings) => {
                     *self.results.race_counts.entry(kind).or_default() += 1;
-                    self.results.findings.add(findings);
+                    self.results.findings.merge(findings);
                 }
                 Err(error) => self.results.race_errors.push(format!("{}: {error:#}", kind.name())),
             }
@@ -118,13 +116,13 @@ impl RaceRunner {
         principals: &Principals,
     ) -> Result<Findings> {
         let right = kind.set_up_right(&mut self.owner, principals).await?;
-        for user in &mut self.users {
+        for user in &mut self.user_clients {
             user.set_access_key(&right.holder_access_key);
         }
         let first = self.wait_for_first_use(&right).await?;
         let ciphertext = first.ciphertext;
         let (revoked_tx, revoked_rx) = watch::channel(false);
-        let workers: Vec<_> = workers(&mut self.users, &mut self.rng, self.clock, &right)
+        let workers: Vec<_> = workers(&mut self.user_clients, &mut self.rng, self.clock, &right)
             .map(|mut worker| {
                 worker.ciphertext.clone_from(&ciphertext);
                 worker.run(revoked_rx.clone())
@@ -133,12 +131,16 @@ impl RaceRunner {
         let revoking = revoke_after_delay(&mut self.owner, &right, &revoked_tx);
         let (revoked, log) = join(revoking, join_all(workers)).await;
         let mut all = first.log;
-        log.into_iter().for_each(|log| all.add(log));
+        log.into_iter().for_each(|log| all.merge(log));
         for (what, times) in all.unexpected_errors {
             *self.results.unexpected_errors.entry(what).or_default() += times;
         }
-        let AcknowledgedCall { invoked_at: invoked, acknowledged_at: acknowledged, index, .. } =
-            revoked?;
+        let AcknowledgedCall {
+            invoked_at: invoked,
+            acknowledged_at: acknowledged,
+            log_index: index,
+            ..
+        } = revoked?;
         let kind = kind.name();
         Ok(race::check(&Race {
             kind,
@@ -155,12 +157,13 @@ impl RaceRunner {
         let mut log = UseLog::default();
         loop {
             let node = self.rng.usize(..NODES);
-            let worker = workers(&mut self.users, &mut self.rng, self.clock, right).nth(node);
+            let worker =
+                workers(&mut self.user_clients, &mut self.rng, self.clock, right).nth(node);
             let mut worker = worker.context("there is no such node")?;
             worker.encrypt().await;
             let (ciphertext, new) = (worker.ciphertext, worker.log);
             let outcome = new.uses.last().map(|one| one.outcome);
-            log.add(new);
+            log.merge(new);
             if ciphertext.is_some() {
                 return Ok(FirstUse { ciphertext, log });
             }
@@ -190,7 +193,7 @@ fn workers<'a>(
         client,
         clock,
         rng: rng.fork(),
-        key: &right.key,
+        key: &right.key_arn,
         ciphertext: None,
         mutation: right.mutation,
         log: UseLog::default(),
@@ -215,7 +218,7 @@ impl Results {
         for (kind, times) in other.race_counts {
             *self.race_counts.entry(kind).or_default() += times;
         }
-        self.findings.add(other.findings);
+        self.findings.merge(other.findings);
         for (what, times) in other.unexpected_errors {
             *self.unexpected_errors.entry(what).or_default() += times;
         }

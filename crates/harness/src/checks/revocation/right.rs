@@ -55,8 +55,7 @@ pub(super) const KINDS: [RevocationKind; 16] = [
 
 /// A principal's right to use a key.
 pub(super) struct Right {
-    /// The ARN of the key that may be used.
-    pub(super) key: String,
+    pub(super) key_arn: String,
     /// The mutating operation that the holder may call.
     pub(super) mutation: Mutation,
     pub(super) holder_access_key: AccessKey,
@@ -70,7 +69,7 @@ pub(super) enum Revocation {
     /// IAM actions to run in order.
     Iam(Vec<IamAction>),
     /// Revokes the sessions of the role with this name.
-    Sessions(String),
+    RevokeSessions(String),
 }
 
 impl RevocationKind {
@@ -97,39 +96,35 @@ impl RevocationKind {
 }
 
 impl Right {
-    /// Revokes the right.
-    ///
-    /// # Errors
-    /// The errors of [`AccountOwner::kms`], [`AccountOwner::iam`] and [`AccountOwner::revoke_sessions`].
     pub(super) async fn revoke(&self, owner: &mut AccountOwner) -> Result<AcknowledgedCall<()>> {
-        let key_id = Some(self.key.clone());
+        let key_id = Some(self.key_arn.clone());
         match &self.revocation {
             Revocation::PutKeyPolicy(policy) => {
                 let policy = Some(policy.clone());
                 let input = kms::PutKeyPolicyRequest { key_id, policy, ..Default::default() };
-                Ok(owner.kms::<_, kms::PutKeyPolicyResponse>(&input).await?.without_output())
+                Ok(owner.call_kms::<_, kms::PutKeyPolicyResponse>(&input).await?.without_output())
             }
             Revocation::RevokeGrant(id) => {
                 let grant_id = Some(id.clone());
                 let input = kms::RevokeGrantRequest { key_id, grant_id, dry_run: None };
-                Ok(owner.kms::<_, kms::RevokeGrantResponse>(&input).await?.without_output())
+                Ok(owner.call_kms::<_, kms::RevokeGrantResponse>(&input).await?.without_output())
             }
             Revocation::DisableKey => {
                 let input = kms::DisableKeyRequest { key_id };
-                Ok(owner.kms::<_, kms::DisableKeyResponse>(&input).await?.without_output())
+                Ok(owner.call_kms::<_, kms::DisableKeyResponse>(&input).await?.without_output())
             }
             Revocation::Iam(steps) => {
                 let (first, rest) = steps.split_first().context("nothing to revoke")?;
-                let mut done = owner.iam_action(first).await?;
+                let mut done = owner.run_iam_action(first).await?;
                 for step in rest {
                     done = AcknowledgedCall {
                         invoked_at: done.invoked_at,
-                        ..owner.iam_action(step).await?
+                        ..owner.run_iam_action(step).await?
                     };
                 }
                 Ok(done)
             }
-            Revocation::Sessions(role) => owner.revoke_sessions(role).await,
+            Revocation::RevokeSessions(role) => owner.revoke_sessions(role).await,
         }
     }
 }

@@ -21,9 +21,6 @@ const PAST_DATE: &str = "1970-01-01T00:00:00Z";
 const FUTURE_DATE: &str = "2099-12-31T00:00:00Z";
 
 /// Creates a session with a right that a revocation of this `kind` removes.
-///
-/// # Errors
-/// The errors of [`AccountOwner::kms`] and [`AccountOwner::iam`].
 pub(super) async fn set_up_right(
     kind: RevocationKind,
     owner: &mut AccountOwner,
@@ -37,7 +34,7 @@ pub(super) async fn set_up_right(
         allowed_role,
         ..
     } = iam_fixture;
-    let (mut key, mut revocation_steps) = (iam_fixture.key_arn.clone(), Vec::new());
+    let (mut key_arn, mut revocation_steps) = (iam_fixture.key_arn.clone(), Vec::new());
     let of_issuer = |id: &str| vec![("UserName", allowed_user.clone()), ("AccessKeyId", id.into())];
     let holder_key = match kind {
         RevocationKind::InactiveIssuingAccessKey => {
@@ -45,7 +42,7 @@ pub(super) async fn set_up_right(
                 let of_key = of_issuer(&toggled_key.id);
                 ("UpdateAccessKey", [&of_key[..], &[("Status", status.into())]].concat())
             };
-            owner.iam_action(&status("Active")).await?;
+            owner.run_iam_action(&status("Active")).await?;
             revocation_steps.push(status("Inactive"));
             assume_role(owner, toggled_key, allowed_role).await?
         }
@@ -71,14 +68,18 @@ pub(super) async fn set_up_right(
             let name = unique_name(owner, "mortal-role");
             create_role(owner, &name, &iam_fixture.assuming_user).await?;
             // The key policy gives the right, so the role has no policy to delete first.
-            key = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
+            key_arn = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
             revocation_steps.push(iam_action("DeleteRole", &[("RoleName", &name)]));
             assume_role(owner, assumer_key, &name).await?
         }
         _ => {
-            owner.iam_action(&put_role_policy(role, POLICY_NAME, &allow_policy())).await?;
+            owner.run_iam_action(&put_role_policy(role, POLICY_NAME, &allow_policy())).await?;
             owner
-                .iam_action(&put_role_policy(role, DENY_POLICY_NAME, &deny_policy(PAST_DATE)))
+                .run_iam_action(&put_role_policy(
+                    role,
+                    DENY_POLICY_NAME,
+                    &deny_older_sessions(PAST_DATE),
+                ))
                 .await?;
             match kind {
                 RevocationKind::DeletedRolePolicy => {
@@ -88,7 +89,7 @@ pub(super) async fn set_up_right(
                 RevocationKind::DenyOlderSessions => revocation_steps.push(put_role_policy(
                     role,
                     DENY_POLICY_NAME,
-                    &deny_policy(FUTURE_DATE),
+                    &deny_older_sessions(FUTURE_DATE),
                 )),
                 _ => {}
             }
@@ -96,10 +97,15 @@ pub(super) async fn set_up_right(
         }
     };
     let revocation = match kind {
-        RevocationKind::RevokedSessions => Revocation::Sessions(role.clone()),
+        RevocationKind::RevokedSessions => Revocation::RevokeSessions(role.clone()),
         _ => Revocation::Iam(revocation_steps),
     };
-    Ok(Right { key, mutation: Mutation::TagResource, holder_access_key: holder_key, revocation })
+    Ok(Right {
+        key_arn,
+        mutation: Mutation::TagResource,
+        holder_access_key: holder_key,
+        revocation,
+    })
 }
 
 fn unique_name(owner: &mut AccountOwner, what: &str) -> String {
@@ -110,14 +116,12 @@ fn role_arn(name: &str) -> String {
     format!("arn:aws:iam::{ACCOUNT}:role/{name}")
 }
 
-/// Returns the step that puts an inline policy on a role.
 fn put_role_policy(role: &str, name: &str, document: &str) -> IamAction {
     let parameters = [("RoleName", role), ("PolicyName", name), ("PolicyDocument", document)];
     iam_action("PutRolePolicy", &parameters)
 }
 
-/// Returns a policy that denies everything to sessions issued before `date`.
-fn deny_policy(date: &str) -> String {
+fn deny_older_sessions(date: &str) -> String {
     let condition = json!({ "DateLessThan": { "aws:TokenIssueTime": date } });
     let statement =
         json!({ "Effect": "Deny", "Action": "*", "Resource": "*", "Condition": condition });
@@ -131,11 +135,11 @@ async fn assume_role(
 ) -> Result<AccessKey> {
     let arn = role_arn(role);
     let parameters = [("RoleArn", &*arn), ("RoleSessionName", "racing")];
-    let made = owner.sts(issuer, "AssumeRole", &parameters).await?;
+    let made = owner.call_sts(issuer, "AssumeRole", &parameters).await?;
     parse_access_key(&made).context("AssumeRole told no credentials")
 }
 
 async fn get_session_token(owner: &mut AccountOwner, issuer: &AccessKey) -> Result<AccessKey> {
-    let made = owner.sts(issuer, "GetSessionToken", &[]).await?;
+    let made = owner.call_sts(issuer, "GetSessionToken", &[]).await?;
     parse_access_key(&made).context("GetSessionToken told no credentials")
 }

@@ -8,7 +8,7 @@ use super::right::RevocationKind;
 use super::session;
 use super::worker::Mutation;
 use crate::checks::revocation::keys::{
-    ACTIONS, Statement, TENANT, create_grant, create_key, key_policy, root_arn,
+    ACTIONS, OTHER_ACCOUNT, Statement, create_grant, create_key, key_policy, root_arn,
 };
 use crate::checks::revocation::owner::iam_action;
 use crate::checks::revocation::right::{Revocation, Right};
@@ -16,46 +16,49 @@ use crate::client::AccessKey;
 
 /// The principals that can be given rights.
 pub(super) struct Principals {
-    /// The root of the account [`TENANT`].
-    pub(super) tenant_root_access_key: AccessKey,
+    /// The root of the account [`OTHER_ACCOUNT`].
+    pub(super) tenant_root_key: AccessKey,
     pub(super) iam_fixture: IamFixture,
 }
 
 impl RevocationKind {
     /// Gives a principal a right that this kind of revocation removes.
-    ///
-    /// # Errors
-    /// The errors of [`AccountOwner::kms`] and [`AccountOwner::iam`].
     pub(super) async fn set_up_right(
         self,
         owner: &mut AccountOwner,
         principals: &Principals,
     ) -> Result<Right> {
-        let foreign = |key, revocation| Right {
-            key,
+        let foreign = |key_arn, revocation| Right {
+            key_arn,
             mutation: Mutation::CreateGrant,
-            holder_access_key: principals.tenant_root_access_key.clone(),
+            holder_access_key: principals.tenant_root_key.clone(),
             revocation,
         };
         let allowed: [Statement<'_>; 1] = [("Allow", &ACTIONS)];
         let denied: [Statement<'_>; 2] = [("Allow", &ACTIONS), ("Deny", &["kms:*"])];
         match self {
             Self::KeyPolicyRemoval => {
-                let key = create_key(owner, &root_arn(TENANT), &allowed).await?;
-                Ok(foreign(key, Revocation::PutKeyPolicy(key_policy(&root_arn(TENANT), &[]))))
+                let key_arn = create_key(owner, &root_arn(OTHER_ACCOUNT), &allowed).await?;
+                Ok(foreign(
+                    key_arn,
+                    Revocation::PutKeyPolicy(key_policy(&root_arn(OTHER_ACCOUNT), &[])),
+                ))
             }
             Self::KeyPolicyDeny => {
-                let key = create_key(owner, &root_arn(TENANT), &allowed).await?;
-                Ok(foreign(key, Revocation::PutKeyPolicy(key_policy(&root_arn(TENANT), &denied))))
+                let key_arn = create_key(owner, &root_arn(OTHER_ACCOUNT), &allowed).await?;
+                Ok(foreign(
+                    key_arn,
+                    Revocation::PutKeyPolicy(key_policy(&root_arn(OTHER_ACCOUNT), &denied)),
+                ))
             }
             Self::RevokedGrant => {
-                let key = create_key(owner, &root_arn(TENANT), &[]).await?;
-                let grant = create_grant(owner, &key).await?;
-                Ok(foreign(key, Revocation::RevokeGrant(grant)))
+                let key_arn = create_key(owner, &root_arn(OTHER_ACCOUNT), &[]).await?;
+                let grant = create_grant(owner, &key_arn).await?;
+                Ok(foreign(key_arn, Revocation::RevokeGrant(grant)))
             }
             Self::DisabledKey => {
-                let key = create_key(owner, &root_arn(TENANT), &allowed).await?;
-                Ok(foreign(key, Revocation::DisableKey))
+                let key_arn = create_key(owner, &root_arn(OTHER_ACCOUNT), &allowed).await?;
+                Ok(foreign(key_arn, Revocation::DisableKey))
             }
             Self::DeletedAccessKey
             | Self::InactiveAccessKey
@@ -77,7 +80,7 @@ impl RevocationKind {
             allowed_user,
             toggled_access_key: toggled_key,
             group,
-            policy,
+            policy_arn,
             ..
         } = iam_fixture;
         let document = iam_fixture::allow_policy();
@@ -89,7 +92,7 @@ impl RevocationKind {
         let of_key = vec![("UserName", &**allowed_user), ("AccessKeyId", &holder_key.id)];
         let of_policy = vec![("UserName", &**user), ("PolicyName", POLICY_NAME)];
         let of_group = vec![("GroupName", &**group), ("UserName", user)];
-        let of_user = vec![("UserName", &**user), ("PolicyArn", policy)];
+        let of_user = vec![("UserName", &**user), ("PolicyArn", policy_arn)];
         let status = |status| [&of_key[..], &[("Status", status)]].concat();
         let written = || [&of_policy[..], &[("PolicyDocument", &document)]].concat();
         let (giving, revocation) = match self {
@@ -112,11 +115,11 @@ impl RevocationKind {
             _ => (None, ("DeleteAccessKey", of_key)),
         };
         if let Some((action, parameters)) = giving {
-            owner.iam(action, &parameters).await?;
+            owner.call_iam(action, &parameters).await?;
         }
         let (action, parameters) = revocation;
         Ok(Right {
-            key: iam_fixture.key_arn.clone(),
+            key_arn: iam_fixture.key_arn.clone(),
             mutation: Mutation::TagResource,
             holder_access_key: holder_key.clone(),
             revocation: Revocation::Iam(vec![iam_action(action, &parameters)]),

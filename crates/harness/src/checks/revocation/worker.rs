@@ -32,7 +32,6 @@ const REJECTION_CODES: [ErrorCode; 3] = [
 pub(super) enum Mutation {
     /// Creates a grant for another principal.
     CreateGrant,
-    /// Changes a tag of the key.
     TagResource,
 }
 
@@ -49,7 +48,6 @@ pub(super) struct Worker<'a> {
     pub(super) log: UseLog,
 }
 
-/// The uses and errors that a worker recorded.
 #[derive(Debug, Default)]
 pub(super) struct UseLog {
     pub(super) uses: Vec<KeyUse>,
@@ -141,9 +139,9 @@ impl Worker<'_> {
         input: &I,
     ) -> Option<O> {
         let invocation = format!("{:032x}", self.rng.u128(..));
-        let invoked = self.clock.now();
+        let invoked = self.clock.elapsed_nanos();
         let answer = self.client.call::<I, O>(input, &invocation).await;
-        let (node, returned) = (self.node, self.clock.now());
+        let (node, returned) = (self.node, self.clock.elapsed_nanos());
         let (outcome, index, output) = self.classify(operation, answer);
         self.log.uses.push(KeyUse {
             operation,
@@ -166,15 +164,15 @@ impl Worker<'_> {
         operation: &str,
         answer: Result<ApiResponse<O>>,
     ) -> (UseOutcome, Option<u64>, Option<O>) {
-        let Ok(ApiResponse { result, index }) = answer else {
+        let Ok(ApiResponse { result, log_index }) = answer else {
             return (UseOutcome::Unknown, None, None);
         };
         let refusal = match result {
-            Ok(output) => return (UseOutcome::Succeeded, index, Some(output)),
+            Ok(output) => return (UseOutcome::Succeeded, log_index, Some(output)),
             Err(refusal) => refusal,
         };
-        if REJECTION_CODES.iter().any(|code| refusal.is(*code)) {
-            return (UseOutcome::Refused, index, None);
+        if REJECTION_CODES.iter().any(|code| refusal.has_code(*code)) {
+            return (UseOutcome::Refused, log_index, None);
         }
         if !refusal.transient {
             let what = format!("{operation}: {}", refusal.code);
@@ -185,7 +183,7 @@ impl Worker<'_> {
 }
 
 impl UseLog {
-    pub(super) fn add(&mut self, other: Self) {
+    pub(super) fn merge(&mut self, other: Self) {
         self.uses.extend(other.uses);
         for (what, times) in other.unexpected_errors {
             *self.unexpected_errors.entry(what).or_default() += times;

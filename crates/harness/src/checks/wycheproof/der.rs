@@ -7,7 +7,6 @@ const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 
-/// A curve's key spec, field size in bytes and object identifier.
 pub(super) struct Curve {
     pub(super) spec: KeySpec,
     field_len: usize,
@@ -37,8 +36,7 @@ impl Curve {
         sequence(&[&[0x02, 1, 0][..], &self.algorithm_id(), &key].concat())
     }
 
-    /// Encodes a point as a SubjectPublicKeyInfo.
-    pub(super) fn encode_public_key(&self, point: &[u8]) -> Vec<u8> {
+    pub(super) fn encode_spki(&self, point: &[u8]) -> Vec<u8> {
         let bits = encode_tlv(BIT_STRING, &[&[0], point].concat());
         sequence(&[self.algorithm_id(), bits].concat())
     }

@@ -17,10 +17,8 @@ const HMAC: &str = "HMAC";
 const ECDH: &str = "ECDH";
 const OAEP: &str = "RSAES-OAEP";
 
-/// The test suites that are run.
 pub(super) const SUITES: [&str; 3] = [HMAC, ECDH, OAEP];
 
-/// A key and the vectors that use it.
 pub(super) struct KeyVectors {
     pub(super) suite: &'static str,
     pub(super) spec: KeySpec,
@@ -40,7 +38,6 @@ pub(super) struct Vector {
     pub(super) calls: Vec<Call>,
 }
 
-/// The expected result of a vector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expected {
     /// The result that Wycheproof specifies.
@@ -69,15 +66,12 @@ pub(super) enum Assertion {
 pub(super) struct Plan {
     pub(super) keys: Vec<KeyVectors>,
     pub(super) skipped: BTreeMap<(&'static str, &'static str), usize>,
-    /// The index in `jobs` of each key, by suite, spec and key material.
+    /// The index in `keys` of each key, by suite, spec and key material.
     key_indexes: HashMap<(&'static str, KeySpec, Vec<u8>), usize>,
 }
 
 impl Plan {
     /// Loads the vectors of all keys that can be imported.
-    ///
-    /// # Errors
-    /// The vectors cannot be read.
     pub(super) fn new() -> Result<Self> {
         let mut plan = Self::default();
         plan.add_hmac_vectors()?;
@@ -162,7 +156,7 @@ impl Plan {
                     for test in group.tests {
                         let material = curve.encode_pkcs8(&test.private_key);
                         let public = match bare {
-                            true => curve.encode_public_key(&test.public_key),
+                            true => curve.encode_spki(&test.public_key),
                             false => test.public_key.to_vec(),
                         };
                         let input = json!({

@@ -27,7 +27,7 @@ use prost::Message;
 
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
-use crate::node_metadata::SealedRootProto;
+use crate::node_metadata::WrappedRootProto;
 use crate::snapshot_data::{Reader, SnapshotData};
 use crate::traits::Row;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
@@ -59,7 +59,7 @@ pub(crate) struct HeaderProto {
     #[prost(message, optional, tag = "3")]
     last_membership: Option<StoredMembershipProto>,
     #[prost(message, repeated, tag = "4")]
-    wrapped_root_keys: Vec<SealedRootProto>,
+    wrapped_root_keys: Vec<WrappedRootProto>,
 }
 
 impl ProtoCodec for Header {
@@ -121,13 +121,13 @@ pub(super) fn write_to(
     codec: &Codec,
 ) -> io::Result<()> {
     // The root key may have been rotated since the View was taken.
-    let codec = codec.for_sealed_roots(&header.wrapped_root_keys);
+    let codec = codec.for_wrapped_roots(&header.wrapped_root_keys);
     let mut writer = DigestWriter::new(output);
     writer.write_part(&MAGIC)?;
     let encoded = header.encode();
     writer.write_part(&[&part_len(&encoded)?.to_be_bytes()[..], &encoded].concat())?;
 
-    let (mut count, mut plain) = (0u64, Digest::default());
+    let (mut count, mut plain) = (0u64, ChainedDigest::default());
     for (key, value) in view.rows() {
         plain.add_row(&key, &value);
         let sealed = codec.encrypt_snapshot_record(&key, &value)?;
@@ -140,10 +140,6 @@ pub(super) fn write_to(
     writer.inner.write_all(&writer.digest.0)
 }
 
-/// Returns the wrapped root keys from the header of a snapshot.
-///
-/// # Errors
-/// The snapshot is damaged or belongs to another cluster.
 pub(super) fn read_wrapped_root_keys(
     data: &SnapshotData,
     cluster: ClusterId,
@@ -154,9 +150,6 @@ pub(super) fn read_wrapped_root_keys(
 }
 
 /// Verifies the digest over all bytes of a snapshot, without decrypting its records.
-///
-/// # Errors
-/// The snapshot is damaged.
 pub(crate) fn verify_digest(data: &SnapshotData) -> io::Result<()> {
     let (_, mut parts) = PartReader::open(data)?;
     while parts.next_record()?.is_some() {}
@@ -177,7 +170,8 @@ pub(super) fn read(
     if header.meta != *expected {
         return Err(damage_error(format!("it covers {} instead of {expected}", header.meta)));
     }
-    let mut records = Records { parts, codec, plain_digest: Digest::default(), failure: None };
+    let mut records =
+        Records { parts, codec, plain_digest: ChainedDigest::default(), failure: None };
     let applied = expected.last_log_id.map_or(0, |log_id| log_id.index);
     let view = View::from_rows(&mut records, applied);
     if let Some(error) = records.failure.take() {
@@ -202,7 +196,7 @@ fn header_and_digest(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
 struct PartReader<R> {
     reader: R,
     record_count: u64,
-    digest: Digest,
+    digest: ChainedDigest,
 }
 
 impl PartReader<BufReader<Reader>> {
@@ -213,7 +207,7 @@ impl PartReader<BufReader<Reader>> {
         if magic != MAGIC {
             return Err(damage_error("it does not begin like a snapshot".into()));
         }
-        let mut parts = Self { reader, record_count: 0, digest: Digest::default() };
+        let mut parts = Self { reader, record_count: 0, digest: ChainedDigest::default() };
         parts.digest.add(&magic);
         let encoded = parts.next_part()?;
         Ok((Header::decode(encoded, "snapshot header")?, parts))
@@ -260,7 +254,7 @@ impl<R: Read> PartReader<R> {
 struct Records<'a, R> {
     parts: PartReader<R>,
     codec: &'a Codec,
-    plain_digest: Digest,
+    plain_digest: ChainedDigest,
     failure: Option<io::Error>,
 }
 
@@ -273,8 +267,6 @@ impl<R: Read> Records<'_, R> {
         Ok(Some((key.to_vec(), value)))
     }
 
-    /// # Errors
-    /// The trailer does not match the records.
     fn check_trailer(self) -> io::Result<()> {
         if self.parts.read_trailer()? != self.plain_digest.0 {
             return Err(damage_error("the digest of its records is wrong".into()));
@@ -299,9 +291,9 @@ impl<R: Read> Iterator for Records<'_, R> {
 
 /// SHA-256 chained over parts: each step hashes the digest so far and the next part.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Digest([u8; 32]);
+struct ChainedDigest([u8; 32]);
 
-impl Digest {
+impl ChainedDigest {
     fn add(&mut self, part: &[u8]) {
         self.0 = sha256(&[&self.0[..], part].concat());
     }
@@ -315,12 +307,12 @@ impl Digest {
 /// A writer that keeps the digest of its parts.
 struct DigestWriter<W> {
     inner: W,
-    digest: Digest,
+    digest: ChainedDigest,
 }
 
 impl<W: Write> DigestWriter<W> {
     fn new(inner: W) -> Self {
-        Self { inner, digest: Digest::default() }
+        Self { inner, digest: ChainedDigest::default() }
     }
 
     fn write_part(&mut self, part: &[u8]) -> io::Result<()> {

@@ -32,10 +32,7 @@ struct StoredSnapshot {
 impl SnapshotStore {
     /// Opens a store in this directory, which is created if necessary. Removes the files that an
     /// interrupted write left behind.
-    ///
-    /// # Errors
-    /// The directory could not be read or written.
-    pub fn in_dir(folder: &Path) -> io::Result<Self> {
+    pub fn open_dir(folder: &Path) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let mut newest: Option<(PathBuf, StoredSnapshot)> = None;
         let mut superseded = Vec::new();
@@ -59,7 +56,6 @@ impl SnapshotStore {
         Ok(Self { dir: Some(folder.to_owned()), current, draft_lock: Mutex::new(()) })
     }
 
-    /// Creates a store that keeps snapshots in memory.
     pub fn in_memory() -> Self {
         Self { dir: None, current: Mutex::new(None), draft_lock: Mutex::new(()) }
     }

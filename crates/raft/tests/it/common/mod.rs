@@ -50,12 +50,12 @@ impl TestCluster {
             incarnation: Incarnation::FIRST,
         };
         let timings = Timings {
-            heartbeat: Duration::from_millis(20),
-            election_min: Duration::from_millis(60),
-            election_max: Duration::from_millis(120),
-            snapshot_every: 1_000_000,
-            snapshot_row_budget_per_log_entry: u64::MAX,
-            keep_entries: 0,
+            heartbeat_interval: Duration::from_millis(20),
+            election_timeout_min: Duration::from_millis(60),
+            election_timeout_max: Duration::from_millis(120),
+            snapshot_threshold: 1_000_000,
+            snapshot_rows_per_entry: u64::MAX,
+            trailing_entries: 0,
         };
         Self { keyring: Arc::new(keyring), metadata: format, timings, wrapped_domain_key: wrapped }
     }
@@ -77,7 +77,7 @@ impl TestCluster {
     /// Starts a node on an empty store, and initialises the cluster and the Region.
     pub async fn bootstrap(&self, store: Arc<dyn Store>) -> Node {
         let node = self.start(store).await.unwrap();
-        node.initialize().await.unwrap();
+        node.initialise().await.unwrap();
         node.propose(self.init_command()).await.unwrap();
         node
     }
@@ -127,7 +127,7 @@ pub fn access_key(number: u64) -> String {
 pub fn creation_index(view: &View, number: u64) -> Option<u64> {
     view.account(AccountId::from_number(number)?)?;
     let id = access_key(number).parse().unwrap();
-    view.credential(&id).map(|credential| credential.version)
+    view.access_key(&id).map(|credential| credential.version)
 }
 
 pub fn is_done(outcome: &Outcome) -> bool {

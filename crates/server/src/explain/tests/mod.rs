@@ -1,7 +1,7 @@
 //! Compares the explanations for random states with a naive implementation, which evaluates all
 //! policies for each principal in turn.
 
-mod world;
+mod random_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use keystead_policy::{
 use keystead_state::proto::command::Operation;
 use keystead_state::{NamedPolicy, User, proto as state};
 use keystead_types::Principal;
-use world::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
+use random_state::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
 
 use super::*;
 
@@ -69,7 +69,6 @@ impl NaiveExplainer<'_> {
         able
     }
 
-    /// Returns the verdict for a principal as text.
     fn verdict_for(&self, principal: &Principal) -> String {
         if self.state.suspended.contains(&principal.account()) {
             return format!("denied: account {} is suspended", principal.account());
@@ -97,11 +96,11 @@ impl NaiveExplainer<'_> {
         for (name, value) in &pairs {
             context.add(&format!("kms:EncryptionContext:{name}"), *value);
         }
-        let own = user.map(|user| view.identity_policies(user)).unwrap_or_default();
-        let boundary = user.and_then(|user| view.boundary_of(user));
-        let attached: Vec<NamedDocument<'_>> = own.iter().map(NamedPolicy::as_attached).collect();
+        let own = user.map(|user| view.user_policies(user)).unwrap_or_default();
+        let boundary = user.and_then(|user| view.user_boundary(user));
+        let attached: Vec<NamedDocument<'_>> = own.iter().map(NamedPolicy::as_document).collect();
         let grants: Vec<_> = view.grants_on(key.id, None).map(|g| PreparedGrant::new(g)).collect();
-        let grants: Vec<Grant<'_>> = grants.iter().map(PreparedGrant::grant).collect();
+        let grants: Vec<Grant<'_>> = grants.iter().map(PreparedGrant::as_policy_grant).collect();
         let query = Query {
             caller,
             action: self.action,
@@ -114,7 +113,7 @@ impl NaiveExplainer<'_> {
         let policies = Policies {
             resource: Some(&key.policy.document),
             identity: &attached,
-            boundary: boundary.as_ref().map(NamedPolicy::as_attached),
+            boundary: boundary.as_ref().map(NamedPolicy::as_document),
             session: &[],
             grants: &grants,
         };
@@ -130,7 +129,7 @@ async fn who_can_and_explain_match_the_evaluator() {
     for seed in 0..STATE_COUNT {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
-        let (action, dept) = world::random_request(&mut rng);
+        let (action, dept) = random_state::random_request(&mut rng);
         let naive = NaiveExplainer { state: &world, action, dept };
         let explainer = Explainer { region: &region, view: &world.view };
         let asked = simulated_request(&world, action, dept);
@@ -175,7 +174,7 @@ async fn explain_lists_every_key_policy_statement_and_grant() {
     for seed in 0..100 {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
-        let (action, dept) = world::random_request(&mut rng);
+        let (action, dept) = random_state::random_request(&mut rng);
         let explainer = Explainer { region: &region, view: &world.view };
         let key = world.view.key(&world.key).unwrap();
         for principal in &world.principals {

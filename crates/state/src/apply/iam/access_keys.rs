@@ -2,11 +2,11 @@
 
 use keystead_types::{AccessKeyId, AccountId, UserId};
 
-use super::{OpResult, account, done, entity, parse};
+use super::{OpResult, done, entity, existing_account, parse};
 use crate::apply::Refusal;
 use crate::apply::versions::SESSION_CUTOFF_VERSION;
 use crate::limits::ACCESS_KEYS_PER_OWNER;
-use crate::model::Credential;
+use crate::model::AccessKey;
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
@@ -14,14 +14,14 @@ use crate::transition::Transition;
 pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAccessKey) -> OpResult {
     let id: AccessKeyId = parse(&op.access_key_id)?;
     let (account, user) = resolve_owner(next, at, op.account, &op.user)?;
-    if next.view.credential(&id).is_some() {
+    if next.view.access_key(&id).is_some() {
         return Err(Reason::AccessKeyExists.into());
     }
     if next.view.access_keys_of(account, user.as_ref()).count() >= ACCESS_KEYS_PER_OWNER {
         return Err(Reason::AccessKeyLimit.into());
     }
     let (created, version) = (next.view.clock, next.index());
-    next.put_credential(Credential {
+    next.put_credential(AccessKey {
         id,
         account,
         user,
@@ -64,11 +64,11 @@ fn find(
     account: u64,
     user: &str,
     id: &str,
-) -> Result<Credential, Refusal> {
+) -> Result<AccessKey, Refusal> {
     let id: AccessKeyId = parse(id)?;
     let owner = resolve_owner(next, at, account, user)?;
-    let key = next.view.credential(&id).filter(|key| (key.account, key.user) == owner);
-    Ok(key.map(|key| Credential::clone(key)).ok_or(Reason::AccessKeyNotFound)?)
+    let key = next.view.access_key(&id).filter(|key| (key.account, key.user) == owner);
+    Ok(key.map(|key| AccessKey::clone(key)).ok_or(Reason::AccessKeyNotFound)?)
 }
 
 fn resolve_owner(
@@ -78,7 +78,7 @@ fn resolve_owner(
     user: &str,
 ) -> Result<(AccountId, Option<UserId>), Refusal> {
     if user.is_empty() {
-        return Ok((account(next, number)?, None));
+        return Ok((existing_account(next, number)?, None));
     }
     let user = entity::user_unless_stale(next, at, number, user)?;
     Ok((user.account, Some(user.id)))

@@ -2,7 +2,7 @@
 
 use keystead_types::UnixMillis;
 
-use super::{OpResult, account, done};
+use super::{OpResult, done, existing_account};
 use crate::apply::versions::SESSION_CUTOFF_VERSION;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
@@ -11,7 +11,7 @@ pub(crate) fn set_suspended(
     next: &mut Transition<'_>,
     op: &proto::SetAccountSuspended,
 ) -> OpResult {
-    let id = account(next, op.account)?;
+    let id = existing_account(next, op.account)?;
     let mut account = next.view.account(id).ok_or(Reason::AccountNotFound)?.clone();
     if account.suspended != op.suspended {
         if !op.suspended {

@@ -9,7 +9,7 @@ use crate::proto::Reason;
 use crate::transition::Transition;
 
 /// Returns the id of the account with this number, if the account exists.
-pub(super) fn account(next: &Transition<'_>, number: u64) -> Result<AccountId, Reason> {
+pub(super) fn existing_account(next: &Transition<'_>, number: u64) -> Result<AccountId, Reason> {
     let id = AccountId::from_number(number).ok_or(Reason::Malformed)?;
     next.view.account(id).map(|account| account.id).ok_or(Reason::AccountNotFound)
 }
@@ -19,6 +19,6 @@ pub(super) fn parse<T: FromStr>(text: &str) -> Result<T, Reason> {
 }
 
 /// Returns `Stale` if a permission was removed after the request was authorised.
-pub(super) fn refuse_stale(rights_removed_at: u64, authorised_at: u64) -> Result<(), Refusal> {
+pub(super) fn check_not_stale(rights_removed_at: u64, authorised_at: u64) -> Result<(), Refusal> {
     if rights_removed_at > authorised_at { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use keystead_types::{AccountId, Arn, OidcProviderId, PolicyId, RoleId, UserId};
 
 use super::sessions::refuse_revoked;
-use super::{parse, refuse_stale};
+use super::{check_not_stale, parse};
 use crate::apply::Refusal;
 use crate::apply::versions::AWS_POLICY_VERSION;
 use crate::model::{Role, User};
@@ -65,14 +65,14 @@ fn check_credential(
         return Ok(());
     }
     let id = parse(&command.access_key_id)?;
-    let key = next.view.credential(&id).ok_or(Refusal::Stale)?;
+    let key = next.view.access_key(&id).ok_or(Refusal::Stale)?;
     // A role session may have been issued to the access key of any principal.
     let owned = key.user == user || !command.role_id.is_empty();
     // Ids can be reused, so reject a request that was authorised before this access key's version.
     if !key.active || !owned || key.version > command.authorised_at {
         return Err(Refusal::Stale);
     }
-    refuse_stale(key.rights_removed_at, command.authorised_at)?;
+    check_not_stale(key.rights_removed_at, command.authorised_at)?;
     check_account(next, key.account, command.authorised_at)
 }
 
@@ -82,11 +82,11 @@ fn check_forwarding_service(next: &Transition<'_>, command: &Command) -> Result<
         return Ok(());
     }
     let (id, at) = (parse(&command.via_access_key_id)?, command.authorised_at);
-    let key = next.view.credential(&id).ok_or(Refusal::Stale)?;
+    let key = next.view.access_key(&id).ok_or(Refusal::Stale)?;
     if !key.active || key.version > at {
         return Err(Refusal::Stale);
     }
-    refuse_stale(key.rights_removed_at, at)?;
+    check_not_stale(key.rights_removed_at, at)?;
     let account = next.view.account(key.account).ok_or(Refusal::Stale)?;
     refuse_revoked(account.sessions_valid_after, command.session_issued_ms)?;
     check_account(next, key.account, at)
@@ -95,25 +95,25 @@ fn check_forwarding_service(next: &Transition<'_>, command: &Command) -> Result<
 fn check_account(next: &Transition<'_>, id: AccountId, at: u64) -> Result<(), Refusal> {
     match next.view.account(id) {
         Some(account) if account.suspended => Err(Refusal::Stale),
-        Some(account) => refuse_stale(account.rights_removed_at, at),
+        Some(account) => check_not_stale(account.rights_removed_at, at),
         None => Ok(()),
     }
 }
 
 fn check_user(next: &Transition<'_>, user: &User, at: u64) -> Result<(), Refusal> {
-    refuse_stale(user.rights_removed_at, at)?;
+    check_not_stale(user.rights_removed_at, at)?;
     let policies = user.permissions.attached.iter().chain(&user.boundary);
     policies.into_iter().try_for_each(|id| check_policy(next, *id, at))?;
     for id in &user.groups {
         let group = next.view.group(id).ok_or(Refusal::Stale)?;
-        refuse_stale(group.rights_removed_at, at)?;
+        check_not_stale(group.rights_removed_at, at)?;
         group.permissions.attached.iter().try_for_each(|id| check_policy(next, *id, at))?;
     }
     Ok(())
 }
 
 fn check_role(next: &Transition<'_>, role: &Role, at: u64) -> Result<(), Refusal> {
-    refuse_stale(role.rights_removed_at, at)?;
+    check_not_stale(role.rights_removed_at, at)?;
     let policies = role.permissions.attached.iter().chain(&role.boundary);
     policies.into_iter().try_for_each(|id| check_policy(next, *id, at))
 }
@@ -123,5 +123,5 @@ fn check_policy(next: &Transition<'_>, id: PolicyId, at: u64) -> Result<(), Refu
     if policy.account == AccountId::AWS && next.view.cluster_version() < AWS_POLICY_VERSION {
         return Err(Refusal::Stale);
     }
-    refuse_stale(policy.rights_removed_at, at)
+    check_not_stale(policy.rights_removed_at, at)
 }

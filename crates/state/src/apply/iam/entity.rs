@@ -5,7 +5,7 @@ use keystead_types::{
     AccountId, GroupName, IamArn, Issuer, PolicyId, PolicyName, RoleName, UserName,
 };
 
-use super::{account, parse, refuse_stale};
+use super::{check_not_stale, existing_account, parse};
 use crate::apply::Refusal;
 use crate::apply::versions::AWS_POLICY_VERSION;
 use crate::limits::{MAX_GROUP_INLINE_CHARS, MAX_ROLE_INLINE_CHARS, MAX_USER_INLINE_CHARS};
@@ -20,8 +20,9 @@ pub(super) fn user_unless_stale(
     name: &str,
 ) -> Result<User, Refusal> {
     let name: UserName = parse(name)?;
-    let user = next.view.user_named(account(next, owner)?, &name).ok_or(Reason::UserNotFound)?;
-    refuse_stale(user.rights_removed_at, at)?;
+    let user =
+        next.view.user_named(existing_account(next, owner)?, &name).ok_or(Reason::UserNotFound)?;
+    check_not_stale(user.rights_removed_at, at)?;
     Ok(User::clone(user))
 }
 
@@ -32,8 +33,11 @@ pub(super) fn group_unless_stale(
     name: &str,
 ) -> Result<Group, Refusal> {
     let name: GroupName = parse(name)?;
-    let group = next.view.group_named(account(next, owner)?, &name).ok_or(Reason::GroupNotFound)?;
-    refuse_stale(group.rights_removed_at, at)?;
+    let group = next
+        .view
+        .group_named(existing_account(next, owner)?, &name)
+        .ok_or(Reason::GroupNotFound)?;
+    check_not_stale(group.rights_removed_at, at)?;
     Ok(Group::clone(group))
 }
 
@@ -44,8 +48,9 @@ pub(super) fn role_unless_stale(
     name: &str,
 ) -> Result<Role, Refusal> {
     let name: RoleName = parse(name)?;
-    let role = next.view.role_named(account(next, owner)?, &name).ok_or(Reason::RoleNotFound)?;
-    refuse_stale(role.rights_removed_at, at)?;
+    let role =
+        next.view.role_named(existing_account(next, owner)?, &name).ok_or(Reason::RoleNotFound)?;
+    check_not_stale(role.rights_removed_at, at)?;
     Ok(Role::clone(role))
 }
 
@@ -58,9 +63,9 @@ pub(super) fn oidc_provider_unless_stale(
     let issuer: Issuer = parse(issuer)?;
     let provider = next
         .view
-        .oidc_provider_by_issuer(account(next, owner)?, &issuer)
+        .oidc_provider_by_issuer(existing_account(next, owner)?, &issuer)
         .ok_or(Reason::OidcProviderNotFound)?;
-    refuse_stale(provider.rights_removed_at, at)?;
+    check_not_stale(provider.rights_removed_at, at)?;
     Ok(OidcProvider::clone(provider))
 }
 
@@ -73,9 +78,9 @@ pub(super) fn managed_policy_unless_stale(
     let name: PolicyName = parse(name)?;
     let policy = next
         .view
-        .managed_policy_named(account(next, owner)?, &name)
+        .managed_policy_named(existing_account(next, owner)?, &name)
         .ok_or(Reason::ManagedPolicyNotFound)?;
-    refuse_stale(policy.rights_removed_at, at)?;
+    check_not_stale(policy.rights_removed_at, at)?;
     Ok(ManagedPolicy::clone(policy))
 }
 
@@ -141,7 +146,6 @@ impl PolicyHolder {
         }
     }
 
-    /// Returns the maximum total size of the entity's inline policies.
     pub(super) fn max_inline_policy_chars(&self) -> usize {
         match self {
             Self::User(_) => MAX_USER_INLINE_CHARS,

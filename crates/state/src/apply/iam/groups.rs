@@ -3,7 +3,7 @@
 use keystead_types::{GroupId, GroupName};
 
 use super::entity::{self, put_group, put_user};
-use super::{OpResult, account, done, parse};
+use super::{OpResult, done, existing_account, parse};
 use crate::limits::{GROUPS_PER_ACCOUNT, GROUPS_PER_USER};
 use crate::model::{Group, Permissions};
 use crate::proto::{self, EntityRef, Reason};
@@ -12,14 +12,14 @@ use crate::transition::Transition;
 pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateGroup) -> OpResult {
     let id: GroupId = parse(&op.group_id)?;
     let (path, name): (_, GroupName) = (parse(&op.path)?, parse(&op.name)?);
-    let account = account(next, op.account)?;
+    let account = existing_account(next, op.account)?;
     if next.view.group_named(account, &name).is_some() {
         return Err(Reason::GroupExists.into());
     }
     if next.view.group(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.iam.groups.count(account) >= GROUPS_PER_ACCOUNT {
+    if next.view.iam.groups.count_in_account(account) >= GROUPS_PER_ACCOUNT {
         return Err(Reason::GroupLimit.into());
     }
     let (created, permissions) = (next.view.clock, Permissions::default());

@@ -3,7 +3,7 @@
 use keystead_types::{PolicyId, PolicyName};
 
 use super::entity::{self, put_managed_policy};
-use super::{OpResult, account, done, parse, tags};
+use super::{OpResult, done, existing_account, parse, tags};
 use crate::limits::POLICIES_PER_ACCOUNT;
 use crate::model::{ManagedPolicy, PolicyVersion};
 use crate::proto::{self, EntityKind, EntityRef, Reason};
@@ -15,14 +15,14 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
     if op.document.is_empty() {
         return Err(Reason::Malformed.into());
     }
-    let account = account(next, op.account)?;
+    let account = existing_account(next, op.account)?;
     if next.view.managed_policy_named(account, &name).is_some() {
         return Err(Reason::ManagedPolicyExists.into());
     }
     if next.view.managed_policy(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.iam.policies.count(account) >= POLICIES_PER_ACCOUNT {
+    if next.view.iam.policies.count_in_account(account) >= POLICIES_PER_ACCOUNT {
         return Err(Reason::ManagedPolicyLimit.into());
     }
     let (created, tags) =

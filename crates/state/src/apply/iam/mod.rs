@@ -19,7 +19,7 @@ pub(super) mod tags;
 pub(super) mod users;
 pub(super) mod versions;
 
-use arguments::{account, parse, refuse_stale};
+use arguments::{check_not_stale, existing_account, parse};
 
 use super::{OpResult, Refusal, done};
 use crate::proto::{DeleteEntity, EntityKind, Reason, UpdateEntity};

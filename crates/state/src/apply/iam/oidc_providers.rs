@@ -4,7 +4,7 @@
 use keystead_types::{Issuer, OidcProviderId};
 
 use super::entity::{self, put_oidc_provider};
-use super::{OpResult, account, done, parse, tags};
+use super::{OpResult, done, existing_account, parse, tags};
 use crate::limits::{CLIENT_IDS_PER_PROVIDER, OIDC_PROVIDERS_PER_ACCOUNT};
 use crate::model::OidcProvider;
 use crate::proto::{self, EntityKind, EntityRef, Reason};
@@ -12,14 +12,14 @@ use crate::transition::Transition;
 
 pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) -> OpResult {
     let (id, issuer): (OidcProviderId, Issuer) = (parse(&op.provider_id)?, parse(&op.issuer)?);
-    let account = account(next, op.account)?;
+    let account = existing_account(next, op.account)?;
     if next.view.oidc_provider_by_issuer(account, &issuer).is_some() {
         return Err(Reason::OidcProviderExists.into());
     }
     if next.view.oidc_provider(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.iam.oidc_providers.count(account) >= OIDC_PROVIDERS_PER_ACCOUNT {
+    if next.view.iam.oidc_providers.count_in_account(account) >= OIDC_PROVIDERS_PER_ACCOUNT {
         return Err(Reason::OidcProviderLimit.into());
     }
     let mut client_ids = Vec::new();

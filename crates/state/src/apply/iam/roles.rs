@@ -3,7 +3,7 @@
 use keystead_types::{RoleId, RoleName, UnixMillis};
 
 use super::entity::{self, put_role};
-use super::{OpResult, account, done, parse, tags};
+use super::{OpResult, done, existing_account, parse, tags};
 use crate::apply::policies;
 use crate::limits::{ROLE_SESSION_SECONDS, ROLES_PER_ACCOUNT};
 use crate::model::{Permissions, Role};
@@ -13,14 +13,14 @@ use crate::transition::Transition;
 pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole) -> OpResult {
     let id: RoleId = parse(&op.role_id)?;
     let (path, name): (_, RoleName) = (parse(&op.path)?, parse(&op.name)?);
-    let account = account(next, op.account)?;
+    let account = existing_account(next, op.account)?;
     if next.view.role_named(account, &name).is_some() {
         return Err(Reason::RoleExists.into());
     }
     if next.view.role(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.iam.roles.count(account) >= ROLES_PER_ACCOUNT {
+    if next.view.iam.roles.count_in_account(account) >= ROLES_PER_ACCOUNT {
         return Err(Reason::RoleLimit.into());
     }
     let boundary = match op.boundary.as_str() {

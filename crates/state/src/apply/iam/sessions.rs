@@ -3,7 +3,7 @@
 use keystead_types::UnixMillis;
 
 use super::entity::{self, put_role, put_user};
-use super::{OpResult, account, done};
+use super::{OpResult, done, existing_account};
 use crate::apply::Refusal;
 use crate::model::{Account, Role, User};
 use crate::proto::{self, Reason};
@@ -14,7 +14,7 @@ pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessi
     let from = UnixMillis(next.view.clock.0.saturating_add(1));
     match (op.user.as_str(), op.role.as_str()) {
         ("", "") => {
-            let id = account(next, op.account)?;
+            let id = existing_account(next, op.account)?;
             let account = next.view.account(id).ok_or(Reason::AccountNotFound)?.clone();
             next.put_account(Account { sessions_valid_after: from, ..account });
         }

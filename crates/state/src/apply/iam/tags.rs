@@ -26,7 +26,6 @@ pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity)
     })
 }
 
-/// Whether tag keys are compared case-sensitively.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CaseSensitivity {
     Insensitive,
@@ -34,7 +33,7 @@ enum CaseSensitivity {
 }
 
 impl CaseSensitivity {
-    fn of(view: &View, kind: EntityKind) -> Self {
+    fn for_kind(view: &View, kind: EntityKind) -> Self {
         match kind {
             EntityKind::User | EntityKind::Role => Self::Insensitive,
             _ if view.cluster_version() < AWS_POLICY_VERSION => Self::Insensitive,
@@ -53,7 +52,7 @@ impl CaseSensitivity {
 /// Validates and returns the tags of a new entity.
 pub(super) fn initial_tags(view: &View, kind: EntityKind, tags: &Tags) -> Result<Tags, Reason> {
     let mut all = Tags::new();
-    add(&mut all, tags, CaseSensitivity::of(view, kind))?;
+    add(&mut all, tags, CaseSensitivity::for_kind(view, kind))?;
     Ok(all)
 }
 
@@ -64,7 +63,7 @@ fn change_tags(
     change: impl FnOnce(&mut Tags, CaseSensitivity) -> Result<(), Reason>,
 ) -> OpResult {
     let entity = entity.ok_or(Reason::Malformed)?;
-    let case = CaseSensitivity::of(next.view, entity.kind());
+    let case = CaseSensitivity::for_kind(next.view, entity.kind());
     match entity.kind() {
         EntityKind::User => {
             let mut user = entity::user_unless_stale(next, at, entity.account, &entity.name)?;

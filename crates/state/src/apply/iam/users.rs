@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use keystead_types::{UnixMillis, UserId, UserName};
 
 use super::entity::{self, put_user};
-use super::{OpResult, account, done, parse, tags};
+use super::{OpResult, done, existing_account, parse, tags};
 use crate::limits::USERS_PER_ACCOUNT;
 use crate::model::{Permissions, User};
 use crate::proto::{self, EntityKind, EntityRef, Reason};
@@ -14,14 +14,14 @@ use crate::transition::Transition;
 pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser) -> OpResult {
     let id: UserId = parse(&op.user_id)?;
     let (path, name): (_, UserName) = (parse(&op.path)?, parse(&op.name)?);
-    let account = account(next, op.account)?;
+    let account = existing_account(next, op.account)?;
     if next.view.user_named(account, &name).is_some() {
         return Err(Reason::UserExists.into());
     }
     if next.view.user(&id).is_some() {
         return Err(Reason::UniqueIdExists.into());
     }
-    if next.view.iam.users.count(account) >= USERS_PER_ACCOUNT {
+    if next.view.iam.users.count_in_account(account) >= USERS_PER_ACCOUNT {
         return Err(Reason::UserLimit.into());
     }
     let boundary = match op.boundary.as_str() {

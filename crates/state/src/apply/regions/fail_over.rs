@@ -78,7 +78,7 @@ fn stop_waiting_for_replica(next: &mut Transition<'_>, key: &Key, lost: &Region)
     if moves {
         cancel_take_over(&mut new, next.command_tag);
         next.notify_replicas(&new);
-    } else if !new.awaits_take_over() {
+    } else if !new.awaits_successor() {
         // After a takeover, stop waiting for the old primary, which may be in the lost Region.
         new.leave_updating_state();
     }

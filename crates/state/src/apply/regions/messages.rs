@@ -173,7 +173,7 @@ pub(super) fn record_replica_revision(
         next.enqueue(region, id, change);
     }
     next.update_propagation(&mut key);
-    key.finish_take_over();
+    key.finish_promotion();
     next.put_key(key);
 }
 

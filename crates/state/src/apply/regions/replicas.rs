@@ -72,7 +72,7 @@ pub(super) fn handle_offer(
     let new = match &known {
         // A repeated offer means that a Region was rolled back. Our revision tells the sender which.
         Some(known) => Ok(Key::clone(known)),
-        None => new_replica_key(next, Quotas::of(command), from, id, offer),
+        None => new_replica_key(next, Quotas::from_command(command), from, id, offer),
     };
     match new {
         Ok(key) => {
@@ -179,7 +179,6 @@ pub(super) fn handle_refusal(
     true
 }
 
-/// Handles the message that a peer's replica was deleted.
 pub(super) fn handle_replica_deleted(
     next: &mut Transition<'_>,
     from: &Region,
@@ -214,7 +213,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     }
     key.update_deletion_state(next.view.clock);
     next.update_propagation(&mut key);
-    key.finish_take_over();
+    key.finish_promotion();
     next.put_key(key);
 }
 
@@ -243,7 +242,7 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
             next.notify_replicas(&new);
         }
         next.update_propagation(&mut new);
-        if !new.awaits_take_over() {
+        if !new.awaits_successor() {
             // After a takeover, stop waiting for the old primary, which may be in this peer.
             new.leave_updating_state();
         }

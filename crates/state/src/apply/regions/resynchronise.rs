@@ -30,7 +30,7 @@ pub(in crate::apply) fn resynchronise(
         if let Some(stream) = next.view.region_stream(&region).copied() {
             next.put_region_stream(&region, RegionStream { sync_request: Some(wanted), ..stream });
         }
-        enqueue_related_key_inquiries(next, &region);
+        enqueue_inquiries(next, &region);
     } else if next.view.is_rolled_back(&region, &peer) {
         restart_stream(next, &region, &peer, random);
         // This peer has seen changes that the rollback lost, so other peers may have too.
@@ -40,7 +40,7 @@ pub(in crate::apply) fn resynchronise(
             let asks =
                 RegionStream { sync_request: Some(wanted), is_initial_sync: false, ..stream };
             next.put_region_stream(region, asks);
-            enqueue_related_key_inquiries(next, region);
+            enqueue_inquiries(next, region);
         }
     }
     let Some(stream) = next.view.region_stream(&region).copied() else { return Ok(done()) };
@@ -83,7 +83,7 @@ fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, ra
 }
 
 /// Queues an inquiry for each key that has no known related key in `region`.
-fn enqueue_related_key_inquiries(next: &mut Transition<'_>, region: &Region) {
+fn enqueue_inquiries(next: &mut Transition<'_>, region: &Region) {
     let Some(own) = next.view.region().cloned() else { return };
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {

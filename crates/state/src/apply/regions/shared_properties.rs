@@ -68,7 +68,6 @@ pub(super) fn handle_inquiry(
     }
 }
 
-/// Reports to the sender that this Region does not have the key.
 fn report_missing_key(
     next: &mut Transition<'_>,
     from: &Region,
@@ -181,7 +180,7 @@ fn discarded_changes(
     let permanent = key.materials.iter().filter(|own| own.is_permanent());
     let days = |period: Option<u32>| period.unwrap_or_default();
     let own = days(key.rotation.as_deref().map(|rotation| rotation.period_days));
-    let new = days(received.shared.rotation.map(|rotation| read_rotation(rotation).period_days));
+    let new = days(received.record.rotation.map(|rotation| read_rotation(rotation).period_days));
     let replicas = before.replicas.iter().map(|replica| &replica.region);
     let is_relative = |region: &&Region| {
         received.primary == **region || received.replicas.iter().any(|one| one.region == **region)
@@ -216,7 +215,7 @@ fn answer_as_primary(
     record_replica(related, replica);
     let (before, change) = (related.revision, transition::change_message(related));
     next.update_propagation(&mut new);
-    new.finish_take_over();
+    new.finish_promotion();
     update_key_state(next, &mut new);
     next.put_key(new);
     let now = next.key(&key.id).and_then(|key| Some(key.as_primary()?.revision));
@@ -259,7 +258,7 @@ fn update_key_state(next: &Transition<'_>, key: &mut Key) {
 
 /// The parsed shared properties from a related key's message.
 pub(super) struct ReceivedProperties<'a> {
-    shared: &'a SharedKeyRecord,
+    record: &'a SharedKeyRecord,
     revision: Revision,
     primary: Region,
     replicas: Vec<Replica>,
@@ -267,19 +266,19 @@ pub(super) struct ReceivedProperties<'a> {
 }
 
 impl<'a> ReceivedProperties<'a> {
-    pub(super) fn from_record(shared: &'a SharedKeyRecord) -> Option<Self> {
-        let replicas = shared.replicas.iter().map(records::read_replica);
+    pub(super) fn from_record(record: &'a SharedKeyRecord) -> Option<Self> {
+        let replicas = record.replicas.iter().map(records::read_replica);
         Some(Self {
-            revision: read_revision(shared.revision?),
-            primary: shared.primary_region.parse().ok()?,
+            revision: read_revision(record.revision?),
+            primary: record.primary_region.parse().ok()?,
             replicas: replicas.collect::<Option<_>>()?,
-            materials: shared
+            materials: record
                 .materials
                 .iter()
                 .cloned()
                 .map(read_material)
                 .collect::<Option<_>>()?,
-            shared,
+            record,
         })
     }
 
@@ -289,13 +288,13 @@ impl<'a> ReceivedProperties<'a> {
         let Some(related) = key.multi_region.as_deref() else { return false };
         let is_trusted = related.secret.is_set() || related.has_related_key_in(from);
         let kind = (
-            enum_from_code(self.shared.spec, KeySpec::from_code),
-            enum_from_code(self.shared.usage, KeyUsage::from_code),
-            enum_from_code(self.shared.origin, Origin::from_code),
+            enum_from_code(self.record.spec, KeySpec::from_code),
+            enum_from_code(self.record.usage, KeyUsage::from_code),
+            enum_from_code(self.record.origin, Origin::from_code),
         );
-        let current = self.shared.current_material.and_then(|at| usize::try_from(at).ok());
+        let current = self.record.current_material.and_then(|at| usize::try_from(at).ok());
         is_trusted
-            && RelatedKeysSecret::from_bytes(&self.shared.family) == Some(related.secret)
+            && RelatedKeysSecret::from_bytes(&self.record.family) == Some(related.secret)
             && kind == (Some(key.spec), Some(key.usage), Some(key.origin))
             && current.is_none_or(|at| at < self.materials.len())
     }
@@ -317,8 +316,8 @@ impl<'a> ReceivedProperties<'a> {
         materials.extend(lacking.cloned().map(into_non_current));
         let lacks = materials.len() > received;
         key.materials = materials.into();
-        key.current_material = self.shared.current_material;
-        key.rotation = self.shared.rotation.map(|rotation| Box::new(read_rotation(rotation)));
+        key.current_material = self.record.current_material;
+        key.rotation = self.record.rotation.map(|rotation| Box::new(read_rotation(rotation)));
         lacks
     }
 

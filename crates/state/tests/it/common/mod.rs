@@ -74,7 +74,7 @@ pub fn key_id(number: u8) -> KeyId {
 
 pub fn key_ref(number: u8) -> Option<proto::KeyRef> {
     let id = key_id(number);
-    Some(proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() })
+    Some(proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.is_multi_region() })
 }
 
 pub fn account(number: u64) -> AccountId {
@@ -257,7 +257,7 @@ pub fn key_use_record(key: u8, at_ms: u64, operation: u32) -> proto::KeyUseRecor
     let id = key_id(key);
     proto::KeyUseRecord {
         key_id: id.bytes().to_vec(),
-        key_multi_region: id.multi_region(),
+        key_multi_region: id.is_multi_region(),
         at_ms,
         operation,
         request_id: vec![key; 16],

@@ -13,8 +13,7 @@ use super::{Change, rejections};
 
 /// An IAM request that changes the state.
 pub trait OperatorRequest: Send + Sync {
-    /// Returns the operation's name for the audit trail.
-    fn operation(&self) -> &'static str;
+    fn operation_name(&self) -> &'static str;
 
     /// Builds the command for `account`, based on `view`.
     ///
@@ -30,12 +29,11 @@ pub trait OperatorRequest: Send + Sync {
     /// Converts a rejection by the state machine to an IAM error.
     fn rejection_error(&self, reason: Reason) -> Fault;
 
-    /// Returns the request parameters for the audit trail.
     fn audit_parameters(&self) -> Parameters;
 }
 
 impl<C: Change> OperatorRequest for C {
-    fn operation(&self) -> &'static str {
+    fn operation_name(&self) -> &'static str {
         C::OPERATION
     }
 

@@ -23,7 +23,6 @@ const POLICIES: [&str; 3] = ["read", "write", "all"];
 
 const ACTIONS: [&str; 3] = ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"];
 
-/// A seeded pseudo-random number generator.
 pub(super) struct Rng(u64);
 
 impl Rng {
@@ -42,7 +41,6 @@ impl Rng {
         self.next() % end
     }
 
-    /// Returns `true` with a probability of `percent` in 100.
     pub(super) fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
