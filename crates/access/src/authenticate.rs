@@ -23,14 +23,14 @@ use crate::sessions::{self, Session};
 use crate::token_proof;
 use crate::web_identity::WebIdentityContext;
 
-/// The other Regions for which clients sign requests to global services: the home Region of those
-/// services, and `Region.AWS_GLOBAL` of the AWS SDK for Java.
+/// Clients may sign a request to a global service (IAM, STS) for these Regions too. `us-east-1` is
+/// the home of those services. `aws-global` is `Region.AWS_GLOBAL` in the AWS SDK for Java.
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
 /// The service whose clients sign paths exactly as sent, without normalising them.
 const S3_SIGNING_NAME: &str = "s3";
 
-/// Authenticates a request whose protocol uses the error codes of AWS JSON.
+/// Authenticates a request. Reports a failure with the error codes of the AWS JSON protocol.
 pub fn authenticate(
     request: &RequestContext,
     region: &RegionServer,
@@ -72,7 +72,7 @@ fn identify_caller(
     }
 }
 
-/// Authenticates a request to a global service, which may also be signed for a global Region.
+/// Authenticates a request to IAM or STS. Also accepts a signature for one of `GLOBAL_REGIONS`.
 pub fn authenticate_global_service(
     request: &RequestContext,
     region: &RegionServer,
@@ -114,7 +114,7 @@ fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
     UnixMillis(seconds.saturating_mul(1000))
 }
 
-/// Verifies a request that another service forwarded. Returns the signer and the signing time.
+/// Verifies a user's request that `service` passed on to STS. Returns the signer and signing time.
 pub fn authenticate_forwarded(
     forwarded: &ForwardedRequest<'_>,
     service: &ServiceName,
@@ -138,7 +138,7 @@ pub fn authenticate_forwarded(
     Ok((caller, signed_at(&authorization)))
 }
 
-/// The signed parts of a request that a service received.
+/// The signed parts of a user's request to another service, such as S3.
 pub struct ForwardedRequest<'a> {
     /// The request without its body.
     pub request: sigv4::Request<'a>,
@@ -193,7 +193,7 @@ fn verify_access_key(
     }
 }
 
-/// Authenticates a session token and checks the proof that the caller knows its secret access key.
+/// Authenticates a session token. `proof` shows that the caller knows the session's secret key.
 fn verify_session_token(
     request: &RequestContext,
     region: &RegionServer,

@@ -1,4 +1,4 @@
-//! Builds commands and records on whose behalf they are proposed.
+//! Builds commands. Each command names its author: the caller or operator who proposes it.
 
 use keystead_state::proto::{self, command};
 use keystead_state::{Command, View, required_version};
@@ -15,8 +15,8 @@ pub struct Author<'a> {
 }
 
 impl Operation {
-    /// Builds the command on behalf of an operator, to whom no policy applies. Changes after the
-    /// log index `authorised_at` can make the command stale.
+    /// Builds the command on behalf of an operator, to whom no policy applies. `authorised_at` is
+    /// the log index of the View that was checked. Later changes can make the command stale.
     pub fn into_operator_command(
         self,
         operator: String,
@@ -35,7 +35,8 @@ impl Operation {
 }
 
 impl Author<'_> {
-    /// Builds the command. With an empty request id, the command must not be proposed twice.
+    /// Builds the command. If `request_id` is empty, the state machine cannot detect a duplicate,
+    /// so the command must not be proposed twice.
     pub fn command(
         &self,
         request_id: impl Into<Vec<u8>>,

@@ -20,7 +20,7 @@ use keystead_policy as policy;
 pub struct Requester<'a> {
     pub condition_context: ConditionInputs<'a>,
     caller: Caller,
-    /// For a service principal: the identity it has in its own account, which is the root.
+    /// Set for a service principal, which acts as the account root on its own account's resources.
     service_as_root: Option<Caller>,
     principal_policies: PrincipalPolicies,
     session_policies: Vec<SessionPolicy>,
@@ -46,7 +46,7 @@ impl<'a> Requester<'a> {
         }
     }
 
-    /// Creates a requester that policies can name but that is not a principal of this Region.
+    /// Creates a requester with no IAM identity here: a service, or a user of an identity provider.
     pub fn external(caller: Caller, condition_context: ConditionInputs<'a>) -> Self {
         let condition_context = ConditionInputs { principal: None, ..condition_context };
         let principal_policies = PrincipalPolicies::default();
@@ -149,7 +149,7 @@ impl<'p> AuthorisationQuery<'_, 'p> {
         )
     }
 
-    /// Like `decide` for a key, but also returns the effect of each statement and each grant.
+    /// Like `decide`, but also returns the effect of each statement and grant. Not for RetireGrant.
     pub fn explain(&self) -> (Verdict<'p>, Vec<ExplanationEntry<'p>>) {
         match self.deny_if_too_complex() {
             Some(denied) => (denied, Vec::new()),
@@ -182,7 +182,7 @@ pub fn grants_to_principal<'v>(
         return grants_to_grantees(view, key, &[service.as_str()], operation);
     }
     let account = Principal::Root(principal.account()).to_string();
-    // A grant names one session of a role, or a federated user, by its ARN.
+    // A grantee can also be a single role session or a federated user, named by its ARN.
     let is_session = matches!(principal, Principal::Session { .. } | Principal::Federated { .. });
     let session = is_session.then(|| principal.to_string());
     let own = principal.entity_id().into_iter().chain(session.as_deref());

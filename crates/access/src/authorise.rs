@@ -60,9 +60,10 @@ impl<'a> Authoriser<'a> {
         answer.unwrap_or_else(|| Err(denial_error(self.principal, resource, None)))
     }
 
-    /// Builds a denial that does not reveal whether the resource exists: it has the text that the
-    /// same request would get for a missing resource. If that request would be allowed, the real
-    /// verdict is used, because any error other than "not found" already reveals the resource.
+    /// Builds a denial that does not reveal whether the resource exists. It evaluates the request
+    /// again as if the resource were missing, and uses that denial's text. If that evaluation
+    /// allows the request, a missing resource would give "not found". Any denial then reveals that
+    /// the resource exists, so the real verdict is used.
     fn opaque_denial(
         &self,
         resource: &Resource<'_>,

@@ -19,7 +19,7 @@ impl Caller {
         self.session.as_ref()?.via_service.as_ref()
     }
 
-    /// Returns the long-term access key: for a session, the key that the session originates from.
+    /// Returns the caller's long-term access key or, for a session, the key that started it.
     pub fn long_term_access_key(&self) -> Option<&AccessKeyId> {
         match &self.session {
             Some(session) => session.source_access_key.as_ref().map(|issuer| &issuer.id),

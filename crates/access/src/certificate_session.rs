@@ -23,7 +23,7 @@ const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
 const URI_CONDITION_KEY: &str = "aws:PrincipalTag/x509SAN/URI";
 
-/// The nominal lifetime of a session. No token is issued for it.
+/// The lifetime that a session reports. In fact it lasts for one request, as no token is issued.
 const SESSION_SECONDS: u64 = 3600;
 
 /// Starts a session of the role that a certificate names. Returns `None` if the role does not exist
@@ -74,7 +74,7 @@ fn new_session(
         holder: Holder::Role { id: role.id, session: named.session.clone() },
         source_access_key: None,
         issued_at: now,
-        // A session that starts after the role's last revocation must not count as revoked.
+        // Use at least the role's revocation time, so that the new session is not seen as revoked.
         replicated_issue_time: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
         expires_at: now.plus(SESSION_SECONDS * 1000),
         chained: false,

@@ -31,7 +31,7 @@ impl<'a> ConditionValues<'a> {
         self.push(key, value.into(), ValueOrigin::Explicit);
     }
 
-    /// Adds a boolean condition key, which defaults to false.
+    /// Adds a boolean condition key. If `flag` is `None`, adds `false` and marks it as a default.
     pub fn add_flag(&mut self, key: &'static str, flag: Option<bool>) {
         let given = if flag.is_some() { ValueOrigin::Explicit } else { ValueOrigin::Default };
         let text = if flag.unwrap_or_default() { "true" } else { "false" };
@@ -56,17 +56,17 @@ impl<'a> ConditionValues<'a> {
         self.claims = claims;
     }
 
-    /// Sets the other Region in which the request creates a resource.
+    /// Overrides `aws:RequestedRegion`, for a request that creates a resource in another Region.
     pub fn set_requested_region(&mut self, region: &'a str) {
         self.requested_region = Some(region);
     }
 
-    /// Sets the aliases of a key in another Region.
+    /// Overrides `kms:ResourceAliases`, for a key in another Region.
     pub fn set_aliases(&mut self, aliases: &'a [String]) {
         self.aliases = Some(aliases);
     }
 
-    /// Returns an owned copy of only the values from `add` and `add_flag`.
+    /// Returns an owned copy that keeps the values from `add` and `add_flag` and drops the rest.
     pub fn to_static(&self) -> ConditionValues<'static> {
         let values = self.values.iter().map(|(key, value, given)| {
             let value: Cow<'static, str> = value.clone().into_owned().into();

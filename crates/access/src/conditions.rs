@@ -134,7 +134,7 @@ impl ConditionInputs<'_> {
         }
     }
 
-    /// Adds the condition keys of a service principal, including the source resource that it names.
+    /// Adds the condition keys of a service principal, and the source ARN and account that it sent.
     fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
@@ -150,7 +150,7 @@ impl ConditionInputs<'_> {
         }
     }
 
-    /// Adds the condition keys of a root, user or session, which may act through a service.
+    /// Adds the condition keys of a root user, user or session, and of any service acting for it.
     fn add_iam_principal_keys(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);
@@ -188,7 +188,7 @@ impl ConditionInputs<'_> {
         }
     }
 
-    /// Adds the principal's tags. A session tag overrides a tag with the same key.
+    /// Adds the principal's tags. A session tag overrides the user's or role's tag of that name.
     fn add_principal_tags(&self, principal: &Principal, context: &mut Context) {
         const NO_TAGS: &BTreeMap<String, SessionTag> = &BTreeMap::new();
         let own = self.session.map_or(NO_TAGS, |session| &session.tags);
@@ -222,8 +222,8 @@ impl ConditionInputs<'_> {
         }
     }
 
-    /// Returns the condition keys of a future PutKeyPolicy on the key, assuming that it comes from
-    /// the same source as this request and has only the required parameters.
+    /// Returns the condition keys for the lockout check: those of a later PutKeyPolicy on `key`
+    /// that comes from the same caller and client and has only the required parameters.
     pub fn lockout_check_context(&self, key: &KeyProperties<'_>, owner: AccountId) -> Context {
         let mut context = self.caller_context();
         self.add_request_keys(&mut context);

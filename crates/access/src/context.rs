@@ -1,4 +1,4 @@
-//! Everything about a request but its operation and input, independent of the protocol.
+//! The protocol-independent context of a request: everything except its operation and input.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct RequestContext {
     pub trace: RequestTrace,
 }
 
-/// The properties of the original client, behind any proxies, that conditions can test.
+/// What policy conditions can test about the client. Behind a proxy, this is the original client.
 pub struct ClientInfo {
     pub address: IpAddr,
     /// Whether the client used TLS, to this node or to a proxy that terminates TLS.
@@ -41,12 +41,12 @@ pub struct ClientInfo {
     pub tls: Option<TlsDetails>,
     pub user_agent: Option<String>,
     pub referer: Option<String>,
-    /// The resource and the account for which a service says that it makes the request.
+    /// `aws:SourceArn` and (below) `aws:SourceAccount`, as claimed by a calling service.
     pub source_arn: Option<String>,
     pub source_account: Option<String>,
 }
 
-/// The parts that are the same in all retries of one call.
+/// The parts of a request that stay the same when the client retries it.
 pub struct Invocation {
     /// The id that the client chose.
     pub id: String,
@@ -63,7 +63,7 @@ impl RequestContext {
         connection: Arc<Connection>,
         trace: RequestTrace,
     ) -> Result<Self, Error> {
-        // Generate both ids at once: the call to the generator costs more than the bytes.
+        // Draw both ids in one call, because the random generator has a high cost per call.
         let drawn = random::bytes::<32>().map_err(|_| messages::internal())?;
         let id = |start: usize| RequestId::from_random(std::array::from_fn(|at| drawn[start + at]));
         Ok(Self {
@@ -122,7 +122,7 @@ impl RequestContext {
         }
     }
 
-    /// Returns the later of the node's clock and the replicated clock, for expiry checks.
+    /// Returns the time for expiry checks: the later of `arrived_at` and the replicated clock.
     pub fn now(&self, view: &View) -> UnixMillis {
         self.arrived_at.max(view.clock())
     }

@@ -16,7 +16,7 @@ pub enum Credentials {
     Signature(Box<ReceivedRequest>),
     /// An access key and its secret in clear, which only development nodes accept.
     AccessKey { id: String, secret: Zeroizing<String> },
-    /// A session token, and the proof that the caller knows its secret access key.
+    /// A session token, and a proof that the caller knows the session's secret access key.
     SessionToken { token: Zeroizing<String>, proof: Option<Zeroizing<String>> },
     /// The token of an OIDC provider, and the ARN of the role to assume with it.
     OidcToken { token: Zeroizing<String>, role_arn: Option<String> },
@@ -27,7 +27,8 @@ pub enum Credentials {
 }
 
 impl Credentials {
-    /// Classifies a bearer token. A proof in the token takes precedence over `proof`.
+    /// Treats a bearer token with a dot as an OIDC token, and any other as a session token. If a
+    /// proof is appended to the session token, it is used instead of `proof`.
     pub fn from_token(token: &str, proof: Option<&str>, role_arn: Option<&str>) -> Self {
         let secret = |text: &str| Zeroizing::new(text.to_owned());
         if token.contains('.') {
@@ -47,7 +48,7 @@ pub enum AuthenticationError {
 }
 
 impl AuthenticationError {
-    /// Creates an error that explains why credentials other than a signature were rejected.
+    /// Creates an `UnrecognizedClientException`, for rejected credentials that are not signatures.
     pub fn unrecognised_client(text: impl Into<String>) -> Self {
         Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
     }

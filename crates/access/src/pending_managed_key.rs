@@ -1,5 +1,5 @@
-//! AWS managed keys. An account has one for each service, created on first use. The key policy only
-//! lets the account's principals use the key through that service and read its metadata.
+//! AWS managed keys. An account has one per service, created on first use. The key policy lets the
+//! account's principals read the key's metadata, and use the key only through that service.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::{Key, proto};
 use keystead_types::{AliasArn, AliasName, KeyId, PARTITION};
 
-/// A service that has AWS managed keys, with AWS's wording for it.
+/// A service that has AWS managed keys, with the texts for their alias, description and policy.
 struct Service {
     /// The alias of its keys without `alias/aws/`.
     name: &'static str,
@@ -16,7 +16,7 @@ struct Service {
     via_service: &'static str,
     /// The service's name in the `Sid` of the key policy.
     display_name: &'static str,
-    /// The protected data, as the key description names it.
+    /// Completes the key description "Default key that protects my …".
     protected_data: &'static str,
 }
 
@@ -29,8 +29,8 @@ const fn service(
 }
 
 /// The services that can have AWS managed keys. Changing an entry does not affect existing keys.
-/// The wording is AWS's where that is public; the names come from "kms:ViaService" in the AWS KMS
-/// developer guide.
+/// The texts copy AWS's, where AWS publishes them. The service names come from "kms:ViaService" in
+/// the AWS KMS developer guide.
 const SERVICES: &[Service] = &[
     service("acm", "ACM", "ACM private keys"),
     service("airflow", "Amazon MWAA", "MWAA data"),
@@ -69,7 +69,7 @@ const SERVICES: &[Service] = &[
     service("xray", "AWS X-Ray", "X-Ray data"),
 ];
 
-/// Returns the `alias/aws/` aliases of every account, sorted. Their keys need not exist yet.
+/// Returns the `alias/aws/` aliases that every account has, sorted. Their keys need not exist yet.
 pub fn predefined_aliases() -> impl Iterator<Item = AliasName> {
     let names = SERVICES.iter().map(|service| [AliasName::RESERVED_PREFIX, service.name].concat());
     names.filter_map(|name| name.parse().ok())

@@ -52,7 +52,7 @@ pub trait RequestHandler: Sync {
 pub struct Attempt {
     pub view: Arc<View>,
     pub caller: Option<Caller>,
-    /// Whether this is the first attempt. Quotas count a request only once.
+    /// Whether this is the first attempt. Only the first is charged to a quota.
     pub is_first: bool,
 }
 
@@ -214,8 +214,8 @@ async fn run_attempt<H: RequestHandler>(
     handler.execute(Attempt { view, caller, is_first }, event).await
 }
 
-/// Counts a request that a `[security]` setting would have rejected. The warning in the audit
-/// record shows the operator which client or policy must change before the setting is turned on.
+/// Counts a request that passed only because a `[security]` check is off. Adds an audit warning,
+/// which shows the operator which client or policy to change before turning the check on.
 pub fn record_unsafe_use(kind: UnsafeUse, event: &mut Event) {
     metrics::count_unsafe_use(kind);
     event.add_warning(kind.audit_warning());

@@ -19,12 +19,12 @@ use crate::target::TargetName;
 
 pub use crate::target::Target;
 
-/// The actions that make a key unusable. Only these set `kms:TrailingDaysWithoutKeyUsage`.
+/// The actions that make a key unusable. `kms:TrailingDaysWithoutKeyUsage` is set only for these.
 const DISABLING_ACTIONS: [&str; 2] = ["kms:DisableKey", "kms:ScheduleKeyDeletion"];
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Resolves the resource names in a request of one account, using one View.
+/// Resolves the resource names in one request against one View. `account` is the caller's account.
 #[derive(Clone, Copy)]
 pub struct Resolver<'a> {
     pub view: &'a View,
@@ -55,7 +55,7 @@ impl Resolver<'_> {
             TargetName::Ciphertext(id) => {
                 let key = self.lookup_key(&id);
                 let owner = key.as_ref().map(|key| key.account);
-                // This error is never returned: a resource without an owner is always denied.
+                // Callers never see this error: a missing key has no owner, so access is denied.
                 let absent = || {
                     ResolvedTarget::NotFound(Error::without_message(
                         ErrorCode::AccessDeniedException,
@@ -102,7 +102,7 @@ impl Resolver<'_> {
         })
     }
 
-    /// Returns the whole days since the last use that this node knows of; `None` if never used.
+    /// Returns the whole days since the key was last used, or `None` if this node knows of no use.
     fn unused_days(&self, key: &KeyId) -> Option<u64> {
         let last = self.region.last_use(self.view, key)?;
         Some(self.now.0.saturating_sub(last.at.0) / DAY_MS)
@@ -125,7 +125,8 @@ impl Resolver<'_> {
         Ok(self.key_by_id(self.account, id))
     }
 
-    /// Like `resolve_key`, but also resolves the caller's own AWS managed keys that do not exist yet.
+    /// Like `resolve_key`, but also accepts the alias of an AWS managed key that has yet to be
+    /// created in the caller's account.
     fn key_or_pending_managed_key(
         &self,
         reference: &str,
@@ -141,7 +142,8 @@ impl Resolver<'_> {
         Ok((requested, owner, resolved))
     }
 
-    /// Resolves a grant. Only callers who may retire it or manage the key learn whether it exists.
+    /// Resolves a grant by key and grant id. Authorisation hides whether the grant exists, except
+    /// from callers who may retire the grant or manage the key.
     fn resolve_grant(
         &self,
         key: &str,
@@ -173,8 +175,8 @@ impl Resolver<'_> {
         ))
     }
 
-    /// Resolves a retiring principal. The owner is the account in the ARN, or the caller's account
-    /// if the name is that of a service.
+    /// Resolves a retiring principal, given as an ARN or a service name. The resource's owner is
+    /// the account in the ARN. For a service name, it is the caller's account.
     fn resolve_retiring_principal(
         &self,
         name: &str,

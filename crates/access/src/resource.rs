@@ -60,6 +60,7 @@ impl Resource<'_> {
         }
     }
 
+    /// Returns a copy that describes the resource as if it did not exist.
     pub fn to_not_found(&self) -> Self {
         Self {
             action: self.action,
@@ -106,7 +107,6 @@ pub struct IamEntity {
     pub condition_values: Vec<(String, String)>,
 }
 
-/// The result of resolving a target.
 #[derive(Debug)]
 pub enum ResolvedTarget {
     Account,
@@ -121,7 +121,7 @@ pub enum ResolvedTarget {
     /// An IAM entity, which need not exist.
     IamEntity(IamEntity),
     Role(Arc<Role>),
-    /// The resource does not exist. Only authorised callers get this error.
+    /// The resource does not exist. Only authorised callers see the error; others are denied.
     NotFound(Error),
 }
 

@@ -56,7 +56,7 @@ pub fn holder_and_principal(
     Ok((Holder::Role { id: role.id, session }, principal))
 }
 
-/// Returns the duration of the session. Rejects one above the role's maximum.
+/// Returns the requested session duration. Rejects a duration above the role's maximum.
 pub fn session_seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fault> {
     let asked = request.duration_seconds.unwrap_or(DEFAULT_DURATION_SECONDS);
     let seconds = u32::try_from(asked).unwrap_or_default();
@@ -81,8 +81,8 @@ pub fn inline_policy(request: &sts::AssumeRoleRequest) -> Result<String, Fault> 
     }
 }
 
-/// Returns the unique ids of the managed session policies. Deleting one ends the session, even if
-/// another policy gets its name later.
+/// Returns the unique ids of the managed session policies. The session stores ids, so deleting a
+/// policy ends the session even if a new policy later takes the same name.
 pub fn managed_policies(
     view: &View,
     request: &sts::AssumeRoleRequest,
@@ -130,7 +130,7 @@ pub fn session_tags(
     Ok(tags)
 }
 
-/// Returns `PackedPolicySize` in percent, rounded up; `None` without policies and tags.
+/// Returns `PackedPolicySize` in percent, rounded up. `None` if there are no policies and no tags.
 pub fn packed_policy_percent(session: &Session) -> Result<Option<i32>, Fault> {
     if session.inline_policy.is_empty()
         && session.managed_policies.is_empty()
@@ -146,7 +146,7 @@ pub fn packed_policy_percent(session: &Session) -> Result<Option<i32>, Fault> {
     Ok(i32::try_from(percent).ok())
 }
 
-/// The common inputs of a new session.
+/// The inputs that every kind of new session needs.
 pub struct SessionBuilder<'a> {
     pub region: &'a RegionServer,
     pub view: &'a View,
@@ -157,7 +157,8 @@ pub struct SessionBuilder<'a> {
 }
 
 impl<'a> SessionBuilder<'a> {
-    /// Builds a session without policies or tags. `valid_after` is the last revocation time.
+    /// Builds a session without policies or tags. `valid_after` is the time at which the holder's
+    /// sessions were last revoked.
     pub fn build(
         self,
         holder: Holder,
@@ -170,7 +171,7 @@ impl<'a> SessionBuilder<'a> {
             holder,
             source_access_key: self.source_access_key,
             issued_at: self.now,
-            // A session that starts after the last revocation must not count as revoked.
+            // The replicated clock may be behind `valid_after`. The new session is not revoked.
             replicated_issue_time: UnixMillis(self.view.clock().0.max(valid_after.0)),
             expires_at: self.now.plus(seconds * 1000),
             chained: false,
@@ -185,7 +186,7 @@ impl<'a> SessionBuilder<'a> {
     }
 }
 
-/// Returns the access key that the caller signed with, or that its session originates from.
+/// Returns the caller's long-term access key. For a session, returns the key that it derives from.
 pub fn source_access_key(caller: &Caller, view: &View) -> Option<SourceAccessKey> {
     let Caller { access_key_id, session, .. } = caller;
     if let Some(session) = session {

@@ -9,7 +9,7 @@ use keystead_types::{EncryptionAlgorithm, KeyId};
 
 use crate::condition_values::ConditionValues;
 
-/// An unresolved resource, with the action to authorise and the request's condition keys.
+/// A resource that has not been looked up yet, with the action and condition keys to authorise.
 #[derive(Debug, Clone)]
 pub struct Target<'a> {
     pub action: &'static str,
@@ -24,7 +24,7 @@ pub enum TargetName<'a> {
     Account,
     /// A key id or key ARN; if `allow_alias` is true, also an alias name or alias ARN.
     Key { reference: &'a str, allow_alias: bool },
-    /// A key by any of its names, including an AWS managed key that does not exist yet.
+    /// Like `Key` with `allow_alias`, but may also name an AWS managed key that is not created yet.
     KeyOrPendingManagedKey(&'a str),
     /// The key whose id is in a ciphertext.
     Ciphertext(KeyId),
@@ -36,7 +36,7 @@ pub enum TargetName<'a> {
     AliasTarget(&'a str),
     /// A grant, by its id and its key.
     Grant { key: &'a str, id: &'a str },
-    /// A grant, by a token.
+    /// A grant, by its grant token.
     GrantToken(&'a str),
     /// A retiring principal: a service name or a principal's ARN.
     RetiringPrincipal(&'a str),
@@ -66,7 +66,7 @@ impl<'a> Target<'a> {
     ///
     /// # Errors
     /// `InvalidCiphertextException` if there is no `reference` and the ciphertext is malformed;
-    /// `ValidationException` if both are missing.
+    /// `ValidationException` for the request field `member` if both are missing.
     pub fn ciphertext(
         blob: Option<&[u8]>,
         reference: Option<&'a str>,
@@ -96,7 +96,7 @@ impl<'a> Target<'a> {
         self
     }
 
-    /// Sets `aws:RequestedRegion` to another Region.
+    /// Sets `aws:RequestedRegion`, for a request that creates a resource in another Region.
     pub fn with_requested_region(mut self, region: &'a str) -> Self {
         self.condition_values.set_requested_region(region);
         self
@@ -137,7 +137,7 @@ impl<'a> Target<'a> {
         matches!(self.name, Key { .. } | KeyOrPendingManagedKey(_) | Ciphertext(_) | AliasTarget(_))
     }
 
-    /// Returns `*` for the account, `the alias` for an alias, and `None` otherwise.
+    /// Describes an account or alias target for messages. Returns `None` for all other targets.
     pub fn non_key_description(&self) -> Option<&'static str> {
         match self.name {
             TargetName::Account => Some("*"),

@@ -1,13 +1,13 @@
 //! The proof that the sender of a session token knows the session's secret access key.
 //!
-//! A session token is not secret: every signed request and presigned URL contains it. So a bearer
-//! token is `SESSION_TOKEN~PROOF`, where the proof is an HMAC that does not reveal the secret. The
-//! client crate computes the same proof.
+//! A session token is not secret: every signed request and presigned URL contains it. So it cannot
+//! authenticate alone, and a bearer token is `SESSION_TOKEN~PROOF`. The proof is an HMAC keyed with
+//! the secret access key. The client crate computes the same proof.
 
 use keystead_crypto::{constant_time_eq, digest};
 use keystead_region::region::RegionServer;
 
-/// The gRPC metadata key that may carry the proof separately. Older nodes ignore this key.
+/// The gRPC metadata key for sending the proof apart from the token. Older nodes ignore it.
 pub const GRPC_METADATA_KEY: &str = "keystead-token-proof";
 /// Responses of IAM and STS have this header if clients should send proofs.
 pub const PROOF_EXPECTED_HEADER: &str = "x-keystead-token-proof";
@@ -24,7 +24,7 @@ pub fn bearer_token(session_token: &str, secret: &str) -> String {
     format!("{session_token}{SEPARATOR}{}", proof(secret))
 }
 
-/// Returns whether clients should send proofs: all members support them or this node requires them.
+/// Returns whether clients should send proofs: this node requires them or all members accept them.
 pub fn is_expected(region: &RegionServer) -> bool {
     region.settings.security.require_token_proof
         || region.view().cluster_version() >= MIN_CLUSTER_VERSION

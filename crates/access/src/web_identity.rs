@@ -24,7 +24,7 @@ use crate::sessions::{Provider, Session, SessionTag};
 
 const ASSUME_ROLE_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
 
-/// The Region, View and request in which an OIDC token is verified.
+/// The inputs for verifying an OIDC token, besides the token and the role.
 #[derive(Clone, Copy)]
 pub struct WebIdentityContext<'a> {
     pub region: &'a RegionServer,
@@ -33,8 +33,8 @@ pub struct WebIdentityContext<'a> {
 }
 
 impl WebIdentityContext<'_> {
-    /// Starts a role session for one request, for callers that send the OIDC token with every
-    /// request. The session is named after the token's subject.
+    /// Starts a role session that serves a single request. This is for callers that send their OIDC
+    /// token with every request. The session is named after the token's subject.
     pub fn start_session(self, token: &str, role: &IamArn) -> Result<Session, Fault> {
         let identity = WebIdentity::verify(&self, token, role)?;
         let input = sts::AssumeRoleWithWebIdentityRequest {
@@ -87,7 +87,7 @@ impl<'a> WebIdentity<'a> {
         let now = context.request.arrived_at;
         let verified = token.verify(&keys, now, context.request.now(context.view));
         let claims = verified.map_err(|why| match why {
-            // Clients retry after this error.
+            // The issuer may have a key that is not fetched yet. Return an error that SDKs retry.
             TokenError::UnknownKey if issuers.may_be_outdated(&issuer) => {
                 messages::issuer_keys_missing()
             }
@@ -100,8 +100,8 @@ impl<'a> WebIdentity<'a> {
         Ok(Self { provider, claims, audience })
     }
 
-    /// Returns a session of the role and its principal, if the trust policy allows it. Calls
-    /// `on_denial` with the verdict otherwise.
+    /// Returns a new role session and its principal, if the role's trust policy allows the request.
+    /// If the policy denies the request, calls `on_denial` with the verdict.
     pub fn assume_role(
         &self,
         context: &WebIdentityContext<'_>,
@@ -150,8 +150,8 @@ impl<'a> WebIdentity<'a> {
     }
 }
 
-/// Returns the role if its trust policy allows this request. A missing role gets the same denial as
-/// an existing one.
+/// Returns the role if its trust policy allows this request. A missing role causes the same error
+/// as a denial, so that callers cannot learn which roles exist.
 fn authorise(
     context: &WebIdentityContext<'_>,
     identity: &WebIdentity<'_>,

@@ -53,10 +53,10 @@ pub enum AdminClientError {
     Tls(#[from] TlsError),
     #[error("invalid node address {0:?}: expected HOST:PORT, such as kms-0.example:9473")]
     InvalidAddress(String),
-    /// No node listens at the address, or its certificate is not the expected one.
+    /// No node listens at the address, or the node's certificate fails verification.
     #[error("cannot connect to {address}: {cause}")]
     Unreachable { address: String, cause: io::Error },
-    /// The node sent nothing, which happens when it rejects the operator's certificate.
+    /// The node sent nothing after the handshake. It probably rejected the operator's certificate.
     #[error(
         "the node at {address} closed the connection ({cause}); it may not accept this \
         certificate: check admin.client_ca in its configuration"
@@ -180,7 +180,7 @@ impl AdminClient {
         Ok(Self { inner, root_of_trust: RootOfTrustClient::new(channel) })
     }
 
-    /// Returns the client of the `Admin` service. See [`IntoMessage`] for its results.
+    /// Returns the client of the `Admin` service. Convert its results with [`IntoMessage`].
     pub fn api(&mut self) -> &mut proto::admin_client::AdminClient<Channel> {
         &mut self.inner
     }
@@ -213,7 +213,7 @@ impl<T> IntoMessage<T> for Result<tonic::Response<T>, tonic::Status> {
 }
 
 fn status_to_error(status: &tonic::Status) -> AdminClientError {
-    // Only a locally created status has an error source, so a source means a failed connection.
+    // A status that the node sent has no error source. So a source means the connection failed.
     match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
         (None, tonic::Code::Aborted) => AdminClientError::Outdated(status.message().into()),

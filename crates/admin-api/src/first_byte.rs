@@ -1,7 +1,8 @@
 //! A stream that reports whether its first read returned data.
 //!
-//! In TLS 1.3, a node rejects an operator's certificate only after the client has finished the
-//! handshake. The client then gets an alert or only a reset, and a gRPC channel reports neither.
+//! The admin client uses it to detect that a node rejected the operator's certificate. In TLS 1.3,
+//! the client finishes its handshake before the node checks the certificate. The rejection then
+//! arrives on the first read, as an alert or a connection reset. A gRPC channel reports neither.
 
 use std::io;
 use std::pin::Pin;
@@ -10,7 +11,6 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
-/// A stream that sends the result of its first read to a channel.
 pub struct FirstByteNotifier<S> {
     stream: S,
     first_read_sender: Option<oneshot::Sender<io::Result<()>>>,

@@ -8,12 +8,12 @@ use crate::error::{Error, ErrorCode};
 use crate::value::{self, normalise, read_object};
 use crate::violations::Violations;
 
-/// Decodes and validates a message. In JSON an empty body stands for `{}`, `null` for an absent
-/// member, and members that are not known are ignored.
+/// Decodes and validates a message. In JSON, an empty body means `{}`, a `null` field counts as
+/// absent, and unknown fields are ignored.
 ///
 /// # Errors
 /// `SerializationException` if the body is malformed, has a value of the wrong type, or repeats a
-/// member or map key. `ValidationException` with every violated constraint.
+/// field or map key. Otherwise `ValidationException`, which lists the violated constraints.
 pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
     let mut violations = Violations::new(wire);
     let message = match wire {
@@ -37,7 +37,7 @@ pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
     violations.finish().map(|()| message)
 }
 
-/// Validates a message that was built in memory, by the rules for protobuf messages.
+/// Validates a message that was built in memory, as if it had arrived as protobuf.
 pub fn validate<M: Message>(mut message: M) -> Result<M, Error> {
     let mut violations = Violations::new(Wire::Proto);
     normalise(&mut message);
@@ -45,7 +45,7 @@ pub fn validate<M: Message>(mut message: M) -> Result<M, Error> {
     violations.finish().map(|()| message)
 }
 
-/// Encodes a message. In JSON, members that are not set are left out.
+/// Encodes a message. In JSON, fields that are not set are left out.
 pub fn encode<M: Message>(wire: Wire, message: &M) -> Bytes {
     match wire {
         Wire::AwsJson => serde_json::to_vec(message)

@@ -19,12 +19,12 @@ impl Error {
         Self { code, message: Some(message.into()), cause: None }
     }
 
-    /// Creates an error without a message, like some errors of AWS.
+    /// Creates an error without a message, for cases in which AWS sends none.
     pub fn without_message(code: ErrorCode) -> Self {
         Self { code, message: None, cause: None }
     }
 
-    /// Adds a cause, which protocols that require a message use if the error has none.
+    /// Sets the text that gRPC sends if the error has no message. AWS JSON never sends this text.
     #[must_use]
     pub fn with_cause(self, cause: &'static str) -> Self {
         Self { cause: Some(cause), ..self }
@@ -38,7 +38,7 @@ impl Error {
         self.message.as_deref()
     }
 
-    /// Returns the message, or else the cause, or else the description of the code.
+    /// Returns the message, or else the text from `with_cause`, or else the code's description.
     pub fn message_or_cause(&self) -> &str {
         let text = self.message().filter(|text| !text.is_empty());
         text.or(self.cause).unwrap_or_else(|| self.code.description())
@@ -104,7 +104,7 @@ mod grpc {
     pub(super) const UNAUTHENTICATED: i32 = 16;
 }
 
-/// Defines the codes: HTTP status, gRPC status, whether to retry.
+/// Defines `ErrorCode`. Each entry is `Name = HTTP status, gRPC status, retryable, description;`.
 macro_rules! error_codes {
     ($($name:ident = $http:literal, $grpc:ident, $retry:literal, $doc:literal;)+) => {
         /// An error code. The variant names are AWS's codes.

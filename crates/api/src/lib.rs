@@ -2,9 +2,9 @@
 //!
 //! The protos in `proto/keystead/{kms,iam,sts}/v1` define the messages. prost generates the
 //! structs, and the build script generates a table of every message's members ([`MessageShape`]).
-//! That table drives AWS JSON, the forms and XML of the query protocol, the validation that reports
-//! every violation, and the `Debug` output that hides secrets. No operation needs its own
-//! conversion code.
+//! That table drives the AWS JSON codec and the query protocol's form and XML codecs. It also
+//! drives validation, which reports every violation, and `Debug` output, which hides secrets. No
+//! operation needs its own conversion code.
 
 mod codec;
 mod error;

@@ -93,7 +93,7 @@ pub fn key_creating(arn: impl Display) -> Error {
     invalid_state(arn, "is creating.")
 }
 
-/// The key is changing between primary and replica.
+/// The key is changing from primary to replica, or from replica to primary.
 pub fn key_updating(arn: impl Display) -> Error {
     invalid_state(arn, "is updating.")
 }
@@ -137,7 +137,7 @@ pub fn material_not_replicated(arn: impl Display) -> Error {
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// Changes to related keys in other Regions may not have arrived yet.
+/// This Region may not yet have received changes that other Regions made to the related keys.
 pub fn related_keys_not_synced(arn: impl Display) -> Error {
     let text = format!("{arn} waits for word of its related keys in other Regions.");
     Error::new(ErrorCode::KMSInternalException, text)
@@ -327,7 +327,7 @@ pub fn policy_lockout() -> Error {
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
 }
 
-/// The request lacks a member that the operation needs, although the API model marks it optional.
+/// The request lacks a field that the operation needs, although the API model marks it optional.
 pub fn missing_required_field(path: &str) -> Error {
     let text = format!(
         "1 validation error detected: Value null at '{path}' failed to satisfy constraint: \
@@ -370,7 +370,7 @@ pub fn internal() -> Error {
 /// Access is denied. The message does not reveal whether the resource exists.
 ///
 /// `action` includes its prefix, as in `kms:Encrypt`. `resource` is the caller's input, expanded to
-/// an ARN in the caller's account. `missing` is a policy type, such as `identity-based policy`.
+/// an ARN in the caller's account. `missing` is the type of policy that lacks an allow.
 pub fn access_denied(
     principal: impl Display,
     action: &str,
@@ -381,7 +381,7 @@ pub fn access_denied(
     denied(principal, action, format_args!("on resource: {resource} {why}"))
 }
 
-/// A service that acts for a user may not perform the action, such as `kms:CreateGrant`.
+/// A service called on a user's behalf, but `action` (such as `kms:CreateGrant`) forbids that.
 pub fn access_denied_via_service(principal: impl Display, action: &str) -> Error {
     denied(principal, action, "because a service that acts for a user may only use keys")
 }

@@ -1,4 +1,4 @@
-//! Tables that describe the protos' messages, for decoding, validation, tests and documentation.
+//! Tables that describe the messages in `proto/`. Decoding, validation, tests and docs use them.
 
 use std::sync::OnceLock;
 
@@ -12,7 +12,7 @@ pub struct OperationShape {
     pub output: fn() -> &'static MessageShape,
 }
 
-/// A message or structure.
+/// A request, a response, or a structure nested in either.
 #[derive(Debug)]
 pub struct MessageShape {
     /// The name in the protos, such as `EncryptRequest`.
@@ -40,15 +40,15 @@ pub struct MemberShape {
 #[derive(Debug)]
 pub struct ValueShape {
     pub kind: Kind,
-    /// The minimum length (characters, bytes or items) or value.
+    /// The minimum of a number, or the minimum length in characters, bytes or items.
     pub min: Option<i64>,
-    /// The maximum length (characters, bytes or items) or value.
+    /// The maximum of a number, or the maximum length in characters, bytes or items.
     pub max: Option<i64>,
     /// The pattern that a whole string must match.
     pub pattern: Option<&'static Pattern>,
     /// Whether AWS's service model marks the value as sensitive.
     pub sensitive: bool,
-    /// Whether the value may contain a token or a key, although the model does not mark it.
+    /// Whether the value may contain a token or a key, although AWS does not mark it as sensitive.
     pub may_contain_secret: bool,
 }
 
@@ -59,7 +59,6 @@ impl ValueShape {
     }
 }
 
-/// The type of a value.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
     Text,
@@ -105,7 +104,7 @@ impl EnumShape {
 pub struct Pattern {
     /// The pattern as AWS writes it and as validation errors show it.
     pub aws_syntax: &'static str,
-    /// The pattern in the syntax of the `regex` crate, with ASCII classes written out.
+    /// The pattern for the `regex` crate. Classes such as `\w` are spelled out to match only ASCII.
     regex_syntax: &'static str,
     compiled: OnceLock<Regex>,
 }

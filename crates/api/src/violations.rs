@@ -14,20 +14,20 @@ const MAX_QUOTED_CHARS: usize = 256;
 /// The violations found so far, and the path of the value being checked.
 #[derive(Debug)]
 pub struct Violations {
-    /// Whether the decoder already reports unknown enumeration values.
+    /// True for JSON, whose decoder reports unknown enum values. Validation must not repeat them.
     decoder_checks_enums: bool,
     path: Vec<Segment>,
     count: usize,
     messages: Vec<String>,
     decode_failure: Option<&'static str>,
-    /// The first member that exceeds the global limit on items.
+    /// The first top-level field that holds a list or map with more items than any request allows.
     oversized_member: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Segment {
     Member(&'static str),
-    /// A list index. It starts at 0, but is displayed starting at 1.
+    /// A zero-based list index. Error messages count from 1.
     Item(usize),
 }
 
@@ -103,7 +103,7 @@ impl Violations {
         self.check_limits(shape, "length", length, text);
     }
 
-    /// Whether `items` exceeds `max`. If so, records the member, which needs no further checks.
+    /// Whether `items` exceeds `max`. If so, records the field; the caller can stop checking it.
     pub(crate) fn exceeds_item_limit(&mut self, items: usize, max: usize) -> bool {
         let member = self.path.iter().find_map(|segment| match segment {
             Segment::Member(name) => Some(*name),
@@ -143,7 +143,7 @@ impl Violations {
         self.record("Value", format_args!("be a timestamp of the years 1 to 9999"));
     }
 
-    /// Records why decoding fails, and returns the deserializer's error.
+    /// Records why decoding failed, and returns a serde error for the caller to pass on.
     pub(crate) fn fail_decoding<E: serde::de::Error>(&mut self, decode_failure: &'static str) -> E {
         self.decode_failure = Some(decode_failure);
         E::custom(decode_failure)
@@ -154,7 +154,7 @@ impl Violations {
         self.into_decode_message_or(None)
     }
 
-    /// Like `into_decode_message`, but uses the decoder's reason `other` if none was recorded.
+    /// Like `into_decode_message`, but gives `other` as the reason if no reason was recorded.
     pub(crate) fn into_decode_message_or(self, other: Option<&'static str>) -> String {
         let decode_failure = self.decode_failure.or(other).unwrap_or("Unexpected type of value");
         if self.path.is_empty() {
@@ -183,7 +183,7 @@ impl Violations {
     }
 }
 
-/// Returns `Value 'x'`, or only `Value` if the value is hidden.
+/// Returns `Value 'x'`, or only `Value` if the value is secret or has no `text`.
 fn describe_value(shape: &ValueShape, text: Option<&str>) -> String {
     match text {
         Some(text) if !shape.is_secret() => quote_value(text),

@@ -9,7 +9,7 @@ impl Xml {
         self.element(name, |xml| xml.push_escaped(text));
     }
 
-    /// Writes an element whose children `content` writes.
+    /// Writes an element, and calls `content` to write its children.
     pub fn element(&mut self, name: &'static str, content: impl FnOnce(&mut Self)) {
         self.element_in_namespace(name, None, content);
     }
@@ -35,7 +35,7 @@ impl Xml {
     }
 
     /// Appends escaped text. Characters that XML 1.0 cannot express become U+FFFD. A carriage
-    /// return is written as a reference, because parsers turn a bare one into a line feed.
+    /// return becomes `&#xD;`, because parsers turn an unescaped one into a line feed.
     pub(crate) fn push_escaped(&mut self, text: &str) {
         for character in text.chars() {
             match character {

@@ -18,7 +18,7 @@ pub const KMS_SOURCE: &str = "kms.amazonaws.com";
 /// CloudTrail's name for the caller of an event that the service itself started.
 const INTERNAL_CALLER: &str = "AWS Internal";
 
-/// The size limit of the parameters in an event. Only requests that must fail can exceed it.
+/// An event's parameters are truncated to this size. No valid request is that large.
 const MAX_PARAMETER_BYTES: usize = 128 * 1024;
 
 /// One line of the audit trail, in CloudTrail's event format 1.11.
@@ -104,12 +104,12 @@ pub struct AdditionalData {
     pub custom_key_store_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub xks_key_id: Option<String>,
-    /// Fields of the verified attestation document.
+    /// Fields of the verified attestation document in the request's `Recipient` parameter.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub recipient: BTreeMap<String, String>,
 }
 
-/// A key or an alias. Both have the type `AWS::KMS::Key`.
+/// An item of an event's `resources`: a key or an alias. Both have the type `AWS::KMS::Key`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Resource {
@@ -163,7 +163,7 @@ impl Event {
         }
     }
 
-    /// Creates the event of a change to a key that no client of this Region requested.
+    /// Creates an `AwsServiceEvent`, for a key change that no client of this Region requested.
     pub fn service_event(name: &'static str, key: KeyArn, time: UnixMillis) -> io::Result<Self> {
         let (account, invoked_by) = (Some(AsText(key.account)), Some(INTERNAL_CALLER.to_owned()));
         let mut event = Self {

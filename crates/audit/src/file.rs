@@ -9,7 +9,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::sink::Sink;
 
-/// A file that lines are appended to.
 #[derive(Debug)]
 pub(crate) struct LineFile {
     path: PathBuf,
@@ -42,7 +41,7 @@ impl LineFile {
 }
 
 impl Sink for LineFile {
-    /// If the file was moved, replaced or removed, reopens the path first.
+    /// Appends a line. Reopens the path first if the file was moved, replaced or removed.
     fn append(&self, line: &[u8]) -> io::Result<()> {
         let mut current = self.lock();
         if fs::metadata(&self.path).map_or(true, |named| file_id(&named) != current.id) {

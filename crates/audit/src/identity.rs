@@ -29,7 +29,7 @@ pub struct UserIdentity {
     pub invoked_by: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity_provider: Option<AsText<OidcProviderArn>>,
-    /// The process of an operator on this machine.
+    /// For an admin call from this machine: the id of the calling process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process_id: Option<i32>,
 }
@@ -53,7 +53,7 @@ pub struct SessionContext {
     pub source_identity: Option<String>,
 }
 
-/// The role of a session.
+/// The role that a session has assumed.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionIssuer {
@@ -69,7 +69,7 @@ pub struct SessionIssuer {
 #[serde(rename_all = "camelCase")]
 pub struct WebIdFederationData {
     pub federated_provider: AsText<OidcProviderArn>,
-    /// The subject of the provider's token, keyed by its condition key.
+    /// One entry, which maps `ISSUER:sub` to the subject of the OIDC token.
     pub attributes: BTreeMap<String, String>,
 }
 

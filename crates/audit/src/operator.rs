@@ -28,7 +28,7 @@ pub enum Operator {
 }
 
 impl Operator {
-    /// Returns the operator identity of this process, for changes made before it serves requests.
+    /// Returns this process as an operator, for actions that the node takes without an admin call.
     pub fn this_process() -> Self {
         let process = i32::try_from(std::process::id()).ok();
         Self::Local { uid: rustix::process::getuid().as_raw(), pid: process }
@@ -42,8 +42,8 @@ impl Operator {
         }
     }
 
-    /// Creates the event of this operator's call of `operation`. CloudTrail has no such event, but
-    /// fields with the same meaning use CloudTrail's names.
+    /// Creates the audit event for an admin API call by this operator. CloudTrail has no such
+    /// event, but the fields use CloudTrail's names where they mean the same.
     pub fn call_event(&self, operation: &'static str, time: UnixMillis) -> io::Result<Event> {
         let (process_id, address) = match self {
             Self::Local { pid: process, .. } => (*process, SourceAddress::Local),

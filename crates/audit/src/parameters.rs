@@ -40,7 +40,7 @@ impl Parameters {
         self.with_field(name, value.clone().map(|text| FieldValue::Text(text.into())))
     }
 
-    /// Adds the name of an enum value, unless the name is empty.
+    /// Adds `value`, which is the name of an enum variant, unless it is empty.
     pub fn enum_name(self, name: &'static str, value: &'static str) -> Self {
         self.with_field(name, (!value.is_empty()).then_some(FieldValue::Text(value.into())))
     }
@@ -95,8 +95,8 @@ impl Parameters {
 }
 
 impl Parameters {
-    /// Limits the values to about `room` bytes of JSON in total. A value that is too long is
-    /// replaced by its prefix, its length and its hash.
+    /// Limits the values to about `room` bytes of JSON in total. A value that does not fit in the
+    /// remaining room is replaced by its prefix, its length and its hash.
     pub fn truncate_to(mut self, mut room: usize) -> Self {
         for (_, item) in &mut self.0 {
             let length = item.json_len();
@@ -111,7 +111,7 @@ impl Parameters {
 
 /// The number of leading characters to keep when a value is truncated.
 const PREFIX_CHARS: usize = 256;
-/// The maximum size of a truncated value. Values up to this size are never truncated.
+/// An upper bound for the size of a value after truncation. Values up to this size are kept whole.
 const MAX_TRUNCATED_BYTES: usize = 2048;
 
 impl FieldValue {

@@ -1,4 +1,4 @@
-//! Keeps the latest audit records in memory, for the assertions of test suites.
+//! Keeps the latest audit records in memory, so that tests can check which calls were made.
 
 use std::collections::VecDeque;
 use std::io;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::sink::Sink;
 
-/// The maximum total size of the kept records: enough for about 30,000.
+/// The maximum total size of the kept records. About 30,000 records fit.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
 
 #[derive(Debug, Default)]

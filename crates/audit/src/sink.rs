@@ -5,10 +5,9 @@ use std::path::Path;
 
 /// Receives each event as one line of JSON.
 pub trait Sink: Send + Sync {
-    /// Writes a line with its newline in one write, so that lines never mix.
+    /// Writes `line`, which includes its newline, in one write, so that lines never interleave.
     fn append(&self, line: &[u8]) -> io::Result<()>;
 
-    /// Returns the directory that the sink writes to, if any.
     fn dir(&self) -> Option<&Path> {
         None
     }

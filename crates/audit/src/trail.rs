@@ -11,7 +11,6 @@ use crate::sink::Sink;
 /// The initial capacity of a line buffer, enough for most lines.
 const LINE_CAPACITY: usize = 1536;
 
-/// The audit trail of a process.
 pub struct AuditTrail {
     sinks: Vec<Arc<dyn Sink>>,
 }
@@ -31,7 +30,7 @@ impl AuditTrail {
         Self::new(vec![Arc::new(io::stderr())])
     }
 
-    /// Writes one event. If this fails, the response must not be sent.
+    /// Writes one event. If this fails, the caller must not answer the audited request.
     pub fn append(&self, event: &Event) -> io::Result<()> {
         let mut line = Vec::with_capacity(LINE_CAPACITY);
         serde_json::to_writer(&mut line, event)?;

@@ -1,4 +1,4 @@
-//! A client of the AWS JSON API: signs with Signature Version 4, as any SDK does.
+//! A client for the AWS JSON API. It signs requests with Signature Version 4, as the SDKs do.
 
 use std::time::UNIX_EPOCH;
 
@@ -15,7 +15,7 @@ use crate::credentials::Credentials;
 use crate::sts;
 use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, send};
 
-/// An endpoint and a Region from AWS's environment variables, and credentials as AWS tools find them.
+/// A KMS and STS client. It finds its endpoint, Region and credentials the way AWS tools do.
 pub struct Client {
     endpoint: Uri,
     region: String,

@@ -11,7 +11,7 @@ use crate::profile;
 use crate::sts::Role;
 use crate::transport::json_string_field;
 
-/// An access key and, for a session, its token.
+/// A long-term access key, or the temporary credentials of a session.
 pub struct Credentials {
     pub access_key_id: String,
     pub secret_access_key: Zeroizing<String>,
@@ -20,9 +20,9 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Finds credentials in environment variables, then by a web identity token file, then in a
-    /// profile of the shared credentials file. Roles are assumed at `endpoint`, unless
-    /// `AWS_ENDPOINT_URL_STS` is set.
+    /// Tries in order: environment variables, a web identity token file, and a profile of the
+    /// shared credentials file. A web identity token is exchanged for credentials at `endpoint`,
+    /// unless `AWS_ENDPOINT_URL_STS` is set.
     pub async fn find(endpoint: &Uri) -> Result<Self> {
         if let Some(access_key_id) = non_empty_env_var("AWS_ACCESS_KEY_ID") {
             let secret = non_empty_env_var("AWS_SECRET_ACCESS_KEY");

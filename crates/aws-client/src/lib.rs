@@ -1,5 +1,5 @@
-//! A client of KMS and STS for the commands and the gateways. It finds its endpoint and credentials
-//! as AWS tools do.
+//! A KMS and STS client that the CLI and the gateways use. It finds its endpoint and credentials in
+//! the same way as the AWS tools.
 #![forbid(unsafe_code)]
 
 mod client;

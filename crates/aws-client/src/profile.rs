@@ -12,10 +12,10 @@ use zeroize::Zeroizing;
 
 use crate::transport::json_string_field;
 
-/// The line below the header that marks a profile as written by `keystead login`.
+/// The line that `keystead login` puts below a `[profile]` header to mark the profile as its own.
 const LOGIN_MARKER: &str = "# written by keystead login";
 
-/// The name of each credential in a profile and in the output of `credential_process`.
+/// The two names of each credential: (in a profile, in the JSON output of `credential_process`).
 const CREDENTIAL_FIELDS: [(&str, &str); 3] = [
     ("aws_access_key_id", "AccessKeyId"),
     ("aws_secret_access_key", "SecretAccessKey"),
@@ -68,7 +68,7 @@ impl Profile {
     }
 }
 
-/// Returns a profile's access key in the format of `credential_process`, if it has one.
+/// Returns a profile's credentials as `credential_process` JSON, or `None` without an access key.
 pub fn read_profile(name: &str) -> Result<Option<Value>> {
     let file = read_or_empty(&credentials_path()?)?;
     let lines = file.lines().skip_while(|line| section_name(line) != Some(name)).skip(1);
@@ -101,8 +101,8 @@ fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {
     }
 }
 
-/// Returns `file` with the profile replaced by `section`, or with `section` appended. Returns
-/// `None` if the profile exists but `keystead login` did not write it.
+/// Returns `file` with the profile `name` replaced by `section`. Appends `section` if the profile
+/// is missing. Returns `None` if the profile exists but `keystead login` did not write it.
 fn replace_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
     let mut new = Zeroizing::new(String::with_capacity(file.len() + section.len() + 2));
     let mut lines = file.split_inclusive('\n').peekable();

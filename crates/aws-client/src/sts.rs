@@ -42,7 +42,7 @@ impl Role {
         self.assume(token.trim()).await
     }
 
-    /// Assumes the role with a token. Returns credentials in the format of `credential_process`.
+    /// Calls AssumeRoleWithWebIdentity. Returns credentials in the format of `credential_process`.
     pub async fn assume(&self, token: &str) -> Result<Value> {
         let endpoint = &self.endpoint;
         let request = Request::post("/")
@@ -114,7 +114,7 @@ fn element_text(xml: &str, name: &str) -> Option<String> {
     }
 }
 
-/// Replaces references such as `&lt;` by their characters.
+/// Replaces XML escapes such as `&lt;` by their characters.
 fn unescape(mut text: &str) -> impl Iterator<Item = char> {
     std::iter::from_fn(move || {
         let mut stream = Stream::from(text);

@@ -1,4 +1,4 @@
-//! Sends requests to endpoints and trusts CAs as AWS tools do, and explains failures to users.
+//! Sends HTTP requests and explains their failures to users. Trusts the same CAs as AWS tools.
 
 use std::path::Path;
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub fn error_code(error: &anyhow::Error) -> Option<&str> {
     error.downcast_ref::<ServiceError>().map(|error| error.code.as_str())
 }
 
-/// Sends a request once to the host of `endpoint`. An endpoint without a scheme uses plain HTTP.
+/// Sends a request to the host of `endpoint`, without retries. The default scheme is plain HTTP.
 pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     let authority = endpoint.authority().context("the endpoint has no host")?;
     let (scheme, tls) = match is_https(endpoint) {
@@ -47,7 +47,7 @@ pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<R
     let mut url = request.uri().clone().into_parts();
     (url.scheme, url.authority) = (Some(scheme), Some(authority.clone()));
     *request.uri_mut() = url.try_into()?;
-    // hyper would leave out a default port, which a signature may cover.
+    // Set `Host` here: hyper would leave out a default port, but the signature may include it.
     request.headers_mut().insert(header::HOST, authority.as_str().parse()?);
     let sending = async {
         let response = client::send_once(tls, request).await?;

@@ -120,7 +120,7 @@ pub fn show_new_accounts(accounts: &[NewAccount]) -> Result<()> {
     Ok(())
 }
 
-/// Prints the access key of a new account's root.
+/// Prints the access key of a new account's root user, as shell `export` commands.
 pub fn show_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
     // The notice goes to standard error, so that a shell can evaluate standard output.
     eprint_line(&format!("The root access key of account {account}, which is shown only once:"));

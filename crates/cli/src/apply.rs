@@ -75,7 +75,7 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
 }
 
 impl ApplyArguments {
-    /// Returns the number of deletions if the plan is a mass deletion, a sign of a truncated file.
+    /// Returns the number of deletions if there are so many that the file may be truncated.
     fn mass_deletion_count(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
         let is_whole =
             |step: &&PlannedStep| step.kind() == StepKind::Delete && step.what.is_empty();

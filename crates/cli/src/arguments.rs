@@ -1,4 +1,4 @@
-//! The arguments that name a node, a Region or a key, which several commands share.
+//! Arguments that several commands share. They select a node, a Region or a key.
 
 use std::path::{Path, PathBuf};
 
@@ -103,7 +103,7 @@ pub struct ShowNodeArguments {
     #[command(flatten)]
     pub node: NodeArguments,
     /// Output format.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     pub output: OutputFormat,
 }
 
@@ -113,7 +113,7 @@ pub struct ShowRegionArguments {
     #[command(flatten)]
     pub region: RegionArguments,
     /// Output format.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     pub output: OutputFormat,
 }
 

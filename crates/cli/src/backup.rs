@@ -61,7 +61,7 @@ pub enum BackupCommand {
         #[arg(value_name = "SECOND")]
         second: PathBuf,
         /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
+        #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
         output: OutputFormat,
     },
     /// Read a whole backup, verify it and show its contents.
@@ -112,7 +112,7 @@ pub struct ReadBackupArguments {
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Output format.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
 }
 
@@ -203,13 +203,13 @@ async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArgumen
             "Failure": Some(copies.failure).filter(|why| !why.is_empty()),
         })).collect::<Vec<_>>(),
     });
-    output::print_object(output == Output::Json, &facts)
+    output::print_object(output == OutputFormat::Json, &facts)
 }
 
 async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     let config = arguments.load_for_secrets()?;
     let scratch = path.with_added_extension("rehearsal");
-    // Removes the leftovers of an interrupted rehearsal.
+    // Remove the leftovers of an interrupted test restore.
     drop(fs::remove_dir_all(&scratch));
     fs::create_dir_all(&scratch).with_context(|| format!("make {}", scratch.display()))?;
     let unfinished = scratch.clone();
@@ -262,7 +262,7 @@ fn verify(arguments: &ReadBackupArguments) -> Result<()> {
         "KeysDigest": lower_hex(&view.keys_digest()),
         "OpenedBy": opened_by,
     });
-    output::print_object(arguments.output == Output::Json, &facts)
+    output::print_object(arguments.output == OutputFormat::Json, &facts)
 }
 
 fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: OutputFormat) -> Result<()> {
@@ -291,7 +291,7 @@ fn compare(opening: &RootKeyArguments, paths: [&Path; 2], shown: OutputFormat) -
     };
     let rows: Vec<_> = first.differences(&second).into_iter().map(row).collect();
     let (one, other) = (first.applied_index(), second.applied_index());
-    if shown == Output::Json {
+    if shown == OutputFormat::Json {
         let facts = json!({ "FirstIndex": one, "SecondIndex": other, "Differences": rows });
         return output::print_object(true, &facts);
     }
@@ -308,7 +308,7 @@ fn check_policies(arguments: &ReadBackupArguments) -> Result<()> {
     let (_, view, _) = backup.decrypt(&[seal])?;
     let found = reinterpreted_statements(&view).into_iter();
     let found: Vec<_> = found.map(|one| reinterpreted_row(&one.into())).collect();
-    if arguments.output == Output::Json {
+    if arguments.output == OutputFormat::Json {
         return output::print_object(true, &json!({ "CorrectedStatements": found }));
     }
     print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &found)
@@ -375,7 +375,7 @@ async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Res
     )
 }
 
-/// Prints where the recovered state ends and which later changes are lost.
+/// Prints the last log index of the recovered state, and which kinds of newer changes are lost.
 fn print_recovery_notice(source: &RecoverySource, what: &str) {
     let view = source.view();
     let (index, clock) = (view.applied_index(), view.clock());
@@ -394,8 +394,8 @@ fn print_recovery_notice(source: &RecoverySource, what: &str) {
     eprint_line("");
 }
 
-/// Returns the configured seals that are still usable: an HSM or KMS may be lost with the cluster.
-/// A configured seal that does not exist yet is created.
+/// Opens the configured seals, and creates those that do not exist yet. Skips a seal that fails,
+/// because its HSM or KMS may have been lost together with the cluster. Fails if all seals do.
 fn usable_seals(config: &Config, roots: &[WrappedRootKey]) -> Result<Vec<Seal>> {
     let (mut seals, mut failures) = (Vec::new(), Vec::new());
     for opened in config.seals.open_or_create(roots, true) {

@@ -324,7 +324,7 @@ async fn status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
         "InMajority",
         "StateDigest",
     ];
-    if shown == Output::Json {
+    if shown == OutputFormat::Json {
         let members = json!({ "Region": found.region, "Leader": found.leader, "Members": rows });
         return output::print_object(true, &members);
     }
@@ -334,7 +334,7 @@ async fn status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
 
 /// The interval at which the progress of a CA rotation is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A running member finishes a rotation step within this time. Slower members are reported.
+/// `rotate_ca` prints the members that it is waiting for once it has waited this long for them.
 const SLOW_MEMBER_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// Replaces the CA of the members' certificates, and waits until all members have switched.

@@ -27,7 +27,7 @@ pub enum ConfigCommand {
 pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let config = Config::load(arguments.path())?;
     switch_to_service_user(&config.data_dir);
-    // Seals in a PKCS#11 token or another KMS can be checked only with a cluster.
+    // Check only seal files. Checking a PKCS#11 or KMS seal needs a cluster's wrapped root key.
     let missing = |path: &&Path| !path.exists();
     let files = config.seals.files.iter().map(PathBuf::as_path);
     for path in files.clone().chain(config.cluster.join_secret_file.as_deref()).filter(missing) {
@@ -53,7 +53,8 @@ pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     print_line(&format!("{} is valid", arguments.path().display()))
 }
 
-/// If run as root, re-executes as the data directory's owner, the user that the service runs as.
+/// If run as root, re-executes this command as the owner of the data directory. The service runs as
+/// that user, so the check then has the same access to files.
 fn switch_to_service_user(data_dir: &Path) {
     let Ok(folder) = std::fs::metadata(data_dir) else { return };
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);

@@ -104,7 +104,7 @@ fn print_shell_exports(
     mut address: SocketAddr,
     operations: SocketAddr,
 ) -> Result<()> {
-    // Print the loopback address for 0.0.0.0 (as in containers): some systems cannot connect to it.
+    // Containers listen on 0.0.0.0, which some systems cannot connect to. Print 127.0.0.1 instead.
     if address.ip() == Ipv4Addr::UNSPECIFIED {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
@@ -131,7 +131,7 @@ fn print_shell_exports(
     ))?;
     print_line(&format!("# Older tools: aws --endpoint-url {endpoint} kms list-keys"))?;
     print_line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))?;
-    // Testcontainers waits for this line. Scripts may already have closed the pipe.
+    // Testcontainers waits for this line. Ignore errors: a script may already have closed the pipe.
     let _ = print_line("# Ready.");
     Ok(())
 }

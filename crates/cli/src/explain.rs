@@ -17,7 +17,7 @@ struct OutputArguments {
     #[arg(long, value_name = "REGION", default_value = "", hide_default_value = true)]
     region: String,
     /// Output format.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     /// The same as --output json.
     #[arg(long)]
@@ -197,7 +197,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     print_section("Access keys of roots", &access_keys, &root)?;
     output::print_escaped("")?;
     print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &corrected)?;
-    // Omit these sections if empty: older nodes never report them, so "none" could be wrong.
+    // Omit these sections if empty. Older nodes never fill them, so printing "none" could be wrong.
     for (title, columns, rows) in [
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
@@ -215,7 +215,7 @@ fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
     json!({ "KeyArn": alias.key, "AliasName": alias.name, "Since": since })
 }
 
-/// The heading for statements that this release evaluates differently from the first release.
+/// The heading for policy statements that the first Keystead release evaluated differently.
 pub(crate) const REINTERPRETED_HEADING: &str = "Statements that the first release read otherwise";
 
 pub(crate) const REINTERPRETED_COLUMNS: [&str; 5] =
@@ -233,7 +233,7 @@ pub(crate) fn reinterpreted_row(found: &proto::CorrectedStatement) -> Value {
 
 impl OutputArguments {
     fn is_json(&self) -> bool {
-        self.json || self.output == Output::Json
+        self.json || self.output == OutputFormat::Json
     }
 }
 
@@ -267,7 +267,7 @@ fn source_as_json(source: &proto::Source) -> Value {
     json!({ "Type": source.kind, "Name": name, "Statement": source.statement, "Sid": source.sid })
 }
 
-/// Describes a source, such as `key policy, statement 1 (Enable IAM User Permissions)`.
+/// Describes what allows or denies a request, such as `key policy, statement 1 (MySid)`.
 fn describe_source(source: &proto::Source) -> String {
     let proto::Source { kind, name, statement, sid } = source;
     let mut text =

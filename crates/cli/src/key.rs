@@ -21,7 +21,7 @@ pub struct KeyArguments {
     #[arg(long, global = true, value_name = "URL")]
     endpoint_url: Option<String>,
     /// Output format.
-    #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
+    #[arg(long, global = true, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     #[command(subcommand)]
     command: KeyCommand,
@@ -99,7 +99,7 @@ enum KeyCommand {
 
 pub async fn run(arguments: KeyArguments) -> Result<()> {
     let client = || Client::from_environment(arguments.endpoint_url.as_deref());
-    let json = arguments.output == Output::Json;
+    let json = arguments.output == OutputFormat::Json;
     match arguments.command {
         KeyCommand::Create { spec, usage, description, alias } => {
             let input = json!({ "KeySpec": spec, "KeyUsage": usage, "Description": description });

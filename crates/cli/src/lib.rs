@@ -131,7 +131,7 @@ mod exit {
     pub const DENIED: u8 = 1;
     /// `keystead explain` failed; the error is on standard error.
     pub const EXPLAIN_FAILED: u8 = 2;
-    /// The service refused the request.
+    /// KMS, IAM or STS answered with an error.
     pub const REFUSED: u8 = 3;
 }
 
@@ -139,11 +139,11 @@ mod exit {
 /// one account's request could wait behind 61 requests of another account.
 const EVENT_INTERVAL: u32 = 8;
 
-/// Runs the command in the process's arguments. `commit` is the commit of this build.
+/// Parses the command line and runs the command. `commit` is the Git commit of this build.
 pub fn run(commit: &'static str) -> ExitCode {
     // Make all new files private to the user, including those that libraries create.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    // Only a node starts an HSM worker, so this command is not in the help or the completions.
+    // Handle the HSM worker's command outside clap to hide it: only nodes run it, never users.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
         secret::harden_process();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);

@@ -7,7 +7,7 @@ use keystead_config::redact;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 
-/// The default filter. It mutes openraft's errors about its stopped core when a node shuts down.
+/// Hides the errors that openraft logs about its stopped core while a node shuts down.
 const DEFAULT_FILTER: &str =
     "info,openraft=error,openraft::raft=off,openraft::raft::api=error,openraft::raft_state=error";
 
@@ -35,7 +35,7 @@ pub fn install(json: bool) {
     };
 }
 
-/// Flushes the log, provided that standard error is still being read.
+/// Writes the buffered log lines. They are lost if nothing reads standard error.
 pub fn flush() {
     drop(WRITER_GUARD.lock().ok().and_then(|mut writer| writer.take()));
 }

@@ -1,4 +1,4 @@
-//! `keystead completions` and `keystead man-pages`: the help of all commands, for shells and `man`.
+//! `keystead completions` and `keystead man-pages`: generate shell completions and man pages.
 
 use std::io::Write;
 use std::path::PathBuf;

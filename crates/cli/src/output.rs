@@ -30,7 +30,7 @@ pub fn escape_controls(text: &str) -> String {
     text.chars().flat_map(escape_char).collect()
 }
 
-/// Prints an object as JSON, or with one member per line.
+/// Prints `value` as JSON if `json` is set. Otherwise prints each field on its own line.
 pub fn print_object(json: bool, value: &Value) -> Result<()> {
     match value {
         Value::Object(members) if !json => {
@@ -43,7 +43,7 @@ pub fn print_object(json: bool, value: &Value) -> Result<()> {
     }
 }
 
-/// Prints a response as JSON, or else one of its members.
+/// Prints the whole response as JSON if `json` is set. Otherwise prints only the field `name`.
 pub fn print_field(json: bool, response: &Value, name: &str) -> Result<()> {
     if json {
         print_object(true, response)
@@ -92,7 +92,7 @@ pub fn print_rows(
     rows: Vec<Value>,
 ) -> Result<()> {
     match shown {
-        Output::Table => print_table(columns, &rows),
-        Output::Json => print_object(true, &json!({ name: rows })),
+        OutputFormat::Table => print_table(columns, &rows),
+        OutputFormat::Json => print_object(true, &json!({ name: rows })),
     }
 }

@@ -52,7 +52,7 @@ pub async fn run(command: RootKeyCommand) -> Result<()> {
                 "Materials": found.materials,
                 "UnderOlderKeys": found.outdated,
             });
-            output::print_object(output == Output::Json, &status)
+            output::print_object(output == OutputFormat::Json, &status)
         }
         RootKeyCommand::Rotate { region, shares, passphrase, yes } => {
             let new = passphrase.then(ask_new_passphrase).transpose()?;
@@ -74,7 +74,7 @@ async fn rotate(
     yes: bool,
 ) -> Result<()> {
     if !yes {
-        // Check first, so that no shares are shown for a rotation that cannot be confirmed.
+        // Confirming needs a terminal. Fail now, before any new shares are shown.
         require_terminal()?;
     }
     let mut client = region.connect().await?;
@@ -94,7 +94,7 @@ async fn rotate(
     let question = if next.shares.is_empty() {
         "Replace the root key?"
     } else {
-        // Without the new shares the nodes could not be unsealed, so confirm that they arrived.
+        // Unsealing will need the new shares, so confirm that their holders have them.
         "Does everybody have their share? From now on the old ones open nothing new."
     };
     if !yes && !ask_yes_no(question)? {

@@ -203,7 +203,7 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
         json!({ "Seal": seal.id, "Shares": shares, "OpensNode": seal.opens })
     });
     let rows: Vec<Value> = rows.collect();
-    if output == Output::Json {
+    if output == OutputFormat::Json {
         let progress = found.progress.map(|progress| {
             json!({ "Seal": progress.seal_id, "Given": progress.given, "Needed": progress.needed })
         });
@@ -265,7 +265,6 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     }
 }
 
-/// Whether standard input and standard output are both terminals.
 fn is_interactive() -> bool {
     std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
 }
@@ -308,7 +307,7 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// Makes the operator type `needed` of the new shares. Does nothing without a terminal.
+/// Makes the operator re-enter `needed` of the new shares. Does nothing without a terminal.
 pub fn confirm_shares(needed: u8, shares: &[Share]) -> Result<()> {
     if shares.is_empty() || !is_interactive() {
         return Ok(());

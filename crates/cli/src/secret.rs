@@ -1,4 +1,4 @@
-//! Reads passphrases and shares from the terminal, standard input or files, and protects them.
+//! Talks to the operator: reads passphrases and shares, asks for confirmation, prints warnings.
 
 use std::fmt::Display;
 use std::io::{BufRead, IsTerminal, Write, stdin};
@@ -99,13 +99,12 @@ pub fn harden_process() {
     }
 }
 
-/// Prints a redacted line for the operator to standard error, as standard output may be a file.
+/// Prints a line with secrets redacted. Uses standard error, as standard output may go to a file.
 pub fn eprint_line(text: &str) {
     // If standard error is closed, the failure cannot be reported.
     let _ = writeln!(std::io::stderr(), "{}", redact::redact_text(text));
 }
 
-/// Prints each warning on a line of its own.
 pub fn warn(warnings: impl IntoIterator<Item: Display>) {
     warnings.into_iter().for_each(|warning| eprint_line(&format!("warning: {warning}")));
 }

@@ -27,8 +27,8 @@ impl ConfigArguments {
         self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_CONFIG)))
     }
 
-    /// Loads the configuration for a command that handles the root key. First starts the log and
-    /// hardens the process.
+    /// Sets up logging, hardens the process, and loads the configuration. For commands that handle
+    /// the root key.
     pub fn load_for_secrets(&self) -> Result<Config> {
         logging::install(false);
         harden_process();
@@ -38,7 +38,8 @@ impl ConfigArguments {
 
 pub async fn run(arguments: ConfigArguments) -> Result<()> {
     logging::install(true);
-    // `late` catches signals that arrive during sealing, when `signals` is no longer awaited.
+    // Nothing awaits `signals` while the node is being sealed. `late` catches a stop signal that
+    // arrives then, so that the process exits instead of restarting.
     let (signals, mut late, hangups) = (Signals::watch()?, Signals::watch()?, watch_sighup()?);
     harden_process();
     let config = Config::load(arguments.path())?;

@@ -1,4 +1,4 @@
-//! `keystead service`: services that act for users.
+//! `keystead service`: manages the services, such as S3, that call KMS on behalf of users.
 
 use anyhow::Result;
 use clap::{Args, Subcommand};

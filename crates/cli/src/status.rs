@@ -12,12 +12,12 @@ use crate::secret::eprint_line;
 pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
     let status = arguments.node.connect().await?.status().await?;
     match arguments.output {
-        Output::Json => output::print_object(true, &as_json(&status)),
-        Output::Table if status.regions.is_empty() => {
+        OutputFormat::Json => output::print_object(true, &as_json(&status)),
+        OutputFormat::Table if status.regions.is_empty() => {
             let sealed = "The node is sealed: `keystead unseal` opens it.";
             output::print_line(if status.sealed { sealed } else { "The node is starting." })
         }
-        Output::Table => {
+        OutputFormat::Table => {
             warn_if_not_ready(&status);
             let (columns, rows) = as_table(&status);
             let columns: Vec<&str> = columns.iter().map(String::as_str).collect();

@@ -1,4 +1,5 @@
-//! `keystead token`: a token for gRPC calls.
+//! `keystead token`: prints a bearer token for gRPC calls. The token is a session token, followed
+//! by a proof that the sender knows the session's secret access key.
 
 use std::time::Duration;
 
@@ -46,8 +47,8 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     )
 }
 
-/// Asks whether the cluster expects a token proof. An existing session's token can be printed
-/// without a node, so a failure only causes a warning.
+/// Asks a node whether tokens should include the proof. If the call fails, warns and assumes so:
+/// the caller already has a session, so printing its token must work without a node.
 async fn cluster_wants_proof(client: &Client) -> bool {
     let asked =
         tokio::time::timeout(PROBE_TIMEOUT, client.call_sts("GetCallerIdentity", &[])).await;
@@ -66,7 +67,7 @@ fn wants_proof(response: &Response<Bytes>) -> bool {
     response.headers().contains_key(token_proof::PROOF_EXPECTED_HEADER)
 }
 
-/// Prints the token. Older nodes reject a proof, so it is omitted for their clusters.
+/// Prints the token. `with_proof` is false if the cluster has older nodes, which reject a proof.
 fn print_token(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
     if with_proof {
         return output::print_line(&token_proof::bearer_token(session_token, secret));

@@ -1,4 +1,4 @@
-//! `keystead key withdraw`: an operator removes a key from its account's JWK Set.
+//! `keystead key withdraw`: deletes the aliases that publish a key in its account's JWK Set.
 
 use anyhow::Result;
 use keystead_admin_api::client::IntoMessage;

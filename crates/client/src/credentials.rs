@@ -13,7 +13,7 @@ use crate::sts::AssumeRoleWithWebIdentityRequest;
 use crate::sts::security_token_service_client::SecurityTokenServiceClient;
 use crate::token::{TokenMetadata, bearer_token};
 
-/// The interval for renewing a token from `keystead token`. The token must be valid for longer.
+/// How often `keystead token` is run to renew the token. Its tokens must be valid for longer.
 const COMMAND_INTERVAL: Duration = Duration::from_secs(900);
 /// The delay before a failed renewal is retried.
 const RETRY: Duration = Duration::from_secs(10);
@@ -100,7 +100,7 @@ impl Credentials {
                         *current.write().unwrap_or_else(PoisonError::into_inner) = token;
                         next
                     }
-                    // The current token may still be valid.
+                    // Keep the current token, which may still be valid, and retry soon.
                     Err(_) => Some(RETRY),
                 };
             }

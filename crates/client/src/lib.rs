@@ -20,14 +20,14 @@ use sts::security_token_service_client::SecurityTokenServiceClient;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
-/// The messages and the client of AWS KMS's operations.
+/// The generated messages and gRPC client for the KMS operations.
 #[allow(missing_docs, clippy::all, clippy::pedantic, reason = "generated")]
 #[allow(unused_qualifications, reason = "generated code names everything in full")]
 pub mod kms {
     tonic::include_proto!("keystead.kms.v1");
 }
 
-/// The messages and the client of AWS STS's operations.
+/// The generated messages and gRPC client for the STS operations.
 #[allow(missing_docs, clippy::all, clippy::pedantic, reason = "generated")]
 #[allow(unused_qualifications, reason = "generated code names everything in full")]
 pub mod sts {
@@ -45,10 +45,10 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 pub struct Connection(Nodes);
 
 impl Connection {
-    /// Creates connections to nodes by their URLs, such as `https://kms-0.example:9470`. Each
-    /// connects on first use. Calls use the nodes in round-robin order, and fail over if a node
-    /// cannot serve them. The nodes' certificates must be signed by `ca` (PEM) or, without it, by a
-    /// system CA.
+    /// Takes the URLs of the nodes, such as `https://kms-0.example:9470`, and connects to each node
+    /// on first use. Calls use the nodes in round-robin order, and fail over if a node cannot serve
+    /// them. The nodes' certificates must be signed by `ca` (PEM), or by a system CA if `ca` is
+    /// `None`.
     ///
     /// # Errors
     /// A URL or the CA is malformed.
@@ -73,7 +73,7 @@ impl Connection {
     /// Returns a KMS client that uses these credentials and renews them before they expire.
     ///
     /// # Errors
-    /// The first token cannot be obtained.
+    /// The credentials cannot be turned into a first bearer token.
     pub async fn kms(&self, credentials: Credentials) -> Result<Kms, CredentialsError> {
         let bearer = credentials.start(self.sts()).await?;
         Ok(KeyManagementServiceClient::with_interceptor(self.0.clone(), bearer))

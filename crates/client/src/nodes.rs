@@ -71,7 +71,7 @@ async fn call(mut node: Channel, request: Request<Body>) -> Result<Response<Body
     node.call(request).await.map_err(failed)
 }
 
-/// Whether the call can be retried, on another node or later.
+/// Whether a call that failed with this status can be retried, on another node or later.
 fn is_elsewhere(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
 }

@@ -22,7 +22,7 @@ fn proof(secret: &str) -> String {
     hex::encode(mac.chain_update(MESSAGE).finalize().into_bytes())
 }
 
-/// A bearer token as gRPC metadata. The proof has its own entry, which nodes before 0.3 ignore.
+/// A bearer token as gRPC metadata. The proof is a separate header, which Keystead < 0.3 ignores.
 pub(crate) struct TokenMetadata {
     authorization: MetadataValue<Ascii>,
     proof: Option<MetadataValue<Ascii>>,

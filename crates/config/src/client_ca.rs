@@ -1,4 +1,4 @@
-//! `[[client_ca]]`: the CAs of gRPC callers, and the accounts that each CA may authenticate.
+//! `[[client_ca]]`: the CAs that issue gRPC client certificates, and the accounts each may serve.
 
 use anyhow::{Context, Result, bail};
 use keystead_net::client_certificate::ClientCaConfig;
@@ -28,7 +28,7 @@ fn parse_client_ca(table: &Table) -> Result<ClientCaConfig> {
     Ok(ClientCaConfig { file, accounts, workloads })
 }
 
-/// Reads a list of `{ id = "spiffe://…", role = "arn:…" }`. Each role must be in `accounts`.
+/// Reads a list of `{ id = "spiffe://…", role = "arn:…" }`. Roles must belong to `accounts`.
 fn parse_workloads(list: &Value, accounts: &[AccountId]) -> Result<Vec<WorkloadMapping>> {
     let wrong = "it is a list of { id = \"spiffe://…\", role = \"arn:…\" }";
     let workload = |item: &Value| {

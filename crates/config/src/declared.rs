@@ -1,4 +1,4 @@
-//! The file of `keystead apply`, which declares accounts and their IAM entities.
+//! Parses the TOML file in which operators declare accounts and IAM entities for `keystead apply`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use crate::read::parse_duration;
 
-/// Reads a file and the policy documents that it names. Their paths are relative to the file.
+/// Reads the file at `path` and the policy files that it names, relative to its own directory.
 pub fn read(path: &Path) -> Result<DeclaredState> {
     let failed = || format!("read what {} declares", path.display());
     let text = std::fs::read_to_string(path).with_context(failed)?;
@@ -221,7 +221,7 @@ fn read_permissions(
     Ok(DeclaredPermissions { inline: inline.collect::<Result<_>>()?, attached })
 }
 
-/// Returns a document that is given either inline or as a file name.
+/// Returns a policy document from the TOML key `<key>` (`text`) or `<key>_file` (`file`).
 fn read_document(
     key: &str,
     text: Option<String>,

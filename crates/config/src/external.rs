@@ -41,7 +41,7 @@ impl ExternalConfig {
         })
     }
 
-    /// Loads the settings from environment variables and an optional file with only `SECTIONS`.
+    /// Loads the settings from the environment and an optional file, which may only use `SECTIONS`.
     pub fn load(path: Option<&Path>) -> Result<Self> {
         let own = |keys: &[Setting]| -> Vec<Setting> {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
@@ -69,7 +69,7 @@ impl ExternalConfig {
         Ok(Backends { proxies, hsms })
     }
 
-    /// Loads the root CAs of attestation documents.
+    /// Loads the root CAs against which attestation documents are verified.
     pub fn load_attestation_cas(&self) -> Result<Option<Arc<TrustedCas>>> {
         let Some(path) = &self.attestation_ca_file else { return Ok(None) };
         Ok(Some(Arc::new(TrustedCas(load_root_certs("attestation.ca_file", path)?.roots))))
@@ -79,7 +79,7 @@ impl ExternalConfig {
 fn parse_proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
     let endpoint = entry.required_text("endpoint")?.to_ascii_lowercase();
     let host = endpoint.trim_end_matches('/').strip_prefix("https://").unwrap_or_default();
-    // The value is not shown: it may contain a password.
+    // The error does not quote the endpoint, because a URL may contain a password.
     let name = ServerName::try_from(host.to_owned()).ok().context(
         "xks_proxy.endpoint must be https:// and a host name; a port goes into xks_proxy.address",
     )?;

@@ -1,7 +1,7 @@
 //! The configuration of `keystead server`: a TOML file, which environment variables override.
 //!
-//! `[tls] certificate` is `KEYSTEAD_TLS_CERTIFICATE`. An unknown key is rejected, and the error
-//! suggests the nearest valid name. Durations and sizes need units.
+//! For example, `KEYSTEAD_TLS_CERTIFICATE` overrides `certificate` in `[tls]`. An unknown setting
+//! is rejected, and the error suggests the nearest valid name. Durations and sizes need units.
 #![forbid(unsafe_code)]
 
 mod client_ca;
@@ -76,7 +76,7 @@ pub struct Config {
     pub proxies: ProxyOptions,
     /// The certificate chain and private key files. `None` for plain HTTP.
     pub tls: Option<(PathBuf, PathBuf)>,
-    /// The CAs of gRPC callers, and the accounts that each CA may authenticate.
+    /// The CAs for client certificates of gRPC callers, each with the accounts it may vouch for.
     pub client_cas: Vec<ClientCaConfig>,
     /// The admin listener for remote operators, if there is one.
     pub admin: Option<AdminConfig>,
@@ -84,7 +84,7 @@ pub struct Config {
     pub seals: AutomaticSeals,
     pub backups: Option<BackupConfig>,
     pub audit_file: PathBuf,
-    /// The interval at which the last use of keys is written to the replicated state.
+    /// How often the node writes to the replicated state when each key was last used.
     pub usage_report_interval: Duration,
     /// The time within which deleted key material is erased from the disk.
     pub erase_within: Duration,
@@ -92,13 +92,13 @@ pub struct Config {
     pub min_free_bytes: Option<u64>,
     /// Resource quotas and request quotas.
     pub quotas: Quotas,
-    /// OIDC issuers with a configured source of keys.
+    /// The OIDC issuers for which the operator has configured where to get their signing keys.
     pub oidc_issuers: Vec<IssuerConfig>,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
-    /// Optional security checks, which earlier releases did not have.
+    /// Security checks that are off by default, because earlier releases did not have them.
     pub security: SecuritySettings,
-    /// The collector of metrics and traces.
+    /// The OpenTelemetry collector to which the node sends metrics and traces.
     pub otlp: Option<OtlpSettings>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: ExternalConfig,
@@ -135,7 +135,7 @@ pub struct ClusterConfig {
     pub bootstrap_expect: Option<usize>,
     /// Whether to join as a learner, which does not vote.
     pub learner: bool,
-    /// Whether operators may unseal other members with tokens that this node issues.
+    /// Whether this node issues tokens with which operators can unseal other members.
     pub may_unseal_members: bool,
 }
 
@@ -231,7 +231,8 @@ impl Config {
     }
 }
 
-/// Whether a path exists. A broken link counts: the fallback path may belong to another node.
+/// Whether a path exists. A broken symlink counts as existing. Otherwise the caller would fall back
+/// to its next default path, which may belong to another node.
 pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }
@@ -305,7 +306,7 @@ fn read_consistency(read: &Reader) -> Result<ReadConsistency> {
     }
 }
 
-/// Reads a duration in `[keys]`, which must be between `least` seconds and one day.
+/// Reads a duration setting of the `[keys]` section. It must be from `least` seconds to one day.
 fn read_keys_duration(
     read: &Reader,
     name: &str,

@@ -1,4 +1,4 @@
-//! `[[oidc.issuer]]`: OIDC issuers with a configured source of keys.
+//! Reads the `[[oidc.issuer]]` tables, which say where to get each OIDC issuer's public keys.
 
 use std::path::Path;
 
@@ -9,13 +9,12 @@ use toml::Table;
 
 use super::read::Reader;
 
-/// The name of the array of tables.
 const ISSUER_LIST: &str = "oidc.issuer";
 
 /// The default issuer URLs of the Kubernetes API server.
 const KUBERNETES_ISSUERS: [&str; 2] =
     ["https://kubernetes.default.svc.cluster.local", "https://kubernetes.default.svc"];
-/// The API server's JWKS URL. The one in its discovery document may be unreachable from pods.
+/// The API server's in-cluster JWKS URL. Pods may be unable to reach the URL that it advertises.
 const KUBERNETES_JWKS_URL: &str = "https://kubernetes.default.svc/openid/v1/jwks";
 /// The directory with a pod's `token` and `ca.crt`.
 const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

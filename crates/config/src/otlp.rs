@@ -1,4 +1,4 @@
-//! `[otlp]`: the collector of metrics and traces.
+//! The `[otlp]` section: the OpenTelemetry collector that receives metrics and traces.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub fn read_otlp(read: &Reader) -> Result<Option<OtlpSettings>> {
     ensure!((1..=3600).contains(&interval.as_secs()), "otlp.interval must be between 1s and 1h");
     let trace_one_in = read.number("otlp", "trace_one_in")?.unwrap_or(DEFAULT_TRACE_ONE_IN);
     let Some(endpoint) = read.text("otlp", "endpoint")? else { return Ok(None) };
-    // The value is not shown: it may contain a password.
+    // This error does not quote the endpoint, which may contain a password.
     ensure!(
         !endpoint.contains(['@', '?', '#']),
         "otlp.endpoint must have no user, query or fragment; put credentials into otlp.headers_file"
@@ -34,7 +34,7 @@ pub fn read_otlp(read: &Reader) -> Result<Option<OtlpSettings>> {
         headers_file.is_none() || parse_secure_url(endpoint).is_some(),
         "otlp.headers_file requires an otlp.endpoint with https, or http on the loopback address"
     );
-    // Also accept the URL for traces or for metrics alone, as other programs do.
+    // Other programs take a URL that ends in `/v1/traces` or `/v1/metrics`, so accept those too.
     let endpoint = endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into();
     Ok(Some(OtlpSettings { endpoint, ca_file, headers_file, interval, trace_one_in }))
 }

@@ -20,7 +20,8 @@ pub const SECRET_FILE_SETTINGS: [&str; 7] = [
     "tls.key",
 ];
 
-/// Shorter values of `SECRET_FILE_SETTINGS` count as file names: redacting them could garble messages.
+/// In `SECRET_FILE_SETTINGS`, a shorter value counts as a file name, not as a secret pasted by
+/// mistake. Redacting a short string could garble unrelated messages.
 const MIN_PASTED_SECRET_LEN: usize = 16;
 const MAX_EXTENSION_LEN: usize = 8;
 
@@ -31,8 +32,8 @@ pub type Setting = (&'static str, &'static str, &'static str);
 pub struct Reader(Table);
 
 impl Reader {
-    /// Parses a file's text and applies the environment variables. `lists` are the settings in
-    /// arrays of tables, which environment variables cannot set.
+    /// Parses a file's text and applies the environment variables, which override only `keys`.
+    /// `lists` are the known settings inside arrays of tables (`[[name]]`).
     pub fn new(
         text: &str,
         keys: &[Setting],
@@ -158,7 +159,7 @@ fn check_pasted_secrets(setting: &str, value: &Value) -> Result<()> {
     }
 }
 
-/// Whether a value looks like a key, a URL with credentials, or a secret given instead of its file.
+/// Whether a value looks like a key, a URL with credentials, or a secret in place of a file name.
 fn looks_secret(setting: &str, text: &str) -> bool {
     let after_scheme = text.split_once("://").map(|(_, rest)| rest);
     let is_file_name = || {
@@ -187,7 +188,8 @@ pub fn expand_home(text: &str) -> Result<PathBuf> {
     Ok(PathBuf::from(home).join(rest))
 }
 
-/// Returns an environment variable, unless empty. Strips the quotes that some tools leave on it.
+/// Returns an environment variable, or `None` if it is empty. Strips the surrounding quotes that
+/// some tools leave on the value.
 pub fn env_var(name: &str) -> Option<String> {
     let value = std::env::var(name).ok()?;
     let value = value.trim();
@@ -228,7 +230,6 @@ pub fn parse_string_list(value: &Value, name: &str) -> Result<Vec<String>> {
     }
 }
 
-/// Returns `section.name`, or only the name for a top-level setting.
 pub fn full_name(section: &str, name: &str) -> String {
     if section.is_empty() { name.to_owned() } else { format!("{section}.{name}") }
 }

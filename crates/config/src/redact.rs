@@ -11,7 +11,7 @@ const PEM_BEGIN: &str = "-----BEGIN";
 const PEM_END: &str = "-----END";
 /// `-----BEGIN` in base64, as in a Kubernetes Secret.
 const ENCODED_PEM_BEGIN: &str = "LS0tLS1CRUdJT";
-/// Prefixes of PEM parser errors that go on to list the bytes of a line, possibly a whole key.
+/// The starts of PEM parser errors. A list of the bytes of one line follows, which may be a key.
 const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end marker: ["];
 
 /// The shortest run of base64 that counts as a key. A 32-byte key has 43 characters.
@@ -24,8 +24,8 @@ pub fn has_pem(text: &str) -> bool {
     text.contains(PEM_BEGIN) || text.contains(ENCODED_PEM_BEGIN)
 }
 
-/// Whether a text looks like a base64 key. URLs, ARNs and paths below an existing directory do not
-/// count.
+/// Whether a text looks like a key in base64. A URL or an ARN never does, and neither does a path
+/// below an existing directory.
 pub fn looks_like_key(text: &str) -> bool {
     let classes = [u8::is_ascii_uppercase, u8::is_ascii_lowercase, u8::is_ascii_digit];
     let is_key = |run: &str| {
@@ -36,8 +36,8 @@ pub fn looks_like_key(text: &str) -> bool {
     text.split(|letter| !is_base64(letter)).any(is_key) && !is_name()
 }
 
-/// Whether a path exists or is below a directory that does. Base64 may begin with a slash, so the root
-/// directory does not count.
+/// Whether a path exists or is below a directory that does. Base64 may begin with a slash, so the
+/// root directory does not count.
 pub fn is_in_existing_dir(path: &Path) -> bool {
     path.exists() || path.ancestors().any(|folder| folder.file_name().is_some() && folder.exists())
 }
@@ -46,7 +46,7 @@ fn is_base64(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '+' | '/' | '=')
 }
 
-/// Removes a value from all later errors and log lines.
+/// Registers a value, which [`redact_text`] then removes from all errors and log lines.
 pub fn register_secret(value: &str) {
     let mut hidden = REGISTERED_SECRETS.write().unwrap_or_else(PoisonError::into_inner);
     // Errors may quote a value plain or escaped, and a JSON log line escapes it once more.
@@ -58,7 +58,7 @@ pub fn register_secret(value: &str) {
     hidden.extend([escape(&once), once, value.to_owned()]);
 }
 
-/// Registers the command line arguments that look like keys for redaction.
+/// Calls [`register_secret`] for each command line argument that looks like a key.
 pub fn register_secret_arguments() {
     for argument in std::env::args_os().skip(1).filter_map(|text| text.into_string().ok()) {
         let flag = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
@@ -69,7 +69,7 @@ pub fn register_secret_arguments() {
     }
 }
 
-/// Removes PEM and the hidden values from a text. JSON stays valid.
+/// Replaces PEM and the registered secrets in a text. If the text is JSON, it stays valid.
 pub fn redact_text(text: &str) -> String {
     let hidden = REGISTERED_SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
@@ -93,7 +93,7 @@ fn redact_spans(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> 
     kept + text
 }
 
-/// Returns the length of a PEM section: up to its END line or, if truncated, its last character.
+/// Returns the length of the PEM section that starts `text`. The END line may be missing.
 fn pem_length(text: &str) -> usize {
     let length = prefix_length(text, |letter| {
         is_base64(letter) || letter.is_whitespace() || matches!(letter, '-' | '\\' | ':' | ',')
@@ -103,7 +103,7 @@ fn pem_length(text: &str) -> usize {
     dashes.unwrap_or(length)
 }
 
-/// Returns the length of the prefix that `belongs` accepts, less final backslashes and newlines.
+/// Returns the length of the prefix that `belongs` accepts, without trailing `\` and newlines.
 fn prefix_length(text: &str, belongs: impl Fn(char) -> bool) -> usize {
     let end = text.find(|letter| !belongs(letter)).unwrap_or(text.len());
     text[..end].trim_end_matches(['\\', '\n']).len()

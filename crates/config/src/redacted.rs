@@ -1,5 +1,5 @@
-//! A configuration that is safe to share. Settings hold only the file names of secrets, but a
-//! secret may have been pasted into a broken configuration.
+//! A copy of the configuration that is safe to share. Valid settings name the files of secrets and
+//! never hold the secrets. But a user may have pasted a secret into a setting by mistake.
 
 use std::path::Path;
 
@@ -12,10 +12,10 @@ use super::read::{
 use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 use crate::redact::{self, REDACTED};
 
-/// Shorter values are not removed from messages, because they would match too much other text.
+/// `scrub` leaves shorter secrets in place, because they would match too much unrelated text.
 const MIN_SECRET_LEN: usize = 4;
 
-/// The settings from a file and from environment variables, which need not be valid.
+/// The settings from a file and from environment variables. They are not validated.
 #[derive(Default)]
 pub struct RedactedConfig {
     /// The settings, with possible secrets redacted.
@@ -30,14 +30,14 @@ impl RedactedConfig {
         let (mut settings, mut secrets) = (parse_toml(&text).with_context(read)?, Vec::new());
         apply_env_overrides(&mut settings, SETTINGS, env_var);
         settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut secrets));
-        // Errors may quote a value plain or escaped, or only one line or list item of it.
+        // An error message may quote a secret verbatim or escaped, or just one line or item of it.
         let parts = secrets.iter().flat_map(|value| value.split(['\n', ',']).map(str::trim));
         let parts = parts.filter(|part| part.len() >= MIN_SECRET_LEN);
         let secrets = parts.flat_map(|part| [part.to_owned(), part.escape_debug().to_string()]);
         Ok(Self { settings, secrets: secrets.collect() })
     }
 
-    /// Removes PEM and the redacted values from a text, such as an error message.
+    /// Removes PEM blocks and the values of the redacted settings from a text, such as an error.
     pub fn scrub(&self, text: &str) -> String {
         self.secrets
             .iter()

@@ -1,4 +1,4 @@
-//! `[seal]`: the seals that a node opens automatically.
+//! Reads `[seal]`: the seals with which a node unwraps the root key without an operator.
 
 use std::path::PathBuf;
 

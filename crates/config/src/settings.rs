@@ -108,7 +108,7 @@ pub const SETTINGS: &[Setting] = &[
     ("quotas", "policy_size", "bytes per key policy; default and maximum: 32768"),
 ];
 
-/// The settings in arrays of tables, which environment variables cannot set.
+/// The settings in TOML arrays of tables, such as `[[hsm]]`. No environment variable sets them.
 pub const TABLE_ARRAY_SETTINGS: &[Setting] = &[
     ("client_ca", "file", "PEM file with a CA of gRPC callers' certificates; required"),
     ("client_ca", "accounts", "accounts of these callers; required"),

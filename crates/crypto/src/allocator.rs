@@ -1,8 +1,8 @@
 //! A global allocator that erases memory when it is freed.
 //!
 //! Plaintexts and credentials pass through code that does not erase its buffers: parsers, HTTP
-//! bodies, and copies made when a buffer grows. This allocator keeps them out of free memory. It
-//! covers memory that Rust allocates, not that of C and C++ libraries.
+//! bodies, and copies made when a buffer grows. This allocator ensures that no secret remains in
+//! freed memory. It covers memory that Rust allocates, not that of C and C++ libraries.
 #![allow(unsafe_code)]
 
 use std::alloc::{GlobalAlloc, Layout, System};

@@ -1,8 +1,8 @@
 //! Converts imported PKCS#8 keys from BER to DER (X.690).
 //!
-//! Unlike DER, BER allows several encodings of a length, indefinite lengths, and strings in pieces.
-//! This module normalises only those. The code that parses the DER checks whether the elements form
-//! a key. Input that is already DER is returned unchanged.
+//! Unlike DER, BER allows several encodings of a length, indefinite lengths, and segmented strings.
+//! This module normalises only these three things, and returns DER input unchanged. It does not
+//! check that the input is a valid key: the DER parser does that later.
 
 #[cfg(test)]
 mod tests;
@@ -130,13 +130,13 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// Returns the contents of an OCTET STRING, whose pieces may be nested.
+    /// Returns the contents of an OCTET STRING, joining its segments if it has several.
     fn octet_string(&self) -> Option<Zeroizing<Vec<u8>>> {
         Some(Zeroizing::new(self.segments(OCTET_STRING)?.concat()))
     }
 
-    /// Returns a BIT STRING's count of unused bits, then its bits. Only the last piece may have
-    /// unused bits.
+    /// Returns the DER contents of a BIT STRING: one byte that counts the unused bits, then the
+    /// joined segments. Only the last segment may have unused bits.
     fn bit_string(&self) -> Option<Zeroizing<Vec<u8>>> {
         let (mut unused, mut bits) = (0, vec![&[][..]]);
         for piece in self.segments(BIT_STRING)? {
@@ -151,7 +151,7 @@ impl<'a> Element<'a> {
         Some(Zeroizing::new(bits.concat()))
     }
 
-    /// Returns the pieces, in order, of a string whose tag must be `string`.
+    /// Returns a string's segments in order, or `None` if any of them lacks the tag `string`.
     fn segments(&self, string: u8) -> Option<Vec<&'a [u8]>> {
         if self.tag & !CONSTRUCTED != string {
             return None;
@@ -166,8 +166,8 @@ impl<'a> Element<'a> {
     }
 }
 
-/// Whether the tag has one byte and a valid form. Universal type 0 is invalid. Of the universal
-/// types, SEQUENCE and SET must be constructed, the two string types may be, and no other is.
+/// Accepts only one-byte tags. Among the universal types, 0 is invalid, SEQUENCE and SET must be
+/// constructed, BIT STRING and OCTET STRING may have either form, and the rest must be primitive.
 fn is_valid_tag(tag: u8) -> bool {
     if tag & LONG_TAG == LONG_TAG {
         return false;

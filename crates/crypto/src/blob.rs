@@ -27,7 +27,7 @@ pub use crate::spec::{CIPHERTEXT_OVERHEAD, MAX_PLAINTEXT_LEN};
 const LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
-/// The suite of [`double_encryption`](crate::double_encryption).
+/// The suite byte of ciphertexts from [`double_encryption`](crate::double_encryption).
 pub(crate) const DOUBLE_ENCRYPTION_SUITE: u8 = 0x02;
 const MULTI_REGION_FLAG: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
@@ -47,7 +47,7 @@ pub enum EncryptError {
     Crypto(#[from] CryptoError),
 }
 
-/// A well-formed ciphertext. Its ids are not authenticated until it is decrypted.
+/// A well-formed ciphertext. The ids in its header are authenticated only by decryption.
 #[derive(Debug, Clone, Copy)]
 pub struct ParsedBlob<'a> {
     bytes: &'a [u8],
@@ -113,7 +113,7 @@ pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8
     header
 }
 
-/// Decrypts a ciphertext with the key material that its header names.
+/// Decrypts a ciphertext. `material` must be the key material whose id is in the header.
 ///
 /// # Errors
 /// [`DecryptError`] for every failure: a wrong key, a wrong context or a changed bit.

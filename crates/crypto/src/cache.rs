@@ -1,7 +1,6 @@
 //! A cache of unwrapped key material.
 //!
-//! Being cached does not mean that key material may be used. The key state and the policies decide
-//! that on each request.
+//! The cache gives no permission to use a key. Each request checks the key state and the policies.
 
 use std::fmt;
 use std::sync::Arc;

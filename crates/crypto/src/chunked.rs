@@ -4,10 +4,10 @@
 //! ( last (1) ‖ u32 length ‖ envelope )*
 //! ```
 //!
-//! Each chunk is an envelope with up to 64 KiB under one purpose key. A chunk authenticates the
-//! stream's associated data, its own index and whether it is the last (STREAM in Hoang and others,
-//! "Online Authenticated-Encryption and its Nonce-Reuse Misuse-Resistance", 2015, section 7).
-//! Decryption fails if chunks are missing, reordered, altered or taken from another stream.
+//! Each chunk is an envelope (see [`crate::envelope`]) of up to 64 KiB. It authenticates the
+//! stream's associated data, its own index and whether it is the last chunk. So decryption fails if
+//! chunks are missing, reordered, altered or from another stream. This is STREAM in Hoang et al.,
+//! "Online Authenticated-Encryption and its Nonce-Reuse Misuse-Resistance", 2015, section 7.
 
 use std::io::{self, Read, Write};
 
@@ -24,7 +24,7 @@ const CHUNK_HEADER_LEN: usize = 5;
 #[derive(Debug, Clone, Copy)]
 pub struct StreamContext<'a> {
     pub keyring: &'a Keyring,
-    /// Selects the purpose key.
+    /// Selects which of the keys derived from the root key encrypts the chunks.
     pub purpose: Purpose,
     /// The associated data of the stream. It is not stored, so the reader must supply it.
     pub aad: &'a [u8],
@@ -72,7 +72,7 @@ impl<'a, W: Write> EncryptingWriter<'a, W> {
 
 impl<W: Write> Write for EncryptingWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // Only `finish` knows which chunk is last, so a full chunk is written when more data comes.
+        // Hold back a full chunk until more data arrives, because it may turn out to be the last.
         if self.chunk.len() == CHUNK_LEN {
             self.write_chunk(false)?;
         }
@@ -86,7 +86,7 @@ impl<W: Write> Write for EncryptingWriter<'_, W> {
     }
 }
 
-/// Decrypts the output of a [`EncryptingWriter`]. Reading fails if the last chunk is missing or is
+/// Decrypts the output of an [`EncryptingWriter`]. Reading fails if the last chunk is missing or is
 /// followed by more data.
 pub struct DecryptingReader<'a, R> {
     stream: StreamContext<'a>,

@@ -1,7 +1,7 @@
-//! CMS EnvelopedData (RFC 5652) for an attested recipient: RSAES-OAEP with SHA-256, and AES-256-CBC.
+//! CMS EnvelopedData (RFC 5652) for an attested recipient: RSAES-OAEP with SHA-256, AES-256-CBC.
 //!
-//! AWS's enclave SDK reads only the mix of definite and indefinite lengths that AWS KMS writes. CMS
-//! libraries write only definite lengths (DER), so this module encodes the elements by hand.
+//! AWS KMS mixes definite and indefinite ASN.1 lengths, and AWS's enclave SDK reads only that mix.
+//! CMS libraries write only definite lengths (DER), so this module encodes the elements by hand.
 
 use aws_lc_rs::cipher::{AES_256, PaddedBlockEncryptingKey, UnboundCipherKey};
 use keystead_types::{EncryptionAlgorithm, KeySpec};

@@ -1,10 +1,10 @@
-//! The key-committing encryption that ciphertext blobs and envelopes share.
+//! Key-committing encryption, used for both KMS ciphertext blobs and internal envelopes.
 //!
 //! `sealed = header ‖ salt (24) ‖ commitment (32) ‖ IV (12) ‖ ciphertext ‖ tag (16)`
 //!
 //! AES-256-GCM alone commits to neither key nor associated data: a ciphertext can be crafted that
-//! decrypts under two keys. So each message has its own key, derived together with a commitment to
-//! the long-lived key, the header, the salt and the caller's associated data.
+//! decrypts under two keys. So one derivation yields both a per-message AES key and a commitment.
+//! Its inputs are the long-lived key, the header, the salt and the caller's associated data.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 use zeroize::Zeroizing;
@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use crate::error::{CryptoError, DecryptError};
 use crate::{constant_time_eq, digest, kbkdf, random};
 
-/// Bytes that sealing adds to header and plaintext.
+/// The number of bytes that encryption adds to the header and the plaintext.
 pub(crate) const OVERHEAD: usize = SALT_LEN + COMMITMENT_LEN + IV_LEN + TAG_LEN;
 const SALT_LEN: usize = 24;
 const COMMITMENT_LEN: usize = 32;
@@ -20,8 +20,8 @@ const IV_LEN: usize = 12;
 const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
 
-/// Encrypts `plaintext` under `key`. Authenticates `header`, which is part of the output, and the
-/// associated data `binding`, which is not.
+/// Encrypts `plaintext` under `key`, and authenticates `header` and the associated data `binding`.
+/// The output starts with `header`, but does not contain `binding`.
 pub(crate) fn encrypt(
     key: &[u8; KEY_LEN],
     label: &str,
@@ -47,7 +47,7 @@ pub(crate) fn encrypt(
     Ok(sealed)
 }
 
-/// Decrypts the output of [`encrypt`], given the same key, label, associated data and header length.
+/// Decrypts the output of [`encrypt`]. The key, label, header length and `binding` must match.
 pub(crate) fn decrypt(
     key: &[u8; KEY_LEN],
     label: &str,

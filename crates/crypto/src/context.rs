@@ -91,7 +91,7 @@ mod tests {
         bytes.is_empty().then_some(pairs)
     }
 
-    /// Generates strings that resemble the encoding, or that normalisation would make equal.
+    /// Generates strings that look like length prefixes, or differ only in case or Unicode form.
     fn edge_case_string(rng: &mut fastrand::Rng) -> String {
         const PARTS: [&str; 16] = [
             "",

@@ -1,4 +1,5 @@
-//! A minimal DER reader, needed because the cryptographic library accepts more than AWS does.
+//! A minimal DER reader. Its callers use it to reject encodings that aws-lc-rs accepts but AWS KMS
+//! does not, and to extract the components of keys.
 
 /// Returns the contents of a SEQUENCE, if `bytes` is exactly one SEQUENCE.
 pub(crate) fn parse_sequence(bytes: &[u8]) -> Option<&[u8]> {

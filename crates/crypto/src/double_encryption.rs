@@ -1,8 +1,8 @@
-//! Ciphertexts of keys in a custom key store: suite `0x02`, laid out in `docs/cryptography.md`.
+//! The ciphertext format of keys in a custom key store (suite `0x02` in `docs/cryptography.md`).
 //!
-//! Keystead encrypts the plaintext with the key's own material, and the store encrypts the result.
-//! A MAC covers both layers, so a forged ciphertext never reaches the store, and any failure to
-//! decrypt the outer layer is the store's fault.
+//! Keystead encrypts the plaintext with the key material, which gives the inner layer. The store
+//! encrypts the inner layer, which gives the outer layer. A MAC covers both layers, so a forged
+//! ciphertext never reaches the store, and the store is at fault if it fails to decrypt.
 
 use keystead_types::{KeyId, MaterialId};
 use zeroize::Zeroizing;
@@ -63,7 +63,7 @@ impl<'a> DoubleEncryption<'a> {
     /// Ends an encryption, and returns the ciphertext.
     ///
     /// # Errors
-    /// The library failed, or the outer layer has lengths that no store may return.
+    /// The crypto library failed, or the store's IV or metadata is longer than 255 bytes.
     pub fn finish_encryption(self, outer: &OuterLayer) -> Result<Vec<u8>, CryptoError> {
         let OuterLayer { iv, metadata, ciphertext, tag } = outer;
         let length = |part: &[u8]| u8::try_from(part.len()).or(Err(CryptoError::Library));
@@ -108,7 +108,7 @@ impl<'a> DoubleEncryption<'a> {
         )
     }
 
-    /// Returns the AAD for the store. It is hashed, as a context may exceed an XKS proxy's limit.
+    /// Returns the store's AAD. It is a hash, as an encryption context may exceed XKS's AAD limit.
     pub fn aad(&self) -> [u8; 32] {
         sha256(&[&self.header[..], self.context.bytes()].concat())
     }

@@ -1,18 +1,18 @@
-//! The envelope: the encryption format of Keystead's own stored data and sealed tokens.
+//! The envelope: the format in which Keystead encrypts its own stored data and its tokens.
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | version `0x57` |
 //! | 1 | 1 | suite `0x01` |
 //! | 2 | 2 | 0 |
-//! | 4 | 4 | epoch of the key, big-endian |
+//! | 4 | 4 | epoch (generation number) of a root key or domain key, big-endian |
 //! | 8 | 24 | salt |
 //! | 32 | 32 | commitment |
 //! | 64 | 12 | IV |
 //! | 76 | n | ciphertext |
 //! | 76+n | 16 | tag |
 //!
-//! The caller supplies the binding (associated data, such as the location). It is not stored.
+//! The binding is associated data, such as where the envelope is kept. The envelope omits it.
 
 use zeroize::Zeroizing;
 
@@ -35,7 +35,7 @@ pub enum Label {
     DomainKey,
     /// Key material under a domain key.
     Material,
-    /// Any other value, under a purpose key.
+    /// Any other value, under a key that is derived from the root key for one purpose.
     Value,
 }
 
@@ -50,7 +50,7 @@ impl Label {
     }
 }
 
-/// Encrypts `plaintext` under `key`, bound to `binding`. `epoch` is the epoch of `key`.
+/// Encrypts `plaintext` under `key` with `binding` as associated data. `epoch` goes in the header.
 pub fn encrypt(
     label: Label,
     key: &Key32,
@@ -63,7 +63,7 @@ pub fn encrypt(
     committing_aead::encrypt(key.expose(), label.as_str(), &header, binding, plaintext)
 }
 
-/// Decrypts an envelope that was sealed with the same label, key and binding.
+/// Decrypts an envelope. The label, key and binding must be those that [`encrypt`] was given.
 ///
 /// # Errors
 /// [`DecryptError`] for every failure.

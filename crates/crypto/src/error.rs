@@ -17,7 +17,7 @@ pub enum CryptoError {
 /// Why key material could not be generated or imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MaterialError {
-    /// The key spec does not support key material, or this way of creating it.
+    /// Key material of this spec cannot be generated, or cannot be imported.
     #[error("keys of spec {0} are not supported")]
     Unsupported(KeySpec),
     /// The input is not key material of this spec. The reason is deliberately omitted.

@@ -1,5 +1,5 @@
-//! Bindings to AWS-LC functions that `aws-lc-rs` does not offer: Ed25519ph, ML-DSA from the message
-//! representative, and ML-KEM keys from their seed.
+//! Bindings to AWS-LC functions that `aws-lc-rs` does not offer: Ed25519ph, ML-DSA signatures over
+//! a precomputed message representative (mu), and the derivation of ML-KEM keys from a seed.
 #![allow(unsafe_code)]
 
 use std::fmt;
@@ -20,8 +20,8 @@ pub(crate) const ED25519_SIGNATURE_LEN: usize = 64;
 /// A key parsed by AWS-LC, which erases the key's memory when it is freed.
 pub(crate) struct Pkey(NonNull<EVP_PKEY>);
 
-// SAFETY: AWS-LC allows concurrent use of an EVP_PKEY by functions that do not change it, on any
-// thread; its reference count, the one thing that changes here, is atomic.
+// SAFETY: AWS-LC lets any threads use an EVP_PKEY concurrently if they do not modify it. This
+// module changes only the reference count, which is atomic.
 unsafe impl Send for Pkey {}
 
 // SAFETY: as above.
@@ -44,7 +44,7 @@ impl Pkey {
     pub(crate) fn raw_private(&self, len: usize) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
         let mut raw = Zeroizing::new(vec![0; len]);
         let mut written = len;
-        // SAFETY: `raw` has `written` bytes to write to; the key is valid and not changed.
+        // SAFETY: `raw` has room for `written` bytes. The key is valid and is only read.
         let result = unsafe {
             EVP_PKEY_get_raw_private_key(self.0.as_ptr(), raw.as_mut_ptr(), &raw mut written)
         };
@@ -68,8 +68,8 @@ impl Pkey {
         let context = Context::new(self)?;
         let mut signature = vec![0; len];
         let mut written = len;
-        // SAFETY: the context is valid; `signature` has `written` bytes to write to, and `input`
-        // is only read.
+        // SAFETY: the context is valid, `signature` has room for `written` bytes, and `input` is
+        // only read.
         let result = unsafe {
             if EVP_PKEY_sign_init(context.0.as_ptr()) != 1 {
                 return Err(CryptoError::Library);
@@ -110,7 +110,7 @@ impl Pkey {
 
 impl Drop for Pkey {
     fn drop(&mut self) {
-        // SAFETY: this value holds the one reference that it was given.
+        // SAFETY: `self` owns one reference to the key, and releases it only here.
         unsafe { EVP_PKEY_free(self.0.as_ptr()) }
     }
 }
@@ -126,7 +126,7 @@ struct Context(NonNull<EVP_PKEY_CTX>);
 
 impl Context {
     fn new(key: &Pkey) -> Result<Self, CryptoError> {
-        // SAFETY: the key is valid; the context takes a reference of its own.
+        // SAFETY: the key is valid, and the context increments its reference count.
         let context = unsafe { EVP_PKEY_CTX_new(key.0.as_ptr(), ptr::null_mut()) };
         NonNull::new(context).map(Self).ok_or(CryptoError::Library)
     }
@@ -134,20 +134,20 @@ impl Context {
 
 impl Drop for Context {
     fn drop(&mut self) {
-        // SAFETY: made in `new`, and freed only here.
+        // SAFETY: `new` allocated the context, and only this call frees it.
         unsafe { EVP_PKEY_CTX_free(self.0.as_ptr()) }
     }
 }
 
-/// Signs `message` with Ed25519ph, which hashes it, and an empty context (RFC 8032, section 5.1).
-/// `key` is the seed followed by the public key.
+/// Signs `message` with Ed25519ph and an empty context string (RFC 8032, section 5.1). AWS-LC
+/// hashes the message itself. `key` is the seed followed by the public key.
 pub(crate) fn ed25519ph_sign(
     key: &[u8; 64],
     message: &[u8],
 ) -> Result<[u8; ED25519_SIGNATURE_LEN], CryptoError> {
     let mut signature = [0; ED25519_SIGNATURE_LEN];
-    // SAFETY: signature and key have 64 bytes each, as the function requires; the message is only
-    // read, and there is no context.
+    // SAFETY: `signature` and `key` have 64 bytes each, as the function requires. `message` is
+    // only read. The context pointer may be null because its length is 0.
     let result = unsafe {
         ED25519ph_sign(
             signature.as_mut_ptr(),
@@ -161,14 +161,14 @@ pub(crate) fn ed25519ph_sign(
     if result == 1 { Ok(signature) } else { Err(CryptoError::Library) }
 }
 
-/// Whether this is the Ed25519ph signature of `message`, as in [`ed25519ph_sign`].
+/// Whether `signature` is a valid signature of `message`, as made by [`ed25519ph_sign`].
 pub(crate) fn ed25519ph_verify(
     public_key: &[u8; 32],
     message: &[u8],
     signature: &[u8; ED25519_SIGNATURE_LEN],
 ) -> bool {
-    // SAFETY: public key and signature have 32 and 64 bytes, as the function requires; all is only
-    // read, and there is no context.
+    // SAFETY: `public_key` has 32 bytes and `signature` has 64, as the function requires. All
+    // inputs are only read. The context pointer may be null because its length is 0.
     let result = unsafe {
         ED25519ph_verify(
             message.as_ptr(),

@@ -11,7 +11,7 @@ pub const TAG_LEN: usize = 16;
 /// Encrypts in place. Returns the random IV and the tag.
 ///
 /// # Errors
-/// The key does not have 32 bytes, or the library failed.
+/// If the key is not 32 bytes long, or if the cryptographic library fails.
 pub fn encrypt(key: &[u8], aad: &[u8], text: &mut [u8]) -> Result<(Vec<u8>, Vec<u8>), CryptoError> {
     let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(CryptoError::Library))?);
     let iv = random::bytes::<NONCE_LEN>()?;

@@ -1,8 +1,8 @@
 //! Wrapping keys, with which clients encrypt key material for import.
 //!
 //! A wrapping key is an RSA key that has no other use. RSAES-OAEP wraps the key material directly.
-//! The `RSA_AES_KEY_WRAP` algorithms (`CKM_RSA_AES_KEY_WRAP` of PKCS#11) wrap a fresh AES-256 key
-//! with OAEP, and the key material with that AES key and AES-KWP.
+//! The `RSA_AES_KEY_WRAP` algorithms (`CKM_RSA_AES_KEY_WRAP` in PKCS#11) have two steps: OAEP wraps
+//! a fresh AES-256 key, and that AES key wraps the key material with AES-KWP.
 
 use std::fmt;
 use std::str::FromStr;
@@ -42,7 +42,7 @@ impl WrappingAlgorithm {
         }
     }
 
-    /// Whether this algorithm, with a `wrapping` key, can wrap key material of spec `material`.
+    /// Whether this algorithm can wrap a key of spec `material` under a key of spec `wrapping`.
     /// OAEP alone cannot wrap RSA keys, nor P-521 keys under an RSA-2048 wrapping key.
     pub fn can_wrap(self, wrapping: KeySpec, material: KeySpec) -> bool {
         match (self, material) {
@@ -53,7 +53,7 @@ impl WrappingAlgorithm {
         }
     }
 
-    /// Returns the default algorithm for a key spec: OAEP alone if the key material is short.
+    /// Returns the default: OAEP for symmetric and HMAC keys, and AES key wrap for private keys.
     pub fn default_for(material: KeySpec) -> Self {
         if spec::lookup(material).has_public_key { Self::AesSha256 } else { Self::OaepSha256 }
     }
@@ -81,8 +81,8 @@ impl FromStr for WrappingAlgorithm {
 /// Wraps key material with the public half of a wrapping key.
 ///
 /// # Errors
-/// [`OperationError::InvalidLength`] if the material is too long, [`OperationError::Unsupported`] if the
-/// key is not an RSA key, or [`OperationError::Crypto`].
+/// [`OperationError::InvalidLength`] if the material is too long, [`OperationError::Unsupported`]
+/// if the key is not an RSA key, or [`OperationError::Crypto`].
 pub fn wrap(
     public: &PublicKey,
     algorithm: WrappingAlgorithm,
@@ -97,7 +97,7 @@ pub fn wrap(
     Ok([by_rsa, wrap::wrap_padded(key.expose(), material)?].concat())
 }
 
-/// An RSA key that unwraps material.
+/// The private half of a wrapping key. It unwraps imported key material.
 pub struct WrappingKey(RsaKey);
 
 impl WrappingKey {

@@ -7,7 +7,7 @@ use aws_lc_rs::signature::{
     self, EcdsaVerificationAlgorithm, ParsedPublicKey, RsaParameters, RsaPublicKeyComponents,
 };
 
-/// The accepted modulus lengths, in bytes. The library verifies with 2048 to 8192 bits.
+/// The accepted modulus lengths, in bytes. aws-lc-rs supports moduli of 2048 to 8192 bits.
 const MODULUS_LEN: std::ops::RangeInclusive<usize> = 256..=1024;
 /// The maximum length of a public exponent, in bytes. A larger one would only slow verification.
 const MAX_EXPONENT_LEN: usize = 4;

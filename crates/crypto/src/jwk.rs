@@ -1,14 +1,14 @@
-//! Converts a public key to the members of a JSON Web Key (RFC 7518, RFC 8037 and RFC 8812).
+//! Converts a public key to the fields of a JSON Web Key (RFC 7518, RFC 8037 and RFC 8812).
 
 use keystead_types::KeySpec;
 
 use crate::der;
 use crate::public::PublicKey;
 
-/// The members of a JWK that are derived from the key.
+/// The JSON members (fields) of a JWK that are derived from the public key.
 #[derive(Debug)]
 pub struct Jwk<'a> {
-    /// The string members: `kty`, and for curves `crv` and `alg`. RSA has no single `alg`.
+    /// `kty`, plus `crv` and `alg` for elliptic curves. RSA keys omit `alg`, as several would fit.
     pub string_members: Vec<(&'static str, &'static str)>,
     /// The binary members, which the caller must encode in base64url.
     pub binary_members: Vec<(&'static str, &'a [u8])>,

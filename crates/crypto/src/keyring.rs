@@ -30,9 +30,9 @@ const SESSION_SECRET_LABEL: &str = "keystead.v1.session-secret";
 const JOIN_SECRET_LABEL: &str = "keystead.v1.join-secret";
 /// The length of a session's secret access key in bytes, before base64 encoding.
 pub const SESSION_SECRET_LEN: usize = 30;
-/// The maximum number of announced root keys that are kept until one takes effect.
+/// How many pending root keys are kept: next root keys that were received but are not in effect.
 const MAX_PENDING_ROOT_KEYS: usize = 8;
-/// Names the key that wraps domain keys. Not in [`Purpose`], so only the keyring can use that key.
+/// Names the derived key that wraps domain keys. Not a [`Purpose`], so callers cannot use that key.
 const DOMAIN_KEY_PURPOSE: &str = "domain-key";
 
 /// The kind of data that a derived key encrypts. The names are part of the stored format.
@@ -74,7 +74,7 @@ impl Purpose {
     }
 }
 
-/// A random key that wraps key material, one per epoch, in locked memory.
+/// A random key that wraps key material, in locked memory. `epoch` numbers the domain keys.
 #[derive(Debug)]
 pub struct DomainKey {
     epoch: u32,
@@ -102,7 +102,7 @@ pub enum WrapError {
 
 /// The keys of a running node. Share it by `Arc`.
 pub struct Keyring {
-    /// The root keys, indexed by epoch. Never empty.
+    /// The current and all earlier root keys, oldest first: the index is the epoch. Never empty.
     root_keys: RwLock<Vec<Arc<EpochKeys>>>,
     domain_keys: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
     rotation: Mutex<RootKeyRotation>,
@@ -118,15 +118,15 @@ struct EpochKeys {
 /// The sources from which the keyring can get the next root key.
 #[derive(Default)]
 struct RootKeyRotation {
-    /// The seals whose keys this node holds. The keyring tries them to unwrap the next root key.
+    /// The open seals: those whose keys this node holds. They may unwrap the next root key.
     seals: Vec<Seal>,
-    /// Announced root keys that are not in effect yet, each with its sealed forms, newest last. A
-    /// rotation may still take effect after its caller has stopped waiting.
+    /// Next root keys that are not in effect yet, each with its wrapped forms, newest last. There
+    /// can be several, because a rotation may still take effect after its caller has timed out.
     pending_root_keys: VecDeque<(Arc<RootKey>, Vec<WrappedRootKey>)>,
 }
 
 impl Keyring {
-    /// Derives the purpose keys, and keeps a copy of the root key for new seals.
+    /// Derives the purpose keys. Keeps a copy of the root key, so that a new seal can wrap it.
     pub fn new(root: &RootKey) -> Result<Self, CryptoError> {
         let roots = root.keys.iter().map(EpochKeys::derive).collect::<Result<_, _>>()?;
         Ok(Self {
@@ -143,7 +143,7 @@ impl Keyring {
         Ok(self)
     }
 
-    /// Adds seals, skipping known ones, with which the keyring can unwrap later root keys.
+    /// Like `with_seals`, but for a keyring that is in use. Skips seals that it already has.
     pub fn add_open_seals(&self, seals: Vec<Seal>) {
         let kept = &mut self.rotation().seals;
         for seal in seals {
@@ -190,8 +190,8 @@ impl Keyring {
         }
     }
 
-    /// Wraps `root` with each seal of `current` whose key this node holds. Skips passphrases and
-    /// shares: they are replaced, so that the old ones cannot unwrap the new root key.
+    /// Wraps `root` with each open seal that also wrapped an entry of `current`. Skips passphrases
+    /// and shares: a rotation replaces them, so that the old ones cannot unwrap the new root key.
     pub fn wrap_with_open_seals(
         &self,
         root: &RootKey,
@@ -209,7 +209,7 @@ impl Keyring {
         self.rotation().seals.iter().any(|seal| seal.matches(sealed))
     }
 
-    /// Stores an announced root key, with its sealed forms, until it takes effect.
+    /// Keeps a next root key and its wrapped forms `sealed`, for a later `switch_root_key`.
     pub fn add_pending_root_key(&self, root: Arc<RootKey>, sealed: Vec<WrappedRootKey>) {
         let pending_roots = &mut self.rotation().pending_root_keys;
         pending_roots.push_back((root, sealed));
@@ -222,8 +222,8 @@ impl Keyring {
     /// if that key is not newer than the current one.
     ///
     /// # Errors
-    /// [`DecryptError`] if the key is neither pending nor unwrappable with this node's seals, or if it
-    /// does not extend the current root key.
+    /// [`DecryptError`] if the key is not pending and no open seal unwraps it, or if its list of
+    /// earlier root keys does not begin with the root keys that this keyring has.
     pub fn switch_root_key(
         &self,
         sealed: &[WrappedRootKey],
@@ -271,8 +271,8 @@ impl Keyring {
         envelope::encrypt(Label::Value, keys.purpose_key(purpose), epoch, binding, plaintext)
     }
 
-    /// Decrypts a value that was sealed with this purpose and binding. Tokens of earlier root keys
-    /// are rejected, because anyone who knows such a key could forge them.
+    /// Decrypts a value that was encrypted with this purpose and binding. Rejects a token that was
+    /// encrypted under an earlier root key, because anyone who knows that key could forge tokens.
     pub fn decrypt_value(
         &self,
         purpose: Purpose,
@@ -290,7 +290,7 @@ impl Keyring {
         envelope::decrypt(Label::Value, keys.purpose_key(purpose), binding, sealed)
     }
 
-    /// Derives the secret access key of a sealed session token. The secret is never stored.
+    /// Derives a session's secret access key from its encrypted token. The secret is never stored.
     pub fn session_secret(
         &self,
         token: &[u8],
@@ -317,7 +317,7 @@ impl Keyring {
         envelope::encrypt(Label::DomainKey, &keys.domain_kek, key.epoch, &[], key.key.expose())
     }
 
-    /// Unwraps a domain key and adds it. The domain key with the highest epoch wraps key material.
+    /// Unwraps a domain key and adds it. New key material is wrapped by the newest domain key.
     ///
     /// # Errors
     /// [`DecryptError`] if `wrapped` is not a domain key of this epoch under a known root key.
@@ -387,7 +387,7 @@ impl Keyring {
         Ok(RootKey { keys: keys.collect::<Result<_, _>>()? })
     }
 
-    /// Returns the epoch and the keys of the current root key.
+    /// Returns the current root key's epoch, and that key with the keys derived from it.
     fn current_root_keys(&self) -> (u32, Arc<EpochKeys>) {
         let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
         let newest = roots.last().expect("invariant: a keyring has a root key");

@@ -31,7 +31,7 @@ pub struct LockedBytes {
     size_class: usize,
 }
 
-// SAFETY: a slot belongs to one `LockedBytes` alone, and shared access only reads it.
+// SAFETY: each slot belongs to exactly one `LockedBytes`, and `&self` only allows reading it.
 unsafe impl Send for LockedBytes {}
 
 // SAFETY: as above; writing takes `&mut self`.
@@ -57,7 +57,7 @@ impl LockedBytes {
 
     /// Returns the secret. The caller must erase any copies.
     pub fn expose(&self) -> &[u8] {
-        // SAFETY: the slot has at least `len` initialised bytes and is this value's alone.
+        // SAFETY: the slot has at least `len` initialised bytes, and only `self` owns it.
         unsafe { slice::from_raw_parts(self.start.as_ptr(), self.len) }
     }
 
@@ -105,8 +105,8 @@ pub struct HardeningFailure {
     cause: io::Error,
 }
 
-/// Disables core dumps, forbids other processes of the same user to attach, and tries to lock
-/// memory. Call this first in `main`. Returns the protections that could not be enabled.
+/// Disables core dumps and debugger attachment, tries to lock memory, and raises the limit on open
+/// files. Call this first in `main`. Returns the protections that could not be enabled.
 pub fn harden_process() -> Vec<HardeningFailure> {
     let no_core = Rlimit { current: Some(0), maximum: Some(0) };
     let probe = Chunk::map().map(|chunk| arena().add_chunk(0, chunk));
@@ -144,8 +144,8 @@ pub fn harden_process() -> Vec<HardeningFailure> {
     failures.collect()
 }
 
-/// Raises the soft limit on open files to the hard limit. A failure is ignored: it only limits the
-/// number of connections.
+/// Raises the soft limit on open files to the hard limit. Errors are ignored, because a low limit
+/// only means that the process can hold fewer connections.
 fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
@@ -213,8 +213,8 @@ impl Chunk {
         // nothing that exists.
         let start =
             unsafe { mmap_anonymous(ptr::null_mut(), CHUNK_BYTES, protection, MapFlags::PRIVATE)? };
-        // SAFETY: the range is the mapping just made. The advice changes what a core dump holds
-        // and nothing else; without it the dump is still forbidden by `harden_process`.
+        // SAFETY: the range is the mapping just made, and the advice only excludes it from core
+        // dumps. An error is harmless, because `harden_process` also disables core dumps.
         let _ = unsafe { madvise(start, CHUNK_BYTES, Advice::LinuxDontDump) };
         // SAFETY: the range is the mapping just made.
         let lock_failure = unsafe { mlock(start, CHUNK_BYTES) }.err().map(io::Error::from);

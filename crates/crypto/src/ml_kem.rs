@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 /// The length in bytes of the seed, FIPS 203's `d ‖ z`.
 pub(crate) const SEED_LEN: usize = 64;
 
-/// One set of parameters of FIPS 203, with the lengths of its table 3.
+/// An ML-KEM parameter set. The key lengths are in bytes, from table 3 of FIPS 203.
 #[derive(Clone, Copy)]
 pub(crate) struct Parameters {
     pub(crate) algorithm: &'static kem::Algorithm<AlgorithmId>,
@@ -35,8 +35,8 @@ impl Parameters {
         EncapsulationKey::new(self.algorithm, raw).ok()
     }
 
-    /// Encodes `SEQUENCE { SEQUENCE { OID }, BIT STRING raw }` (RFC 9935, section 4). The lengths
-    /// are always those of a whole key, so an empty `raw` gives the prefix that all keys share.
+    /// Encodes a SubjectPublicKeyInfo (RFC 9935, section 4). The DER length fields always assume a
+    /// full-size key, so an empty `raw` yields the prefix that all keys of this size share.
     pub(crate) fn spki(self, raw: &[u8]) -> Vec<u8> {
         let bits = self.encapsulation_key_len + 1;
         let all = bits + 4 + self.algorithm_identifier().len();

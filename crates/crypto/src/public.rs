@@ -32,7 +32,7 @@ pub struct EncapsulatedSecret {
 
 enum ParsedKey {
     Rsa(OaepPublicEncryptingKey),
-    /// An ECDSA, Ed25519 or ML-DSA key, which the library parses for a single algorithm.
+    /// An ECDSA, Ed25519 or ML-DSA key. aws-lc-rs binds it to one algorithm when it parses it.
     Signing(ParsedPublicKey),
     MlKem(EncapsulationKey),
 }
@@ -64,8 +64,8 @@ impl PublicKey {
     /// Verifies the signature of a message, a digest or ML-DSA's mu, depending on `message_type`.
     ///
     /// # Errors
-    /// [`OperationError::InvalidSignature`]; [`Unsupported`](OperationError::Unsupported) and
-    /// [`InvalidLength`](OperationError::InvalidLength) as [`spec`] says.
+    /// [`OperationError::InvalidSignature`] if the signature is wrong. Other errors if the key's
+    /// [`spec`] does not allow the algorithm, the message type or the message's length.
     pub fn verify(
         &self,
         algorithm: SigningAlgorithm,
@@ -99,8 +99,8 @@ impl PublicKey {
     /// Encrypts to the holder of the private key (RSA only).
     ///
     /// # Errors
-    /// [`OperationError::InvalidLength`] if the plaintext is longer than [`spec`] says,
-    /// [`OperationError::Unsupported`].
+    /// [`OperationError::InvalidLength`] if the plaintext exceeds the limit of the key's [`spec`].
+    /// [`OperationError::Unsupported`] if the key does not support `algorithm`.
     pub fn encrypt(
         &self,
         algorithm: EncryptionAlgorithm,
@@ -123,7 +123,7 @@ impl PublicKey {
     ///
     /// # Errors
     /// [`OperationError::InvalidPublicKey`] if a coefficient of the key is out of range (FIPS 203,
-    /// section 7.2), [`OperationError::Unsupported`].
+    /// section 7.2). [`OperationError::Unsupported`] if this is not an ML-KEM key.
     pub fn encapsulate(
         &self,
         algorithm: EncapsulationAlgorithm,
@@ -190,7 +190,7 @@ fn rsa_bits(spec: KeySpec) -> Option<usize> {
     Some(8 * oaep.max_ciphertext_len)
 }
 
-/// Accepts only the library's own encoding, not other forms that it parses, such as bare points.
+/// Accepts only the DER that aws-lc-rs itself writes, although it also parses bare points.
 fn parse_verifying_key(spec: KeySpec, der: &[u8]) -> Option<ParsedKey> {
     let algorithm: &dyn VerificationAlgorithm = match spec {
         KeySpec::EccNistP256 => &signature::ECDSA_P256_SHA256_ASN1,
@@ -219,7 +219,7 @@ fn rsa_parameters(algorithm: SigningAlgorithm) -> Option<&'static RsaParameters>
     }
 }
 
-/// Wraps a digest that the client computed with the hash of `algorithm`.
+/// Converts a hash that the client computed to a `Digest` of the hash function of `algorithm`.
 pub(crate) fn import_digest(
     algorithm: SigningAlgorithm,
     message: &[u8],

@@ -5,8 +5,8 @@ use zeroize::Zeroizing;
 use crate::error::{CryptoError, DecryptError};
 use crate::secret::Key32;
 
-/// The root key of a cluster and all earlier ones, in locked memory. It leaves a node only wrapped
-/// by a [`Seal`](crate::seal::Seal), or in a sealed message to one other node.
+/// A cluster's current root key and all earlier ones, in locked memory. They leave a node only
+/// wrapped by a [`Seal`](crate::seal::Seal), or in a message encrypted for one other node.
 #[derive(Debug)]
 pub struct RootKey {
     /// The keys, oldest first, indexed by epoch. Never empty.
@@ -25,7 +25,7 @@ impl RootKey {
 
     /// Encodes the keys as 32 bytes each, oldest first.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
-        // Allocate the final length at once, because growing would leave copies of the keys.
+        // Allocate once: a reallocation would leave copies of the keys in freed memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(32 * self.keys.len()));
         self.keys.iter().for_each(|key| bytes.extend_from_slice(key.expose()));
         bytes

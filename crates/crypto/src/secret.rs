@@ -1,4 +1,4 @@
-//! Keys that live in protected memory.
+//! A secret key in locked memory.
 
 use std::fmt;
 
@@ -27,7 +27,7 @@ impl Key32 {
         Self::fill_with(|key| kbkdf::derive(self.expose(), label, context, key))
     }
 
-    /// Creates a key that `fill` writes directly into locked memory.
+    /// Creates a key. The closure `fill` writes the key's bytes directly into locked memory.
     pub(crate) fn fill_with<E: From<CryptoError>>(
         fill: impl FnOnce(&mut [u8]) -> Result<(), E>,
     ) -> Result<Self, E> {

@@ -39,7 +39,7 @@ pub enum Usage {
     EncapsulateDecapsulate(&'static [Encapsulation]),
 }
 
-/// An encryption algorithm with keys of one spec.
+/// An encryption algorithm and its length limits for one key spec.
 #[derive(Debug)]
 pub struct Encryption {
     pub algorithm: EncryptionAlgorithm,
@@ -48,7 +48,7 @@ pub struct Encryption {
     pub max_ciphertext_len: usize,
 }
 
-/// A signing algorithm with keys of one spec.
+/// A signing algorithm, with its message types and signature length for one key spec.
 #[derive(Debug)]
 pub struct Signing {
     pub algorithm: SigningAlgorithm,
@@ -75,14 +75,14 @@ pub struct Mac {
     pub mac_len: usize,
 }
 
-/// A key agreement algorithm with keys of one spec.
+/// A key agreement algorithm and its output length for one key spec.
 #[derive(Debug)]
 pub struct Agreement {
     pub algorithm: KeyAgreementAlgorithm,
     pub shared_secret_len: usize,
 }
 
-/// An encapsulation algorithm with keys of one spec.
+/// An encapsulation algorithm and its output lengths for one key spec.
 #[derive(Debug)]
 pub struct Encapsulation {
     pub algorithm: EncapsulationAlgorithm,
@@ -145,8 +145,8 @@ impl Spec {
     /// Checks that this spec can sign a message of this type and length with `algorithm`.
     ///
     /// # Errors
-    /// [`OperationError::Unsupported`], or [`OperationError::InvalidLength`] if `len` is not the length
-    /// that the message type has.
+    /// [`OperationError::Unsupported`] for the wrong algorithm or message type, and
+    /// [`OperationError::InvalidLength`] if the message type requires another length.
     pub fn check_signing_input(
         &self,
         algorithm: SigningAlgorithm,
@@ -410,7 +410,7 @@ static ML_KEM_768: Spec = ml_kem!(MlKem768, 1088);
 
 static ML_KEM_1024: Spec = ml_kem!(MlKem1024, 1568);
 
-/// AWS has SM2 in the China Regions only, and the cryptographic library is built without it.
+/// Unsupported: AWS has SM2 only in China, and our cryptographic library is built without it.
 static SM2: Spec = Spec {
     key_spec: KeySpec::Sm2,
     usages: &[],

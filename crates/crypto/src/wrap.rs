@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, DecryptError};
 
-/// The longest wrapped key: AWS's limit for `EncryptedKeyMaterial`.
+/// The maximum length of a wrapped key in bytes, which is AWS's limit for `EncryptedKeyMaterial`.
 const MAX_WRAPPED_LEN: usize = 6144;
 
 /// Unwraps a key that was wrapped with AES-256-KWP (RFC 5649), as in `RSA_AES_KEY_WRAP_SHA_256`.

@@ -201,7 +201,7 @@ async fn open_tcp(address: SocketAddr) -> Result<TcpStream> {
 
 async fn handshake<S: Stream + 'static>(stream: TokioIo<S>) -> Result<SendRequest<Full<Bytes>>> {
     let (sender, connection) = http1::handshake(stream).await?;
-    // Connection errors reach the caller that waits for a response.
+    // The task's result can be ignored: a connection error also fails the pending request.
     tokio::spawn(connection);
     Ok(sender)
 }

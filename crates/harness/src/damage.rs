@@ -1,4 +1,4 @@
-//! Damages the raw bytes of HTTP requests and sends each over its own connection.
+//! Damages the raw bytes of HTTP requests, and sends each request over a new connection.
 
 pub mod frames;
 
@@ -49,7 +49,6 @@ pub fn encode_request(request: &Request<http_body_util::Full<Bytes>>, body: &[u8
     bytes
 }
 
-/// Damages a request in a random way.
 pub fn damage(rng: &mut Rng, request: &mut Vec<u8>) {
     let at = rng.usize(..request.len());
     let until = (at + rng.usize(1..64)).min(request.len());

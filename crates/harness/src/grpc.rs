@@ -107,7 +107,7 @@ impl Client {
     async fn connect(&self) -> Result<SendRequest<Full<Bytes>>> {
         let stream = self.target.connect().await?;
         let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
-        // Connection errors reach the caller that waits for a response.
+        // The task's result can be ignored: a connection error also fails the pending request.
         tokio::spawn(connection);
         Ok(sender)
     }
@@ -140,8 +140,8 @@ impl GrpcResponse {
             || self.status.as_ref().is_none_or(|status| failures.contains(&status.code()))
     }
 
-    /// Returns the AWS error code. Field 3 of `google.rpc.Status` is an `Any`, whose field 2 is an
-    /// `ErrorInfo`, whose field 1 is the reason.
+    /// Returns the AWS error code, which is at `google.rpc.Status.details` (field 3), `Any.value`
+    /// (field 2), `ErrorInfo.reason` (field 1).
     fn error_code(&self) -> Option<ErrorCode> {
         let mut bytes = self.status.as_ref()?.details();
         for number in [3, 2, 1] {

@@ -31,7 +31,7 @@ pub enum OperationKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObservedResult {
     Success,
-    /// The key's state, reported by DescribeKey or by an error that the state caused.
+    /// DescribeKey reported this key state, or the operation failed because the key was in it.
     State(KeyState),
     /// No response showed whether the operation took effect.
     Unknown,
@@ -52,7 +52,7 @@ pub struct Operation {
     /// When the response arrived, or the client gave up.
     pub returned_at: u64,
     pub observed: ObservedResult,
-    /// The log index in the response.
+    /// The log index at which the node evaluated the request, if the response reports it.
     pub log_index: Option<u64>,
     /// The number of times the request was sent.
     pub attempts: u32,

@@ -8,17 +8,17 @@ use serde_json::{Map, Value, json};
 
 const OPERATIONS_JSON: &str = include_str!("../../api/tests/data/operations.json");
 
-/// Every operation with its description.
+/// The AWS KMS operations, each with the shape of its input.
 pub struct OperationCatalogue {
     operations: Map<String, Value>,
 }
 
-/// Resources that exist in the service, so that inputs get past the first lookup.
+/// Resources that exist in the service. Inputs name them, so that not all fail with "not found".
 #[derive(Debug, Clone, Default)]
 pub struct KnownResources {
     /// Keys that stay usable.
     pub keys: Vec<String>,
-    /// Keys that may be disabled and deleted.
+    /// Keys that the generated inputs may disable or delete.
     pub disposable_keys: Vec<String>,
     /// Aliases of the keys.
     pub aliases: Vec<String>,
@@ -38,7 +38,7 @@ impl OperationCatalogue {
 
     /// Generates an input that matches the operation's description. The service may reject it.
     pub fn random_input(&self, rng: &mut Rng, operation: &str, known: &KnownResources) -> Value {
-        // These members are marked optional, so random choice would hardly ever include them all.
+        // The operation needs these four optional members. Random choice would rarely include all.
         if operation == "CreateCustomKeyStore" && rng.bool() {
             return json!({
                 "CustomKeyStoreName": random_text(rng, 1, 40),

@@ -34,8 +34,8 @@ pub struct ApiResponse<O> {
 pub struct ServiceError {
     /// The AWS error code or, for other failures such as an undecodable body, a description.
     pub code: String,
-    /// Whether the error concerns the service rather than the request. If so, a retry may succeed,
-    /// and a mutation may have taken effect.
+    /// Whether the service failed or throttled the request. If so, a retry may succeed, and a
+    /// mutation may have taken effect.
     pub transient: bool,
 }
 
@@ -60,7 +60,7 @@ impl KmsClient {
         }
     }
 
-    /// Makes one attempt of the operation that takes `I` as input. Attempts with the same
+    /// Sends `input` once, without retries. Its type selects the operation. Calls with the same
     /// `invocation` id take effect only once.
     ///
     /// # Errors

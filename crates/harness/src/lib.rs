@@ -1,8 +1,8 @@
 //! For tests only: real nodes in separate processes, well-behaved and misbehaving clients, and the
 //! checks that `keystead-harness` runs with them.
 //!
-//! A check calls the program through its listeners, as users do, and inspects responses, files,
-//! system calls and memory. Each check is seeded and reports its measurements.
+//! A check calls `keystead` over the network, as users do, and inspects responses, files, system
+//! calls and memory. Each check takes a random seed and reports its measurements.
 #![forbid(unsafe_code)]
 
 pub mod checkers;

@@ -71,7 +71,7 @@ const EDGE_CASE_NUMBERS: &[&str] = &[
 
 const MAX_DEPTH: usize = 50_000;
 
-/// Builds a mutated JSON body: changes one to three values of `input`, and sometimes its text.
+/// Changes one to three values of `input` and serialises it. Sometimes corrupts the JSON text too.
 pub fn mutate(rng: &mut Rng, mut input: Value) -> Vec<u8> {
     for _ in 0..rng.u8(1..=3) {
         mutate_value(rng, &mut input);

@@ -18,15 +18,14 @@ use crate::process::Process;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Ports that outgoing connections never get, so that a killed node can bind its ports again. The
-/// Python tests use another range (`tests/conformance/ports.py`).
+/// Nodes listen below the ephemeral ports, so that no outgoing connection takes the port of a
+/// killed node. The Python tests use another range (`tests/conformance/ports.py`).
 const PORTS: std::ops::Range<u16> = 12_000..20_000;
 /// The Region that nodes serve.
 pub(crate) const REGION: &str = "eu-central-1";
 /// The account that each node is initialised with.
 pub(crate) const ACCOUNT: &str = "111122223333";
 
-/// How a node is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     /// `keystead dev`, with everything in memory. The audit trail is written to the log.
@@ -54,12 +53,12 @@ impl Node {
         Self::start_with_wrapper(binary, mode, |_| Vec::new()).await
     }
 
-    /// Starts a server with extra sections appended to its configuration.
+    /// Starts a node in [`Mode::Server`], with extra sections appended to its configuration.
     pub async fn start_with_config(binary: &Path, extra_config: &str) -> Result<Self> {
         Self::launch(binary, Mode::Server, |_| Vec::new(), extra_config).await
     }
 
-    /// Creates another account on a server and returns a target that calls as its root.
+    /// Creates another account and returns a target with root credentials. Needs [`Mode::Server`].
     pub fn create_account(&self, account: &str) -> Result<Target> {
         let arguments = ["account", "create", account, "--config"];
         let printed = run_cli(&self.binary, &arguments, &self.path("keystead.toml"))?;
@@ -68,7 +67,8 @@ impl Node {
         Ok(target)
     }
 
-    /// Starts a node under another program. `wrapper` builds its command from the node's folder.
+    /// Starts a node under another program, such as `strace`. `wrapper` receives the node's folder
+    /// and returns that program's command line.
     pub async fn start_with_wrapper(
         binary: &Path,
         mode: Mode,
@@ -218,7 +218,7 @@ pub(crate) fn init_cluster(binary: &Path, config: &Path) -> Result<AccessKey> {
     AccessKey::from_exports(&run_cli(binary, &arguments, config)?)
 }
 
-/// Returns the members that `keystead cluster status` reports. `flag` and `path` name the node.
+/// Returns the members from `keystead cluster status`. `flag` is `--config` or `--data-dir`.
 pub(crate) fn members(binary: &Path, flag: &str, path: &Path) -> Result<Vec<Value>> {
     let printed = run_cli(binary, &["cluster", "status", "--output", "json", flag], path)?;
     let mut status: Value = serde_json::from_str(&printed)?;
@@ -239,12 +239,12 @@ fn parse_monitoring_addr(printed: &str) -> Option<SocketAddr> {
     rest.split('/').next()?.parse().ok()
 }
 
-/// Returns whether the node whose operations listener is at `address` reports ready.
+/// Returns whether a node reports that it is ready. `address` is its monitoring address.
 pub(crate) async fn is_ready(address: SocketAddr) -> Result<bool> {
     Ok(http_get(address, "/readyz").await?.starts_with("HTTP/1.1 200"))
 }
 
-/// Reads a metric from the operations listener at `address`. `name` includes the labels.
+/// Reads a metric from a node's monitoring address. `name` includes the labels.
 pub(crate) async fn metric(address: SocketAddr, name: &str) -> Result<f64> {
     let answer = http_get(address, "/metrics").await?;
     let value = answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());

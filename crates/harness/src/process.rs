@@ -11,7 +11,7 @@ const LOG_TAIL_LINES: usize = 20;
 /// The unit of time in `/proc`, which is a hundredth of a second on every Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// A program that can be started repeatedly in one folder, which also receives its output.
+/// A program that can be started repeatedly. Its output goes to files in its working directory.
 pub struct Process {
     argv: Vec<OsString>,
     dir: PathBuf,
@@ -24,8 +24,7 @@ impl Process {
         Self { argv, dir: folder.to_owned(), child: None }
     }
 
-    /// Starts the program. Standard error is appended to the log; standard output replaces that of
-    /// the previous start.
+    /// Starts the program. Appends to the file `stderr` (the log), and overwrites `stdout`.
     pub fn start(&mut self) -> Result<()> {
         let (program, arguments) = self.argv.split_first().context("no program")?;
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
@@ -127,7 +126,7 @@ pub fn own_cpu_seconds() -> Result<f64> {
 /// Returns the machine's idle CPU time, including I/O wait, in seconds.
 pub fn idle_cpu_seconds() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
-    // The totals over all CPUs: user, nice, system, idle, I/O wait.
+    // This line sums all CPUs. Its fields are user, nice, system, idle and I/O wait.
     let total = stat.strip_prefix("cpu ").context("no processors in /proc")?;
     sum_tick_fields(total, 3)
 }

@@ -16,10 +16,10 @@ use tokio::net::TcpListener;
 
 use crate::client;
 
-/// The header that all attempts of one call share, by which the proxy recognises retries.
+/// All attempts of one call have the same value in this header. The proxy uses it to spot retries.
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 
-/// A proxy that drops the response to the first attempt of each call of one operation.
+/// A proxy for one KMS operation. It forwards every attempt, but drops the response to the first.
 pub struct ReplyDroppingProxy {
     address: SocketAddr,
     shared: Arc<Shared>,

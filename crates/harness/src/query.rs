@@ -1,4 +1,4 @@
-//! A client of one node that speaks the query protocol of IAM and STS.
+//! A client that calls IAM and STS on one node, using the AWS query protocol.
 
 use std::fmt::Write;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
-/// The length of the prefix that is compared: too long for two secrets to match by chance.
+/// Only this many leading bytes of each encoding are compared. That rules out chance matches.
 const PREFIX_LEN: usize = 12;
 
 /// A set of secrets to search for.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 /// One system call on a file descriptor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Syscall {
-    /// The name of the system call, such as `fdatasync`.
+    /// The name, such as `fdatasync`.
     pub name: String,
     /// The target of the file descriptor: a path, or `socket:[…]`.
     pub file: String,
@@ -89,7 +89,7 @@ fn unescape_strings(text: &str) -> Vec<u8> {
     data
 }
 
-/// Reads up to `digits` more digits of a number whose leading digits give `value`.
+/// Reads up to `digits` more digits of a number. `value` is the value of the digits read so far.
 fn read_digits(
     bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>,
     value: u8,

@@ -31,7 +31,6 @@ pub struct Identity {
 pub struct ClientTls(Arc<ClientConfig>);
 
 impl TestCa {
-    /// Creates an authority with this common name.
     pub fn new(name: &str) -> Result<Self> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -49,7 +48,7 @@ impl TestCa {
         self.issue(names, &[ExtendedKeyUsagePurpose::ServerAuth])
     }
 
-    /// Issues a certificate for a peer at this address, valid as a server and as a client.
+    /// Issues a certificate for this address that is valid for both a TLS server and a TLS client.
     pub fn issue_server_and_client(&self, address: IpAddr) -> Result<Identity> {
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(vec![SanType::IpAddress(address)], &usages)

@@ -77,7 +77,7 @@ pub enum Pkcs11Error {
     Other(#[from] Error),
 }
 
-/// Formats the PIN file's path, or a placeholder if the setting may hold the PIN itself by mistake.
+/// Formats the PIN file's path. Hides it if it might be the PIN itself, configured by mistake.
 fn redacted_path(path: &Path) -> String {
     if path.is_absolute() || path.exists() {
         return path.display().to_string();

@@ -1,7 +1,7 @@
 //! The pool of PKCS#11 worker processes for one key store.
 //!
-//! Workers are processes because PKCS#11 calls cannot be cancelled, modules can crash, and login
-//! state is per process (a second login would skip the PIN check).
+//! Workers are processes, not threads: PKCS#11 calls cannot be cancelled, and modules can crash.
+//! Also, a process shares one login, so a second login in the same process would not check the PIN.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -21,17 +21,18 @@ use crate::protocol::{Failure, OpenSession, Request, Response, Token, json_line}
 /// The subcommand of this program that calls [`serve`](crate::serve).
 pub const WORKER_COMMAND: &str = "hsm-worker";
 const MAX_WORKERS: usize = 4;
-/// The minimum time between worker restarts while a token keeps failing.
+/// The minimum time between worker restarts while the PKCS#11 token keeps failing.
 const MIN_RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Loading a module and logging in may take this multiple of the call timeout.
 const START_TIMEOUT_FACTOR: u32 = 4;
 
-/// The last login failure for a PIN. The mutex is held during login, so a wrong PIN is tried once.
+/// The time and cause of the last failed login. A login holds the mutex throughout, so that
+/// concurrent requests cannot each try a wrong PIN.
 #[derive(Clone, Default)]
 pub struct LastLoginFailure(Arc<Mutex<Option<(Instant, Failure)>>>);
 
-/// A pool of sessions with one token. Sessions start on demand and end when the pool is dropped.
+/// The workers for one PKCS#11 token, each with one session. They start on demand and end on drop.
 pub struct Pool {
     open_request: Arc<OpenSession>,
     call_timeout: Duration,
@@ -41,8 +42,8 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// Creates a pool. A request waits up to `call_timeout` for a free session, and as long again
-    /// for the token's response (`START_TIMEOUT_FACTOR` times as long for requests that usually log in).
+    /// Creates a pool. A request waits up to `call_timeout` for a worker, and as long again for the
+    /// response. The second wait is multiplied by `START_TIMEOUT_FACTOR` if a login is likely.
     pub fn new(
         token: Token,
         pin: Option<String>,
@@ -86,8 +87,8 @@ impl Pool {
             Some(worker) => worker.send(request).await.ok(),
             None => None,
         };
-        // Modules report a dead session in many ways, so retry any error on a new worker, unless
-        // this worker has only just started.
+        // Any error may mean a dead session, because modules report that in many ways. So retry on
+        // a new worker, unless the failed worker has only just started.
         let (kept, response) = match idle.zip(first) {
             Some((worker, response))
                 if response.is_ok() || worker.started_at.elapsed() < MIN_RESTART_INTERVAL =>
@@ -118,8 +119,8 @@ impl Pool {
         let (open_request, idle, call_timeout) =
             (self.open_request.clone(), self.idle_workers.clone(), self.call_timeout);
         let (done, started) = oneshot::channel();
-        // Log in on a separate task that outlives the request: the token counts a wrong PIN even if
-        // the request times out.
+        // Log in on a task that outlives the request. The token counts a wrong PIN even if the
+        // request times out, so the failure must be recorded in that case too.
         tokio::spawn(async move {
             let started =
                 match timeout(call_timeout * START_TIMEOUT_FACTOR, Worker::start(&open_request))

@@ -1,4 +1,5 @@
-//! The protocol between a node and a worker, which run the same binary: one JSON line each way.
+//! The protocol between a node and its worker processes, which run the same binary and call the
+//! PKCS#11 token. Each request and each response is one line of JSON.
 
 use std::path::PathBuf;
 
@@ -21,12 +22,12 @@ pub(crate) struct OpenSession {
     pub(crate) pin: Option<String>,
 }
 
-/// A request to a token; `key` is a label. Every request is safe to retry.
+/// A request to a token. Each `key` field holds a key's label. Every request is safe to retry.
 #[derive(Serialize, Deserialize)]
 pub enum Request {
     /// Succeeds if the session works.
     Check,
-    /// Returns 1 if the token's count of wrong PINs was nonzero when the session began, else 0.
+    /// Returns `[1]` if the token reported a failed login when the session began, else `[0]`.
     CountsWrongPins,
     /// Succeeds if the key exists.
     Find {

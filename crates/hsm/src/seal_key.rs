@@ -1,13 +1,13 @@
-//! Keys in a PKCS#11 token, such as an HSM. Such a key encrypts the key of a `pkcs11` seal, so the
-//! ciphertext is useless without access to the token.
+//! The AES key in a PKCS#11 token (such as an HSM) that protects a `pkcs11` seal. It encrypts the
+//! seal's own key, so the seal cannot be opened without access to the token.
 //!
-//! The ciphertext is public. It has 61 bytes:
+//! The encrypted seal key is not secret. It has 61 bytes:
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | version, `0x01` |
 //! | 1 | 12 | IV |
-//! | 13 | 32 | the key of the seal under AES-256-GCM; what it is bound to is additional data |
+//! | 13 | 32 | the seal's key, encrypted with AES-256-GCM and the caller's AAD |
 //! | 45 | 16 | tag |
 //!
 //! Tokens lock after a few wrong PINs, and a sealed node retries constantly. A process therefore
@@ -63,7 +63,7 @@ impl Pkcs11Key {
         })
     }
 
-    /// Encrypts a seal's key in the token. `aad` is the associated data (AAD).
+    /// Has the token encrypt a seal's key.
     pub fn encrypt(&self, plaintext: &[u8; KEY_LEN], aad: &[u8]) -> Result<Vec<u8>, Pkcs11Error> {
         self.with_session(Pkcs11::open_ro_session, |session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key_error())?;
@@ -73,7 +73,7 @@ impl Pkcs11Key {
         })
     }
 
-    /// Decrypts the key of a seal in the token.
+    /// Has the token decrypt a seal's key.
     pub fn decrypt(
         &self,
         ciphertext: &[u8],
@@ -161,7 +161,7 @@ impl Module {
         self.rejected_pins.insert(self.fingerprint(token, pin));
     }
 
-    /// Hashes a PIN with the set's random key, so the result reveals nothing outside this process.
+    /// Hashes a PIN with the `HashSet`'s random seed, so the hash is useless outside this process.
     fn fingerprint(&self, token: &str, pin: &[u8]) -> u64 {
         self.rejected_pins.hasher().hash_one((token, pin))
     }

@@ -1,4 +1,4 @@
-//! Calls to a token: find it, log in, and create and use AES keys.
+//! Calls to a PKCS#11 token: find it, log in, and create and use AES keys.
 
 use std::path::Path;
 
@@ -15,7 +15,6 @@ use zeroize::Zeroizing;
 use crate::error::Pkcs11Error;
 
 pub(crate) const KEY_LEN: usize = 32;
-/// The length of an IV, in bytes.
 pub const IV_LEN: usize = 12;
 /// The all-zero placeholder passed to a token that generates the IV itself. Never used as an IV.
 const PLACEHOLDER_IV: [u8; IV_LEN] = [0; IV_LEN];
@@ -49,7 +48,7 @@ pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenIn
     }
 }
 
-/// Logs in. Returns `false` for a wrong PIN. The last try before lockout is left to the operator.
+/// Logs in. Returns `false` for a wrong PIN. Refuses to try if a wrong PIN would lock the token.
 pub(crate) fn log_in(
     session: &Session,
     token: &TokenInfo,
@@ -129,8 +128,8 @@ pub(crate) fn reject_weak_key(
     Ok(())
 }
 
-/// Encrypts and returns the IV, the ciphertext and the tag. Decrypts the result as a check, because
-/// some tokens use a different IV than they report, or put it elsewhere.
+/// Encrypts with AES-GCM and returns `IV ‖ ciphertext ‖ tag`. Decrypts the result as a check,
+/// because some tokens use a different IV than they report, or return the IV in another place.
 pub(crate) fn encrypt(
     session: &Session,
     token: &str,
@@ -143,8 +142,8 @@ pub(crate) fn encrypt(
     let mut encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
     if let Err(Error::Pkcs11(RvError::MechanismParamInvalid | RvError::ArgumentsBad, _)) = encrypted
     {
-        // Some tokens, such as AWS CloudHSM, reject a caller's IV. They replace zeros with their
-        // own.
+        // Some tokens, such as AWS CloudHSM, reject an IV that the caller chose. They expect zeros,
+        // which they overwrite with an IV of their own.
         iv = PLACEHOLDER_IV;
         encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
     }

@@ -1,4 +1,4 @@
-//! The worker process: it holds one session with a token and serves the node that started it.
+//! The worker process. It holds one PKCS#11 session and serves the node that started it.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -12,8 +12,8 @@ use crate::error::Pkcs11Error;
 use crate::protocol::{Failure, OpenSession, Request, Response, json_line};
 use crate::token;
 
-/// Answers requests on the socket that is standard input, until the node closes it. Standard output
-/// cannot be used, because some modules print to it.
+/// Answers requests until the node disconnects. Standard input is a socket that carries both
+/// requests and responses, because some PKCS#11 libraries print to standard output.
 ///
 /// # Errors
 /// Standard input is not a socket to a node.

@@ -1,4 +1,4 @@
-//! The operations of AWS IAM and STS, and declared state.
+//! The operations of AWS IAM and STS. `declared` makes accounts and IAM match a declaration.
 #![forbid(unsafe_code)]
 
 pub mod declared;

@@ -1,4 +1,4 @@
-//! The query protocol requests that action handlers receive.
+//! The input of an IAM or STS action handler: one request in the AWS Query protocol.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use keystead_audit::Event;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
-/// Executes one action, from the parameters to the response body.
+/// Executes one action: reads the request's parameters and returns the response body.
 pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Event) -> BoxFuture<'a, AttemptResult>;
 
 /// The response body or the failure of one attempt to execute an action.

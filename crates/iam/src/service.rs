@@ -1,4 +1,4 @@
-//! The entry to IAM and STS, which every protocol uses.
+//! The entry point of all IAM and STS requests, whichever protocol they arrive by.
 
 use keystead_access::authenticate;
 use keystead_access::caller::Caller;
@@ -26,7 +26,7 @@ enum ActionHandler {
 /// The AWS name of an action, and its handler.
 type Action = (&'static str, ActionHandler);
 
-/// A service that uses the query protocol.
+/// IAM or STS: the service's names, and the handlers of its actions.
 pub struct Service {
     /// The service name in SigV4 credential scopes.
     signing_name: &'static str,
@@ -35,7 +35,7 @@ pub struct Service {
     pub namespace: &'static str,
     signed_actions: &'static [(&'static str, Handler)],
     unsigned_actions: &'static [(&'static str, UnsignedHandler)],
-    /// Finds the handler that rejects an AWS action that Keystead does not support.
+    /// Looks up an AWS action that Keystead does not support, and returns its stub handler.
     find_unsupported: fn(&str) -> Option<(&'static str, Handler)>,
 }
 
@@ -102,10 +102,10 @@ impl Service {
         }
     }
 
-    /// Rejects callers that may not use this service. Temporary credentials of a user or root user
-    /// cannot call IAM, because there is no multi-factor authentication.
-    ///
-    /// A service principal has no IAM entities, and a request made via a service may only use keys.
+    /// Rejects callers that may not use this service:
+    /// - A service principal cannot call IAM, because it has no IAM entities.
+    /// - A service that acts on a user's behalf may only use keys, so it cannot call IAM or STS.
+    /// - A session of a user or root user cannot call IAM: that needs MFA, which Keystead lacks.
     fn check_caller(&self, caller: &Caller) -> Result<(), AuthenticationError> {
         let service = caller.principal.service().is_some();
         if (service && self.signing_name == IAM.signing_name) || caller.via_service().is_some() {

@@ -1,5 +1,5 @@
-//! Features of AWS IAM and STS that Keystead does not support. Lists are empty, single items are
-//! not found, and creation fails with the feature's name. This keeps read-only tools working.
+//! Stubs for the IAM and STS features that Keystead lacks. List actions return nothing, other reads
+//! find no item, and creation fails as unsupported. This keeps read-only tools working.
 
 use futures::future::BoxFuture;
 use keystead_api::query::{Fault, FaultCode, IAM_NAMESPACE, messages};
@@ -8,7 +8,6 @@ use keystead_audit::{Event, Parameters};
 use crate::iam::authorise_by_parameters;
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall};
 
-/// An unsupported feature and its actions.
 pub struct Feature {
     /// The feature's name in error messages.
     label: &'static str,
@@ -16,11 +15,11 @@ pub struct Feature {
     item_label: &'static str,
     /// The parameter that names the item. Empty if the item belongs to the account itself.
     name_parameter: &'static str,
-    /// List actions: the action's name in policies, and the response member that holds the items.
+    /// Pairs of a list action, such as `iam:ListMFADevices`, and its response's list field.
     list_actions: &'static [(&'static str, &'static str)],
-    /// Actions on one existing item.
+    /// Actions on one existing item. They fail with `NoSuchEntity`.
     item_actions: &'static [&'static str],
-    /// Actions that create an item or that make sense only with the feature.
+    /// Actions that fail as unsupported: they create an item, or make no sense without the feature.
     create_actions: &'static [&'static str],
 }
 
@@ -281,7 +280,7 @@ impl Feature {
     }
 }
 
-/// Returns all unsupported actions, as policies name them.
+/// Returns all unsupported actions with their service prefix, such as `iam:GetLoginProfile`.
 pub fn actions() -> impl Iterator<Item = &'static str> {
     IAM_FEATURES.iter().chain(STS_FEATURES).flat_map(|feature| {
         let list_actions = feature.list_actions.iter().map(|(action, _)| *action);
@@ -347,7 +346,7 @@ fn handle_sts<'a>(call: &'a QueryCall<'a>, _: &'a mut Event) -> BoxFuture<'a, At
     })
 }
 
-/// Rejects AssumeRoleWithSAML, whose requests are unsigned, as unsupported.
+/// Rejects AssumeRoleWithSAML as unsupported. It has its own handler because it is unsigned.
 pub fn assume_role_with_saml<'a>(
     _: &'a UnsignedCall<'a>,
     _: &'a mut Event,

@@ -1,5 +1,5 @@
 //! The XKS proxies and HSMs that the operator has configured for accounts. A node connects only to
-//! these backends, because otherwise any account could make the node probe its network.
+//! these backends. Otherwise any account could use the node to probe the node's network.
 
 use std::time::Duration;
 
@@ -80,13 +80,13 @@ impl Backends {
 }
 
 impl Hsm {
-    /// Returns whether `trust_anchor` equals the configured anchor, if any, ignoring white space.
+    /// Whether `trust_anchor` equals the configured one, ignoring white space. True if none is set.
     pub fn accepts_trust_anchor(&self, trust_anchor: &str) -> bool {
         let visible = |text: &str| text.bytes().filter(u8::is_ascii_graphic).collect::<Vec<_>>();
         self.trust_anchor.as_deref().is_none_or(|own| visible(own) == visible(trust_anchor))
     }
 
-    /// Checks that the token is present, without logging in.
+    /// Checks that the PKCS#11 token is present, without logging in.
     pub async fn check_present(&self, store_id: &str) -> Result<(), Fault> {
         self.call_without_login(&Request::Check)
             .await
@@ -94,7 +94,7 @@ impl Hsm {
             .inspect_err(|fault| fault.log(store_id))
     }
 
-    /// Returns whether the token reports a failed login since its last successful one.
+    /// Whether the PKCS#11 token reports a failed login since the last successful login.
     pub(crate) async fn reports_failed_login(&self) -> Result<bool, Fault> {
         Ok(self.call_without_login(&Request::CountsWrongPins).await? == [1])
     }

@@ -15,10 +15,10 @@ use crate::backends::Backends;
 use crate::fault::Fault;
 use crate::proxy::ProxyClient;
 
-/// The maximum number of concurrent calls to one store. Even if all ten stores of an account hang,
-/// the account can still send requests for its other keys.
+/// The maximum number of concurrent calls to one store. It is low enough that ten hanging stores
+/// (the most that an account can have) do not block the account's requests for its other keys.
 const MAX_IN_FLIGHT: usize = 128;
-/// A failing store is logged at most once in this interval.
+/// The failures of one store are logged at most once in this interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns the HSM label for a new key. The label includes the cluster's incarnation, so that a
@@ -28,7 +28,7 @@ pub fn hsm_key_label(view: &View, store_id: &str, key: KeyId) -> String {
 }
 
 pub struct KeyStoreClient {
-    /// The revision of the store at the time this client was created.
+    /// The `KeyStore::revision` that this client was built from. A changed store gets a new client.
     pub(crate) revision: u64,
     store_id: String,
     kind: ClientKind,
@@ -96,7 +96,7 @@ impl KeyStoreClient {
         matches!(&self.kind, ClientKind::Hsm(pool) if pool.has_wrong_pin())
     }
 
-    /// Checks an external key, or creates a key in the HSM.
+    /// XKS proxy: checks that the existing external key is usable. HSM: creates the key.
     pub async fn check_or_create_key(
         &self,
         key: &str,
@@ -112,7 +112,7 @@ impl KeyStoreClient {
         }
     }
 
-    /// Destroys a key in the HSM. An external key is kept, because it belongs to its key manager.
+    /// Destroys a key in the HSM. Does nothing for XKS, where the external key manager owns keys.
     pub async fn destroy_hsm_key(&self, key: &str) -> Result<(), Fault> {
         match &self.kind {
             ClientKind::Proxy(_) => Ok(()),

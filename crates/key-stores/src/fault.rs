@@ -1,5 +1,5 @@
-//! Failures of custom key stores, and their AWS error codes. For proxies, the mapping follows the
-//! table under "Error codes" in the XKS specification.
+//! Failures of custom key stores, and their AWS error codes. For external key store (XKS) proxies,
+//! the codes follow the table under "Error codes" in the XKS specification.
 
 use keystead_api::kms::ConnectionErrorCodeType as Code;
 use keystead_api::{Error, ErrorCode, messages};
@@ -96,7 +96,7 @@ impl Fault {
         }
     }
 
-    /// Converts to the error of CreateCustomKeyStore and UpdateCustomKeyStore.
+    /// Converts to the API error that CreateCustomKeyStore and UpdateCustomKeyStore return.
     pub fn into_settings_error(self) -> Error {
         let code = match (&self, self.connection_error()) {
             (Self::UnknownHsm, _) => ErrorCode::CloudHsmClusterNotFoundException,
@@ -123,7 +123,7 @@ impl Fault {
         self.to_api_error(code)
     }
 
-    /// Converts to the error of CreateKey and GenerateRandom.
+    /// Converts to the API error that CreateKey and GenerateRandom return.
     pub fn into_store_error(self) -> Error {
         self.to_api_error(match self {
             Self::Rejected(ErrorName::KeyNotFoundException) => ErrorCode::XksKeyNotFoundException,
@@ -138,7 +138,7 @@ impl Fault {
         })
     }
 
-    /// Converts to the error of an operation that uses a key.
+    /// Converts to the API error that an operation on a key in the store returns.
     pub fn into_key_use_error(self) -> Error {
         self.to_api_error(ErrorCode::KMSInvalidStateException)
     }

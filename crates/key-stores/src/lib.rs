@@ -33,7 +33,8 @@ use pin_limiter::{PinAttempt, PinLimiter};
 #[derive(Default)]
 pub struct KeyStoreClients {
     pub backends: Backends,
-    /// Login state by store. It outlives clients, so a wrong PIN is retried only with new settings.
+    /// Each store's settings and last failed login. This outlives the store's client, so that a
+    /// wrong PIN is not tried again until the settings change.
     login_failures: Mutex<HashMap<String, (KeyStoreSettings, LastLoginFailure)>>,
     pin_limiter: PinLimiter,
     test_permits: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
@@ -45,7 +46,7 @@ impl KeyStoreClients {
         Self { backends, ..Self::default() }
     }
 
-    /// Returns the cached client for `store`, or creates one for the store's revision.
+    /// Returns the cached client for `store`, or a new one if the cache has another revision.
     pub fn client_for(
         &self,
         store: &KeyStore,
@@ -63,7 +64,7 @@ impl KeyStoreClients {
         Ok(client)
     }
 
-    /// Limits an account's concurrent settings tests, as each needs its own connection or process.
+    /// Limits how many settings an account tests at once: each test needs a connection or process.
     pub fn acquire_test_permit(&self, account: AccountId) -> Result<OwnedSemaphorePermit, Fault> {
         let mut test_permits = lock(&self.test_permits);
         let new = || Arc::new(Semaphore::new(KEY_STORES_PER_ACCOUNT));
@@ -75,8 +76,8 @@ impl KeyStoreClients {
             .or(Err(Fault::Busy))
     }
 
-    /// Creates an uncached client to test unverified settings. For an HSM, it also logs in, unless
-    /// the account has reached its limit of wrong PINs.
+    /// Creates an uncached client, to test whether a store's settings work. For an HSM, this also
+    /// logs in, unless the account has reached its limit of wrong PINs.
     pub async fn client_for_settings_test(
         &self,
         view: &View,
@@ -144,14 +145,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Seals the PIN or the secret access key of a store.
+/// Encrypts the PIN or the secret access key of a store.
 pub fn encrypt_secret(keyring: &Keyring, store_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
     let sealed =
         keyring.encrypt_value(Purpose::Credential, &associated_data(store_id), secret.as_bytes());
     sealed.map_err(|_| messages::internal())
 }
 
-/// Returns the associated data (AAD) of a store's secret. It never equals an access key id.
+/// Returns the associated data (AAD) of a store's secret. IAM secrets are encrypted under the same
+/// key with their access key id as AAD, so this text must never be a valid access key id.
 fn associated_data(store_id: &str) -> Vec<u8> {
     format!("key store {store_id}").into_bytes()
 }

@@ -1,8 +1,8 @@
 //! Limits failed HSM logins per account, so that one account cannot lock out the others.
 //!
-//! A token counts the wrong PINs of all accounts together and does not report its limit, which may
-//! be three. So on a shared token an account gets only one failed attempt. The node then resets the
-//! token's counter by logging in with the known good PIN of a connected store.
+//! A PKCS#11 token counts the wrong PINs of all accounts together. It does not report after how
+//! many it locks, and that may be three. So on a shared token an account gets only one failure. The
+//! node then resets the token's counter by logging in with the correct PIN of a connected store.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -30,7 +30,7 @@ pub enum LoginReason {
     NewSettings,
 }
 
-/// This node's wrong PIN attempts, by token label: several `[[hsm]]` entries may name one token.
+/// The wrong PINs tried on this node, by token label: several `[[hsm]]` entries may name one token.
 #[derive(Default)]
 pub(crate) struct PinLimiter(Mutex<HashMap<String, Arc<tokio::sync::Mutex<WrongPinsByAccount>>>>);
 
@@ -52,7 +52,7 @@ pub(crate) struct PinAttempt {
     pub client: KeyStoreClient,
     /// Whether another account has a connected store or keys on the token.
     pub is_token_shared: bool,
-    /// A new client of a connected store on the same token. Its login resets the failure counter.
+    /// A client with the correct PIN of a connected store. Its login resets the token's counter.
     pub reset_client: Option<KeyStoreClient>,
 }
 
@@ -100,8 +100,8 @@ impl PinAttempt {
         result.map(|()| self.client)
     }
 
-    /// Returns how many failed logins the account may make before the token's failure flag is
-    /// checked. After that, the account may try only while the flag is clear.
+    /// Returns how many wrong PINs the account may try since the last successful login. Beyond
+    /// that, it may try only if the token reports no failed login since its last successful one.
     fn max_unchecked_failures(&self) -> usize {
         match (self.is_token_shared, self.reason) {
             (false, _) => MAX_WRONG_PINS,

@@ -1,4 +1,4 @@
-//! The client of the XKS proxy API. It validates each response as far as possible.
+//! The client of an external key store (XKS) proxy. It checks each response as far as it can.
 
 use futures::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};
@@ -23,7 +23,7 @@ pub(crate) struct ProxyClient {
     proxy: Proxy,
     backend: ProxyBackend,
     secret: Zeroizing<String>,
-    /// The key, metadata and IV of recent encryptions. Reusing an IV breaks the security of GCM.
+    /// The key id, metadata and IV of recent encryptions, to detect IV reuse, which breaks GCM.
     recent_ivs: Cache<(String, Vec<u8>, Vec<u8>), ()>,
 }
 

@@ -1,5 +1,5 @@
-//! The `keystead` binary. This crate sets the level of link-time optimisation, so the commands,
-//! which are optimised for size, are in a separate crate.
+//! The `keystead` binary. Link-time optimisation of the whole program uses this crate's
+//! `opt-level`. The commands are optimised for size, so they have their own crate, `keystead-cli`.
 
 use keystead_crypto::allocator::ZeroingAllocator;
 use mimalloc::MiMalloc;

@@ -1,4 +1,4 @@
-//! The IAM actions on keys and their default condition keys, derived from the operations.
+//! Lists the IAM actions on KMS keys for `keystead explain`, derived from the KMS operations.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -10,7 +10,7 @@ use keystead_api::Message;
 use crate::operations::{Operation, Plan, Rules};
 use crate::registry::{OperationVisitor, visit_all};
 
-/// An action on keys.
+/// An IAM action whose resource is a KMS key.
 #[derive(Debug)]
 pub struct Action {
     /// The name, such as `kms:Encrypt`.
@@ -19,9 +19,9 @@ pub struct Action {
     pub default_conditions: ConditionValues<'static>,
     /// Whether a request may name the key by an alias.
     pub accepts_alias: bool,
-    /// Describes the resource other than the key (`*` or an alias) that also needs this action.
+    /// Set if a request needs this action on a second resource besides the key: `*` or `the alias`.
     pub other_resource: Option<&'static str>,
-    /// Adds the condition keys that depend on several resources, as the operation does.
+    /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
     pub add_cross_resource_conditions: fn(&mut [Resource<'_>]),
 }
 
@@ -50,7 +50,7 @@ impl OperationVisitor for Actions {
 
 impl Actions {
     fn add(&mut self, plan: Plan<'_>, rules: &Rules) {
-        // Operations that need more input, like RetireGrant, have no targets. Skip those.
+        // Skip operations, such as RetireGrant, for which the minimal request is invalid.
         let targets = plan.targets.unwrap_or_default();
         for target in targets.iter().filter(|target| target.is_key()) {
             let related = || targets.iter().filter(|other| other.action == target.action);

@@ -28,9 +28,9 @@ pub struct Call<'a> {
     pub request: &'a RequestContext,
     pub operation: &'static str,
     pub resources: Vec<Resource<'a>>,
-    /// The attested recipient that gets the secret in the response instead of the caller.
+    /// The attested enclave, if any. Secrets in the response are then encrypted for it.
     pub recipient: Option<&'a Attestation>,
-    /// The log index at which the request was evaluated or took effect.
+    /// The log index of the View that the request read, or of the change that it made.
     pub log_index: AtomicU64,
 }
 
@@ -39,7 +39,7 @@ impl Call<'_> {
         self.caller.principal.account()
     }
 
-    /// Returns the IAM action, for operations that need only one.
+    /// Returns the operation's IAM action. Use it only for operations that need a single action.
     pub fn action(&self) -> String {
         format!("kms:{}", self.operation)
     }
@@ -48,12 +48,12 @@ impl Call<'_> {
         self.request.request_id
     }
 
-    /// Returns the idempotency key: a value that is the same only for this request and its retries.
+    /// Returns a value that this request shares with its retries and with no other request.
     pub fn idempotency_key(&self) -> Result<[u8; 32], Error> {
         self.request.idempotency_key(&self.caller.principal, self.operation)
     }
 
-    /// Returns the key that the target at index `at` resolved to.
+    /// Returns the key that target number `at` of the operation's `Plan` resolved to.
     pub fn key(&self, at: usize) -> Result<&Arc<Key>, Error> {
         match self.resources.get(at).map(|resource| &resource.resolved_target) {
             Some(ResolvedTarget::Key(key)) => Ok(key),
@@ -85,8 +85,8 @@ impl Call<'_> {
         }
     }
 
-    /// Builds the input of the policy lockout check: the condition keys and the session policy with
-    /// which the caller would send a future PutKeyPolicy.
+    /// Builds the input of the policy lockout check, which tests whether the caller could still
+    /// call PutKeyPolicy. The input is that call's condition keys and the caller's session policy.
     pub fn lockout_check(&self, key: &KeyProperties<'_>, owner: AccountId) -> proto::LockoutCheck {
         let condition_context = ConditionInputs {
             view: &self.view,
@@ -116,7 +116,7 @@ impl Call<'_> {
         self.request.now(&self.view)
     }
 
-    /// Returns the last key among the targets, which is the key that a mutation changes.
+    /// Returns the last key among the targets. An operation that changes a key lists that key last.
     pub fn last_key(&self) -> Option<&Arc<Key>> {
         self.keys().last()
     }
@@ -136,7 +136,7 @@ impl Call<'_> {
         }
     }
 
-    /// Returns the ARN of the alias among the targets.
+    /// Returns the ARN of the first target that is an alias.
     pub fn alias_arn(&self) -> Option<AliasArn> {
         self.resources.iter().find_map(|resource| match &resource.resolved_target {
             ResolvedTarget::Alias(name) => Some(AliasArn {
@@ -172,7 +172,7 @@ impl Call<'_> {
         }
     }
 
-    /// Records the log index at which a mutation took effect.
+    /// Records the log index at which the request's change took effect.
     pub fn record_log_index(&self, log_index: u64) {
         self.log_index.fetch_max(log_index, Ordering::Relaxed);
     }

@@ -1,8 +1,8 @@
 //! Import tokens, which GetParametersForImport returns along with a public key.
 //!
-//! A token holds the matching private key, encrypted (purpose "token" in `docs/cryptography.md`)
-//! and bound to the KMS key and its account. So Keystead stores nothing, yet the holder of a token
-//! cannot unwrap the key material.
+//! A token holds the matching private key, so Keystead stores nothing. The token is encrypted
+//! (purpose key `token` in `docs/cryptography.md`), so its holder cannot use that private key to
+//! unwrap key material. It is also bound to the KMS key and its account.
 
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::import::{WrappingAlgorithm, WrappingKey};
@@ -22,7 +22,7 @@ const HEADER_LEN: usize = 1 + 1 + 1 + 8;
 
 const VERSION: u8 = 1;
 
-/// The codes that stand for wrapping algorithms and specs in a token. Never change or reuse one.
+/// The codes of wrapping algorithms and key specs in a token. Never change or reuse a code.
 const ALGORITHM_CODES: [(u8, WrappingAlgorithm); 4] = [
     (1, WrappingAlgorithm::OaepSha1),
     (2, WrappingAlgorithm::OaepSha256),

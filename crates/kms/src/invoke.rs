@@ -1,4 +1,4 @@
-//! The typed entry to KMS, which every protocol uses.
+//! [`Kms::invoke`], through which every wire protocol calls a KMS operation.
 
 use std::sync::LazyLock;
 
@@ -54,7 +54,7 @@ impl Kms {
         pipeline::run(&handler, &self.region, &self.audit, request, event).await
     }
 
-    /// Audits a request that names no operation or cannot be read. Returns the client's error.
+    /// Audits a request that is unreadable or names no operation. Returns the error to send back.
     pub async fn reject(&self, request: &RequestContext, error: Error) -> Error {
         let event = request.audit_event(KMS_SOURCE, "Unknown", self.region.name());
         pipeline::reject(&self.audit, request, event, error).await
@@ -85,8 +85,8 @@ where
         authenticate::authenticate(self.request, &self.kms.region, view, "kms").map(Some)
     }
 
-    /// This function is compiled for each operation, so the steps that do not depend on the
-    /// operation's type are in [`steps`].
+    /// The compiler copies this function for each operation. To keep the copies small, the steps
+    /// that do not depend on `O` are in [`steps`].
     async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<O::Output, Failure> {
         let mut attestation = None;
         let (mut call, is_charged) = steps::begin_call(self.kms, self.request, O::NAME, attempt)?;

@@ -23,7 +23,7 @@ pub async fn submit(
     }
 }
 
-/// Like [`submit`], but returns a rejection as an outcome, for the operation to convert.
+/// Like [`submit`], but returns a rejection as `Ok`, so that the caller can choose the API error.
 pub async fn submit_allowing_rejection(
     call: &Call<'_>,
     operation: impl Into<Operation>,
@@ -127,7 +127,7 @@ pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
         | Reason::AccessKeyExists
         | Reason::KeyExists
         | Reason::AuthorityExists
-        // The operations that can get these reasons convert them to more specific errors.
+        // Operations that expect the next two reasons handle them before calling this function.
         | Reason::MaterialPendingRotation
         | Reason::MaterialNotFound
         | Reason::Malformed => messages::internal(),

@@ -1,7 +1,8 @@
 //! The public keys that an account has published, as a JWK Set (RFC 7517).
 //!
-//! An alias under `alias/well-known/jwks/` publishes its key. Policies can restrict such aliases by
-//! name, and aliases are stored sorted, so an unauthenticated request never scans all keys.
+//! An account publishes a key by giving it an alias under `alias/well-known/jwks/`. Using aliases
+//! has two benefits. Policies can restrict publishing by alias name. And aliases are stored sorted,
+//! so an unauthenticated request for the JWK Set reads one range and never scans all keys.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -22,7 +23,7 @@ const ALIAS_PREFIX: &str = "alias/well-known/jwks/";
 const MAX_ALIASES: usize = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether an alias of this name publishes its key.
+/// Whether an alias with this name publishes the key that it points to.
 pub fn is_jwks_alias(name: &AliasName) -> bool {
     name.as_str().starts_with(ALIAS_PREFIX)
 }

@@ -1,8 +1,8 @@
 //! Authorises adding keys to an account's public JWK Set, and withdrawing them.
 //!
-//! Verifiers trust a published key to speak for the whole account. So the key policy, which the
-//! key's creator wrote, cannot allow this: `kms:PublishKey` is an action on the alias, and only the
-//! account's identity policies can allow it.
+//! Verifiers trust a published key to speak for the whole account. The key's creator writes the key
+//! policy, so a key policy must not be able to allow publishing. Therefore `kms:PublishKey` is an
+//! action on the alias, and only the account's identity policies can allow it.
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::resource::{ResolvedTarget, Resource};
@@ -14,7 +14,7 @@ use crate::published_keys;
 
 const ACTION: &str = "kms:PublishKey";
 
-/// The effect of an operation on the JWK Set, if its first target is a JWKS alias.
+/// What an operation does to the JWK Set when it acts on a JWKS alias, which publishes its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JwksEffect {
     NoEffect,

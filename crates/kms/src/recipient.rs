@@ -27,7 +27,8 @@ pub(crate) async fn verify_attestation(
     let Some(document) = recipient.attestation_document.clone() else {
         return Err(messages::missing_required_field("recipient.attestationDocument"));
     };
-    // Verifying five P-384 signatures takes milliseconds, so use the thread pool.
+    // The document and its certificates have five P-384 signatures. Verifying them takes
+    // milliseconds, so use the thread pool.
     let verified = kms.private_key_pool.run(account, move || roots.verify(&document, now)).await?;
     verified.map_err(|why| {
         let text = format!("The attestation document is not valid: {why}.");

@@ -1,4 +1,4 @@
-//! All operations, by name.
+//! Maps the name of each KMS operation to its handler.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! The KMS of one Region, with the parts that only its operations use.
+//! The [`Kms`] service: a Region, plus the resources that only KMS operations need.
 
 use std::sync::Arc;
 

@@ -21,8 +21,8 @@ use crate::operations::{Plan, Rules, StateRule, key_state};
 use crate::service::Kms;
 use crate::{managed_keys, publishing, recipient};
 
-/// Creates the call, still without resources. Also returns whether the request has been charged to
-/// its quota, which is not possible yet if its class depends on the keys.
+/// Creates the `Call`, with no resources yet. The `bool` says whether the request has been charged
+/// to a quota. If the quota depends on the specs of the keys, [`authorise`] charges it later.
 pub(crate) fn begin_call<'a>(
     kms: &'a Kms,
     request: &'a RequestContext,
@@ -58,14 +58,14 @@ pub(crate) fn check_via_service(call: &Call<'_>, rules: &Rules) -> Result<(), Er
     Ok(())
 }
 
-/// Returns whether this is a retry of a request that succeeded. The retry must succeed even if the
-/// original made that impossible, such as by retiring the grant or denying the caller in a policy.
+/// Returns whether this is a retry of a request that succeeded. A retry must succeed even if the
+/// first request removed the caller's access, for example by retiring a grant or changing a policy.
 pub(crate) fn already_succeeded(call: &Call<'_>) -> Result<bool, Error> {
     Ok(call.request.invocation.is_some() && call.view.is_request_done(&call.idempotency_key()?))
 }
 
-/// Resolves the targets, throttles the request, verifies its recipient and authorises it. The call
-/// borrows the verified recipient from `attestation`.
+/// Resolves the keys and aliases that a request names, throttles the request and authorises it. If
+/// it has a Nitro `Recipient`, stores the verified document in `attestation`, for `call` to borrow.
 pub(crate) async fn authorise<'a>(
     call: &mut Call<'a>,
     rules: &Rules,
@@ -144,7 +144,7 @@ fn record_resources(call: &Call<'_>, event: &mut Event) {
     }
 }
 
-/// Creates the AWS managed keys that the caller may use and that do not exist yet.
+/// Creates each AWS managed key that the authorised request names but that does not exist yet.
 async fn create_missing_managed_keys(
     call: &mut Call<'_>,
     dry_run: bool,
@@ -180,8 +180,8 @@ pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
     Ok(())
 }
 
-/// Waits until this Region has the latest changes of the related multi-Region keys, which it may
-/// lack after a restore. The wait is short, because the other Regions may be permanently down.
+/// After a start or a restore, this Region may lack changes to a multi-Region key, so this waits
+/// for the Regions of its related keys. The wait is short, because they may be permanently down.
 async fn wait_for_related_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
     for key in call.keys().filter(|key| key.multi_region.is_some()) {
         let peers = &call.region.peer_tracker;
@@ -197,7 +197,7 @@ async fn wait_for_related_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
     Ok(())
 }
 
-/// Returns the error that tells the caller of a dry run that the request would succeed.
+/// If `ends_here`, fails with `DryRunOperationException`, which means the request would succeed.
 pub(crate) fn stop_if_dry_run(ends_here: bool) -> Result<(), Error> {
     if ends_here { Err(messages::dry_run_would_succeed()) } else { Ok(()) }
 }

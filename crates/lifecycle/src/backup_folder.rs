@@ -1,5 +1,6 @@
 //! The scheduled backups in `backup.folder`, which other members, clusters and Regions may share.
-//! A backup's samples file is deleted when the backup passes its test restore.
+//! A new backup has a samples file beside it, which is the input of its test restore. That file is
+//! deleted when the test passes, so a backup without a samples file counts as verified.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -20,7 +21,7 @@ pub(crate) struct BackupDir {
     pub owner: BackupOwner,
 }
 
-/// The ages of the cluster's newest backups; `None` where there is none.
+/// The ages of the cluster's newest backup and newest verified backup, if they exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct BackupAges {
     pub newest: Option<Duration>,
@@ -43,8 +44,8 @@ impl BackupDir {
         Some(Self { schedule: schedule.clone(), owner })
     }
 
-    /// Returns the backups from before `time` that may contain the cluster's keys. An unreadable
-    /// directory may hold such backups, so its own path is returned in that case.
+    /// Returns the backups from before `time` that may contain the cluster's keys. If the directory
+    /// is unreadable, returns the directory's path instead, because it may hold such backups.
     pub fn backups_before(&self, time: SystemTime) -> Vec<PathBuf> {
         let Ok(found) = self.list_newest_first() else { return vec![self.schedule.dir.clone()] };
         let since = SystemTime::now().duration_since(time).unwrap_or_default();
@@ -52,8 +53,8 @@ impl BackupDir {
         old.filter(|file| self.writer(file) != Writer::OtherCluster).map(|file| file.path).collect()
     }
 
-    /// Removes the cluster's oldest backups beyond the retention count. Always keeps `made`, the
-    /// newest backup that passed its test restore, and backups that another member is testing.
+    /// Removes the cluster's oldest backups beyond the retention count. Never removes the backup
+    /// just written (`made`), the newest verified backup, or one that another member is testing.
     pub fn remove_old(&self, made: &Path) -> io::Result<()> {
         let (own, others): (Vec<_>, Vec<_>) =
             self.list_newest_first()?.into_iter().partition(|file| self.is_from_this_cluster(file));
@@ -71,7 +72,7 @@ impl BackupDir {
         Ok(())
     }
 
-    /// Returns the cluster's newest backup, or the newest that passed its test restore.
+    /// Returns the cluster's newest backup. If `must_be_verified`, skips unverified backups.
     fn newest(&self, must_be_verified: bool) -> io::Result<Option<BackupFile>> {
         let mut found = self.list_newest_first()?.into_iter();
         Ok(found
@@ -95,12 +96,12 @@ impl BackupDir {
         let (now, mut found) = (SystemTime::now(), Vec::new());
         for name in names.into_iter().filter(|name| self.owner.is_backup_name(name)) {
             let path = folder.join(&name);
-            // Check the samples file first. Removal deletes it last, so a backup that is being
-            // removed does not look tested.
+            // Look for the samples file before the backup. `remove_old` deletes the backup first,
+            // so a backup that is being removed never looks verified.
             let verified = !path.with_extension(SAMPLES_EXTENSION).exists();
             let Ok(made) = fs::metadata(&path).and_then(|file| file.modified()) else { continue };
-            // A file server's clock may be slightly ahead. A time far in the future comes from a
-            // wrong clock and must not delay the next backup.
+            // A file's time may be slightly in the future, by a file server's clock. A time far in
+            // the future is wrong: treat that file as very old, so that it delays no new backup.
             let age = now.duration_since(made).unwrap_or_else(|ahead| {
                 if ahead.duration() < *every { Duration::ZERO } else { Duration::MAX }
             });
@@ -111,7 +112,6 @@ impl BackupDir {
     }
 }
 
-/// Returns the ages of the cluster's newest backups in the node's backup directory.
 pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {
     let Some(folder) = BackupDir::for_node(server, schedule) else {
         return Ok(BackupAges::default());

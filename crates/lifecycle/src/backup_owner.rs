@@ -1,11 +1,11 @@
-//! Identifies this cluster's scheduled backups. Retention counts and removes no other backups.
+//! Decides which scheduled backups this cluster wrote. Retention counts and removes only those.
 //!
 //! A backup is named `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the same
-//! file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. The header identifies the writer. If it
-//! is unreadable, for example without `s3:GetObject`, the ids in the name are used.
+//! file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. A backup's header says who wrote it. If
+//! the header cannot be read, for example without `s3:GetObject`, the ids in the name decide.
 //!
-//! A restored or recovered cluster has the original's id but does not own the original's backups.
-//! Those may contain changes that the new cluster lacks, and the original may still be running.
+//! A restored or recovered cluster keeps the original cluster's id but does not own its backups.
+//! They may contain changes that the new cluster lacks, and the original may still be running.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -17,7 +17,7 @@ use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
 use crate::backup::Backup;
 
-/// The number of bytes at the start of a backup that contain its header.
+/// How many bytes to read from the start of a backup to be sure of getting its whole header.
 pub(crate) const HEAD_BYTES: u64 = 256 << 10;
 
 /// The identity under which this node writes backups.
@@ -56,7 +56,7 @@ impl BackupOwner {
         format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
     }
 
-    /// Returns the file name for a copy of a backup. Adds the ids if `name` has the old format.
+    /// Returns the file name for a copy of a backup. A `name` without ids gets this owner's ids.
     pub fn name_of_copy(&self, name: &str) -> String {
         match self.parse_name(name) {
             Some((time, None)) => self.format_name(time),
@@ -64,7 +64,7 @@ impl BackupOwner {
         }
     }
 
-    /// Whether this is the name of a scheduled backup of the Region, by any cluster.
+    /// Whether `name` is the name of a scheduled backup of this Region, whichever cluster wrote it.
     pub fn is_backup_name(&self, name: &str) -> bool {
         self.parse_name(name).is_some()
     }
@@ -97,7 +97,7 @@ impl BackupOwner {
         }
     }
 
-    /// Splits a file name into its time and its ids.
+    /// Splits a file name into its time and its writer's ids. Names of the old format have no ids.
     fn parse_name<'n>(&self, name: &'n str) -> Option<(&'n str, Option<WriterIds>)> {
         parse_creation_time(name)?;
         let name = name.strip_suffix(&format!("-{}.backup", self.region))?;

@@ -1,4 +1,4 @@
-//! Starts a Region: opens or formats its data directory, unwraps the root key and starts the node.
+//! Starts a Region's node: opens or initialises the data directory and unwraps the root key.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub const DATABASE_DIR: &str = "db";
 /// The subdirectory of the data directory that holds the snapshots.
 pub const SNAPSHOTS_DIR: &str = "snapshots";
 
-/// A key with a fixed id and material.
+/// A KMS key to create with a given id and given key material, as development nodes do.
 #[derive(Clone)]
 pub struct NewKey {
     pub account: AccountId,
@@ -53,7 +53,7 @@ pub struct NodeSetup<'a> {
     pub region: &'a Region,
     pub location: &'a DataLocation,
     pub min_free: MinFree,
-    /// The seals of the root key. Any one can unwrap it, and each wraps a newly created root key.
+    /// The seals with which to unwrap the root key; one suffices. Each wraps a new cluster's key.
     pub seals: &'a [Seal],
     /// The root key wrapped by one of `seals`, if another member supplied it.
     pub received_wrapped_root_key: Option<WrappedRootKey>,
@@ -109,7 +109,7 @@ impl<'a> NodeSetup<'a> {
                 None => create_metadata(self.region, self.seals, &*store)?,
             };
             let server = start(self, store, format.clone()).await?;
-            // A member of a larger cluster receives its state from the leader instead.
+            // Only a new node or a leader initialises. Other members get the state from the leader.
             let alone = server.node().is_new() || server.node().is_leader();
             if alone && !server.view().is_initialised() {
                 initialise(&server, &format).await?;
@@ -157,11 +157,11 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
     })
 }
 
-/// Reads the `NodeMetadata` record (cluster identity and wrapped root keys) of a data location. Returns
-/// `None` if the location belongs to no cluster.
+/// Reads the node's metadata: the cluster's identity and the wrapped root keys. Returns `None` if
+/// the location belongs to no cluster.
 ///
 /// # Errors
-/// See [`RegionError`]. Another process may have the store open.
+/// If the store cannot be read, for example because another process has it open.
 pub fn read_metadata(place: &DataLocation) -> Result<Option<NodeMetadata>, RegionError> {
     // Check first, because opening the store would create the directory.
     if matches!(place, DataLocation::Folder(folder) if !folder.join(DATABASE_DIR).exists()) {

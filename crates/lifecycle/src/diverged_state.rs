@@ -1,4 +1,4 @@
-//! Saves a node's state as a backup in the data directory when it has diverged from the cluster's.
+//! Saves a node's diverged state (one that differs from the cluster's) as a local backup file.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,7 +14,6 @@ use crate::backup;
 
 pub(crate) const FILE_PREFIX: &str = "diverged-";
 
-/// An archive that writes diverged states to the data directory.
 #[derive(Debug)]
 pub(crate) struct DivergedStateArchive {
     /// The data directory. The mutex is held while a backup is written.

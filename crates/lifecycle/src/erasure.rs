@@ -1,4 +1,4 @@
-//! Erases deleted key material from this node's memory and disk, and records that in the state.
+//! Erases deleted key material from this node's memory and disk, then reports the erasure via Raft.
 //!
 //! Rewriting the disk costs as much for one key as for many. A node therefore waits for half of the
 //! erasure deadline (`erase_within`), and then erases all material deleted so far in one pass.
@@ -20,7 +20,7 @@ use crate::recovery::leftover_data;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Why an erasure is not confirmed.
+/// Why an erasure failed, or could not be recorded in the state.
 #[derive(Debug, thiserror::Error)]
 enum ErasureError {
     #[error(transparent)]
@@ -29,7 +29,7 @@ enum ErasureError {
     NotRecorded(keystead_api::Error),
 }
 
-/// Runs forever, erasing key material from this node after the state has deleted it.
+/// Runs forever, erasing key material from this node once a command has deleted it from the state.
 pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -55,7 +55,7 @@ pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
     }
 }
 
-/// Whether the oldest pending erasure has waited for half of its deadline. Uses the later of the
+/// Whether the oldest pending erasure has waited for half of `erase_within`. Uses the later of the
 /// node's clock and the replicated clock, because the replicated clock stops without a leader.
 fn is_erasure_due(server: &RegionServer, view: &View, erase_within: Duration) -> bool {
     let recorded = view.erasures().erased_through(server.node().id());
@@ -67,8 +67,8 @@ fn is_erasure_due(server: &RegionServer, view: &View, erase_within: Duration) ->
     age.is_some_and(|age| age >= erase_within / 2)
 }
 
-/// Lists this node's copies of the state from before `time`: backups, and data from before a
-/// recovery. They may contain key material that was deleted since.
+/// Lists this node's copies of the state that may still hold key material deleted at `time`:
+/// backups older than `time`, and all data that a recovery left behind.
 pub fn copies_from_before(
     server: &RegionServer,
     maintenance: &MaintenanceSettings,

@@ -1,6 +1,6 @@
-//! Caches the public keys of token issuers in the data directory, for a node that starts during an
-//! issuer's outage. The files are sealed, because an attacker who could modify a key set could
-//! forge tokens.
+//! Caches the public keys of OIDC issuers in the data directory, so that a node that starts during
+//! an issuer's outage can verify tokens. The files are encrypted and authenticated, because an
+//! attacker who could modify a key set could forge tokens.
 
 use std::io;
 use std::path::{Path, PathBuf};

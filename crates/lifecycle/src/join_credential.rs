@@ -7,17 +7,16 @@ use zeroize::Zeroizing;
 
 pub(crate) const TOKEN_PREFIX: &str = "kjt-";
 
-/// A join secret or a join token.
+/// A join secret, or a join token, which contains a secret and the fingerprint of the cluster's CA.
 #[derive(Clone)]
 pub struct JoinCredential {
     /// The secret. The node proves to a member that it knows this value.
     pub secret: Secret,
-    /// The SHA-256 of the cluster's CA certificate. Only a token has it.
+    /// The SHA-256 of the cluster's CA certificate. `None` unless the credential is a token.
     pub(super) ca_fingerprint: Option<[u8; 32]>,
 }
 
 impl JoinCredential {
-    /// Reads a join secret or a token.
     pub fn parse(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let Some(token) = bytes.trim_ascii().strip_prefix(TOKEN_PREFIX.as_bytes()) else {
             return Ok(Self { secret: Secret::new(bytes)?, ca_fingerprint: None });

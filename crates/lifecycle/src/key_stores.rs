@@ -28,7 +28,7 @@ impl Drop for AbortOnDrop {
 
 /// Keeps one task running for each key store while this node is the leader. Never returns.
 pub async fn run(server: &Arc<RegionServer>, clients: &Arc<KeyStoreClients>) {
-    // Keyed by the store's revision, which is a log index and therefore unique to one store.
+    // Keyed by the store's revision: the log index of its last change, which no other store has.
     let mut tasks = HashMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
@@ -87,8 +87,8 @@ async fn connect(
     link.check_health(cause).await
 }
 
-/// Destroys the HSM keys of KMS keys that the state records as deleted. Unknown HSM keys are kept,
-/// because they may be newer than the backup from which the cluster was restored.
+/// Destroys the HSM keys of KMS keys that the state records as deleted. An HSM key that the state
+/// does not know is kept: the cluster may have been restored from a backup older than that key.
 async fn destroy_deleted_keys(server: &RegionServer, clients: &KeyStoreClients, store: &KeyStore) {
     let (mut seen, mut pending) = (0, VecDeque::new());
     loop {

@@ -7,9 +7,9 @@ use crate::backup::Schedule;
 
 #[derive(Debug, Clone)]
 pub struct MaintenanceSettings {
-    /// The interval at which key usage is reported to the replicated state.
+    /// How often the node writes to the replicated state when each key was last used.
     pub usage_report_interval: Duration,
-    /// The deadline for erasing deleted key material from disk.
+    /// Deleted key material must be erased from disk within this time.
     pub erase_within: Duration,
     /// The data directory; `None` on a development node.
     pub data_dir: Option<PathBuf>,

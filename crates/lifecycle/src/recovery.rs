@@ -1,9 +1,9 @@
 //! Recovers a cluster from the disk of one node, or from a backup.
 //!
 //! ```text
-//! disk of a node ─┐                                     ┌─► new root-key seals, all sessions ended
+//! disk of a node ─┐                                     ┌─► seals added, all sessions revoked
 //!                 ├─► RecoverySource ─► new incarnation ┤
-//! backup ─────────┘                                     └─► the data directory of its one node
+//! backup ─────────┘                                     └─► data directory of a one-node cluster
 //! ```
 //!
 //! The recovered node gets a new id. Member certificates contain the incarnation, so nodes of
@@ -36,7 +36,8 @@ use crate::backup::{Backup, BackupError};
 use crate::boot::{DATABASE_DIR, SNAPSHOTS_DIR};
 use crate::diverged_state;
 
-/// The name prefix of the directory in which recovery builds the new store, then keeps the old one.
+/// The prefix of a directory name. Recovery builds the new store in that directory and then swaps
+/// the two stores, so the directory ends up with the old store.
 const OLD_DATA_PREFIX: &str = "before-recovery";
 
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +55,7 @@ pub enum RecoveryError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Store(#[from] OpenError),
-    /// The format could not be written to the store.
+    /// The node's metadata could not be written to the store.
     #[error(transparent)]
     Metadata(#[from] NodeMetadataError),
     #[error(transparent)]
@@ -130,8 +131,8 @@ impl RecoverySource {
         &self.view
     }
 
-    /// Returns the addresses, among `seeds` and those stored on disk, at which members of the old
-    /// cluster still run. Recovering while they run would create two diverging clusters.
+    /// Returns the addresses at which members of the old cluster still run. Tries `seeds` and the
+    /// addresses stored on disk. Recovering while members run would create two diverging clusters.
     pub fn live_members<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, Vec<&'a str>> {
         Box::pin(async move {
             let cluster = self.view.cluster_id().zip(self.view.ca());
@@ -156,7 +157,7 @@ impl RecoverySource {
     /// cluster's seals. The cluster's earlier data in that directory is moved aside.
     ///
     /// # Errors
-    /// See [`RecoveryError`]. The directory is unchanged in that case.
+    /// See [`RecoveryError`]. An error before the stores are swapped leaves `folder` unchanged.
     pub fn recover_into(
         mut self,
         folder: &Path,
@@ -226,7 +227,7 @@ impl RecoverySource {
     }
 }
 
-/// Lists the old data that recoveries and repairs of a diverged state left in a data directory.
+/// Lists the old data in `folder` that was set aside by a recovery or by a divergence repair.
 pub fn leftover_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -257,8 +258,8 @@ fn swap_stores(draft: &Path, database: &Path) -> io::Result<()> {
     })
 }
 
-/// Moves the old snapshots into `aside`, next to the old store. Until then, the new node ignores
-/// them because they end before its log begins. Returns `aside` unless that directory is empty.
+/// Moves the old snapshots into `aside`, next to the old store. A crash before this is harmless: a
+/// node ignores snapshots that end before its log begins. Returns `aside` unless it is empty.
 fn move_snapshots_aside(folder: &Path, aside: &Path) -> io::Result<Option<PathBuf>> {
     let snapshots = folder.join(SNAPSHOTS_DIR);
     if snapshots.exists() {

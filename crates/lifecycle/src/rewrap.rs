@@ -15,13 +15,14 @@ use keystead_types::{AccountId, KeyId, UnixMillis};
 
 /// How long a domain key is used for wrapping.
 const ROTATION_PERIOD_MS: u64 = 30 * UnixMillis::DAY_MS;
-/// The domain key also rotates after this many log entries. Only rewrap entries wrap many keys.
+/// The domain key also rotates after this many log entries. This limits how often it is used,
+/// because an entry wraps only a few key materials, unless it is a rewrap.
 const MAX_ENTRIES_PER_EPOCH: u64 = 1 << 28;
-/// Key materials rewrapped per second. The last key of a batch may add a few more.
+/// Key materials rewrapped per second. A batch may have a few more, as it never splits a KMS key.
 const REWRAP_BATCH: usize = 200;
-/// Keys scanned per second. A scan must not delay requests.
+/// KMS keys scanned per second. The limit keeps the scan from delaying requests.
 const SCAN_BATCH: usize = 20_000;
-/// How long after a rotation a command with material under the old domain key may still be applied.
+/// How long after a rotation a command may still add material that the old domain key wrapped.
 const MAX_IN_FLIGHT_MS: u64 = 60_000;
 
 /// The progress of rewrapping a Region's key material under its newest domain key.
@@ -40,7 +41,8 @@ pub struct RewrapScan {
     epoch: u32,
     /// The last key scanned; `None` at the start of a pass.
     cursor: Option<(AccountId, KeyId)>,
-    /// Whether this pass has found no old material, and began after `MAX_IN_FLIGHT_MS` had passed.
+    /// Whether this pass began at least `MAX_IN_FLIGHT_MS` after the rotation, and has had nothing
+    /// to rewrap so far.
     pass_is_clean: bool,
     finished: bool,
 }
@@ -101,7 +103,7 @@ pub fn due_rewraps(
     Ok((!rewrap.materials.is_empty()).then_some(command::Operation::RewrapMaterials(rewrap)))
 }
 
-/// Scans the next batch of keys and rewraps their material that is under older domain keys.
+/// Scans the next batch of KMS keys, and rewraps any material that an older domain key wraps.
 fn rewrap_next_batch(
     server: &RegionServer,
     view: &View,

@@ -16,7 +16,8 @@ pub async fn due_rotations_command(
     now: UnixMillis,
 ) -> Result<Option<command::Operation>, Error> {
     let mut rotations = Vec::new();
-    // Skip multi-Region keys while this Region may be rolled back: related keys share material.
+    // Skip a multi-Region key until the peers have shown that this Region was not rolled back.
+    // Related keys share key material, and they may have some that this Region has lost.
     let is_safe_to_rotate = |key: &Key| {
         let shares = key.multi_region.is_some();
         !shares || (server.peer_tracker.peers_have_responded(view, key) && !view.awaits_full_sync())
@@ -30,8 +31,8 @@ pub async fn due_rotations_command(
     Ok((!due.rotations.is_empty()).then_some(command::Operation::RotateDueKeys(due)))
 }
 
-/// Writes key rotations to the audit trail. A write failure is only logged, because an automatic
-/// rotation has no client request that could be failed.
+/// Writes key rotations to the audit trail. A write failure is only logged, because no client is
+/// waiting to receive the error.
 pub fn audit_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Outcome) {
     let Some(outcome::Result::KeysRotated(rotated)) = &outcome.result else { return };
     let view = server.view();

@@ -64,7 +64,7 @@ async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<
         }
         tracing::info!(path = %path.display(), index = view.applied_index(), "scheduled backup created");
         let passed = schedule.run_test_restore(&path);
-        // Prune even if the test failed; otherwise failing backups would fill the disk.
+        // Remove old backups even if the test restore failed, or backups would fill the disk.
         folder.remove_old(&path)?;
         passed?;
         tracing::info!(path = %path.display(), "scheduled backup verified by a test restore");
@@ -73,7 +73,7 @@ async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<
     making.await.map_err(io::Error::other)?
 }
 
-/// Writes a backup and its samples file.
+/// Writes a backup, and a file of samples against which the test restore checks the keys.
 fn write_backup(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
     fs::write(
         path.with_extension(SAMPLES_EXTENSION),

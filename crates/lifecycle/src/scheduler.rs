@@ -18,14 +18,15 @@ use crate::rotation;
 const MAX_KEYS_PER_DELETE: usize = 100;
 /// The maximum number of keys whose expired material one command deletes.
 const MAX_KEYS_PER_EXPIRE: usize = 100;
-/// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK_INTERVAL`.
+/// How often to check for due work.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often an idle leader proposes a `Tick`. Only commands advance the replicated clock.
 const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(60);
 /// The timeout for the last usage report when a node stops.
 const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs scheduled work forever: deletes keys whose waiting period has ended and imported material
-/// that has expired, rotates keys, and advances an idle clock.
+/// Runs forever. On the leader, it deletes keys whose waiting period has ended, deletes expired
+/// imported material, rotates keys, and advances the replicated clock while the cluster is idle.
 pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -61,7 +62,7 @@ async fn due_work(
     view: &View,
     scan: &mut RewrapScan,
 ) -> Vec<command::Operation> {
-    // Use the Region's time, because this node's own clock may be wrong.
+    // Use the time that a majority of the voters has reached, as this node's clock may be wrong.
     let now = server.node().majority_time();
     let mut work = Vec::new();
     let keys = key_refs(view.keys_with_expired_material(now).take(MAX_KEYS_PER_EXPIRE));
@@ -73,7 +74,8 @@ async fn due_work(
         work.push(command::Operation::DeleteDueKeys(proto::DeleteDueKeys { keys }));
     }
     if view.usage_tracked_since().is_none() {
-        // The node that initialised the Region stopped before it started usage recording.
+        // The first report, even if empty, starts usage tracking. The node that initialised the
+        // Region normally proposes it, but stopped too early.
         work.push(command::Operation::RecordKeyUses(proto::RecordKeyUses::default()));
     }
     match rewrap::due_domain_key_rotation(server, view, now) {
@@ -124,8 +126,8 @@ async fn raise_version(server: &RegionServer) {
     }
 }
 
-/// Runs forever, reporting when keys were last used. Proposes at most one command per interval, and
-/// only for uses that are at least an interval newer than the recorded ones.
+/// Runs forever, writing to the log when keys and identities were last used. Proposes at most one
+/// command per `period`. Reports a use only if it is at least `period` later than the stored one.
 pub async fn run_use_reports(server: &RegionServer, period: Duration) {
     let mut interval = tokio::time::interval(period);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -1,5 +1,5 @@
-//! Test restores: restores a backup into a scratch directory, starts a node on it and uses one key
-//! of each spec. This finds a broken backup before an operator needs it.
+//! Finds a broken backup before an operator needs it: restores the backup into a scratch directory,
+//! starts a node on that directory, and uses one key of each key spec.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -41,7 +41,8 @@ pub enum TestRestoreError {
     KeyMismatch(KeyId),
 }
 
-/// Encodes test samples for one key of each key spec, made with the key's newest material.
+/// Encodes a sample of one key of each key spec, from the key's newest material. A sample is a
+/// ciphertext, a MAC or a public key, against which the restored key is checked later.
 pub(super) fn encode_samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Error> {
     let mut chosen = BTreeMap::<KeySpec, (&Key, &Material)>::new();
     for key in view.all_keys(None) {
@@ -74,7 +75,7 @@ pub fn restore_and_verify<'a>(
 ) -> BoxFuture<'a, Result<usize, TestRestoreError>> {
     Box::pin(async move {
         let stored = match fs::read(samples) {
-            // A samples file exists only on the node that wrote the backup, until its test passes.
+            // Only the node that wrote the backup has samples. It deletes them after a passed test.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read?,
         };

@@ -58,7 +58,7 @@ fn reservation_of(request: &Request<Incoming>) -> Arc<Reservation> {
     attached.unwrap_or_else(|| Arc::new(UNLIMITED.reservation(Arc::default())))
 }
 
-/// Reserves memory for a streaming request, which counts as waiting for the client until it ends.
+/// Reserves memory for a stream. Until it ends, the stream is a [waiter](crate::budget).
 ///
 /// # Errors
 /// The memory for large requests is used up.
@@ -84,7 +84,7 @@ pub async fn read(
     read.map(|bytes| Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation }))
 }
 
-/// Collects a body. Frames are copied, because a frame keeps its connection's whole buffer alive.
+/// Collects a body. Copies each frame, which would otherwise keep the whole read buffer alive.
 ///
 /// A body that does not fit into the budget is read to its end and discarded. Otherwise a client
 /// that is still sending would get a reset instead of the error.
@@ -129,7 +129,6 @@ async fn collect(
     }
 }
 
-/// Bytes that keep a reservation alive.
 struct ReservedBytes<B> {
     bytes: B,
     _reservation: Arc<Reservation>,
@@ -141,7 +140,7 @@ impl<B: AsRef<[u8]>> AsRef<[u8]> for ReservedBytes<B> {
     }
 }
 
-/// A response body, whose memory counts as waiting for the client until the last byte is written.
+/// A response body. Its reservation is a [waiter](crate::budget) until the last byte is written.
 pub(crate) struct ResponseBody {
     body: Body,
     reservation: Arc<Reservation>,

@@ -3,8 +3,9 @@
 //! Three rules enforce the budget, and none of them rejects a small request:
 //!
 //! - Large requests share a quarter of the budget. Further large requests are rejected.
-//! - Waiters (unfinished requests, unread responses and open streams) wait for a client, and share
-//!   half of the budget. Beyond that, their connections are closed: largest first, then oldest.
+//! - A waiter is an unfinished request, an unread response or an open stream: it waits for a
+//!   client. Waiters share half of the budget. Beyond that, they are evicted (their connections
+//!   are closed): the largest first, then the oldest.
 //! - When the budget is full, all reads pause. This cannot deadlock: at least half of the budget is
 //!   then held by requests that finish without client input.
 
@@ -19,13 +20,13 @@ use tokio::sync::Notify;
 /// The budget of all listeners that accept unauthenticated connections.
 pub static CLIENT_BUDGET: Budget = Budget::new(128 << 20);
 
-/// The budget of listeners that authenticate by TLS: unlimited, so that clients cannot starve them.
+/// The budget of the admin and peer listeners. It is separate, so that clients cannot starve them.
 pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
 
 /// The size above which a reservation is large. A 64 KiB body with ordinary headers is below it.
 const MAX_SMALL_BYTES: usize = 80 << 10;
 
-/// After this time, a large waiter can be evicted for a new large request.
+/// A large waiter that has waited this long can be evicted to admit a new large request.
 const EVICT_AFTER: Duration = Duration::from_secs(2);
 
 /// A memory limit, and the reservations against it.
@@ -79,7 +80,7 @@ impl Budget {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Creates an empty reservation for a connection, which must end when `close_signal` is notified.
+    /// Creates an empty reservation. The caller must close its connection on `close_signal`.
     pub(crate) fn reservation(&'static self, close_signal: Arc<Notify>) -> Reservation {
         Reservation { budget: self, close_signal, state: Mutex::default() }
     }
@@ -93,7 +94,7 @@ impl Ledger {
         }
     }
 
-    /// Evicts stale large waiters to free `needed` bytes. If they hold less, evicts none and fails.
+    /// Frees `needed` bytes by evicting old large waiters, or evicts none and returns false.
     fn evict_old_large_waiters(&mut self, mut needed: usize) -> bool {
         let candidates =
             self.waiters.iter().take_while(|((size, _), _)| size.0 >= MAX_SMALL_BYTES.ilog2());

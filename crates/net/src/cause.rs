@@ -11,7 +11,7 @@ pub fn root_cause(error: &dyn Error) -> Option<String> {
     Some(cause.to_string())
 }
 
-/// Returns the message of the innermost source of `error`, or else its own.
+/// Returns the message of the innermost source of `error`, or of `error` if it has no source.
 pub fn innermost_message(error: &dyn Error) -> String {
     root_cause(error).unwrap_or_else(|| error.to_string())
 }

@@ -55,8 +55,8 @@ impl PooledClient {
         Self(builder.build(connector.enable_http1().wrap_connector(tcp_connector())))
     }
 
-    /// Sends an idempotent request, and returns the status and at most `limit` bytes of body. It
-    /// retries once if the connection breaks, as the server may have closed an idle one.
+    /// Sends an idempotent request and returns the status and body. Fails if the body exceeds
+    /// `limit` bytes. Retries once if the connection breaks: servers close idle connections.
     pub async fn send(
         &self,
         request: Request<Full<Bytes>>,
@@ -97,7 +97,7 @@ pub async fn read_body(
     Ok(Response::from_parts(head, Limited::new(body, limit).collect().await?.to_bytes()))
 }
 
-/// Opens a connection for a caller that uses another protocol than HTTP/1.1.
+/// Opens a connection for a caller that speaks a protocol other than HTTP/1.1.
 pub async fn connect(
     tls: ClientConfig,
     url: Uri,
@@ -118,7 +118,7 @@ fn tcp_connector() -> HttpConnector {
 }
 
 fn connect_error(error: &(dyn Error + 'static)) -> RequestError {
-    // hyper-rustls returns an `io::Error` for the handshake. The TCP connector has its own type.
+    // A failed TLS handshake is an `io::Error`. A failed TCP connect has a different error type.
     match error.is::<io::Error>() {
         true => RequestError::Handshake(innermost_message(error)),
         false => RequestError::Connect(innermost_message(error)),

@@ -27,7 +27,7 @@ pub struct ClientCaConfig {
     pub file: PathBuf,
     /// The accounts that the CA is trusted for.
     pub accounts: Vec<AccountId>,
-    /// The workloads that the CA may certify. Their roles belong to `accounts`.
+    /// The SPIFFE ids that the CA may certify, each mapped to a role in one of `accounts`.
     pub workloads: Vec<WorkloadMapping>,
 }
 
@@ -47,8 +47,8 @@ struct ClientCa {
 }
 
 impl ClientCa {
-    /// Returns whether this CA may certify `named`. `all` holds the workloads of all CAs: a CA may
-    /// not certify a workload for which another CA has a more specific entry.
+    /// Returns whether this CA may certify the identity `named`. `all` holds the mappings of all
+    /// CAs: this CA may not certify a workload that another CA maps more specifically.
     fn may_certify<'w>(
         &self,
         named: &CertIdentity,
@@ -131,8 +131,8 @@ pub struct CertifiedRole {
     pub uri: String,
 }
 
-/// Returns the identity in a certificate: its only URI that is an ARN or, if there is no ARN, its
-/// only URI, which must be a SPIFFE id.
+/// Returns the identity in a certificate's URI SANs. Either exactly one URI must be an ARN, or the
+/// certificate must have a single URI, which is a SPIFFE id.
 pub fn parse_identity(certificate: &CertificateDer<'_>) -> Option<CertIdentity> {
     let (_, extensions) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
@@ -171,8 +171,8 @@ fn is_spiffe(uri: &str) -> bool {
     uri.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case("spiffe:"))
 }
 
-/// Returns whether a certificate with a SPIFFE id belongs to a workload, not to a CA. X509-SVID
-/// requires one URI (section 2), and forbids signing certificates or CRLs (sections 4.3 and 5.2).
+/// Returns whether a certificate with a SPIFFE id is a valid X509-SVID leaf. A leaf has exactly one
+/// URI (section 2 of that standard), and may sign neither certificates nor CRLs (4.3 and 5.2).
 fn is_workload_certificate(certificate: &X509Certificate<'_>, uris: &[&str]) -> bool {
     let signs = match certificate.key_usage() {
         Ok(usage) => {
@@ -185,7 +185,7 @@ fn is_workload_certificate(certificate: &X509Certificate<'_>, uris: &[&str]) -> 
 
 impl ClientCertVerifier for ClientCas {
     fn client_auth_mandatory(&self) -> bool {
-        // A client that signs its requests needs no certificate.
+        // A client that signs its requests with SigV4 needs no certificate.
         false
     }
 

@@ -29,27 +29,28 @@ use crate::read_timeout::{ReadTimeout, RequestCounts};
 use crate::tls::TlsIdentity;
 
 const MAX_CONNECTIONS: usize = 10_000;
-/// Timeouts for the PROXY header, the TLS handshake, the first bytes that show the HTTP version,
-/// and the headers of a request after their first byte.
+/// The timeout for reading the PROXY protocol header.
 const PROXY_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for the first bytes of a connection, which show the HTTP version.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for a request's headers, counted from their first byte.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The idle timeout of HTTP/1.1 connections. It is longer than that of load balancers, which would
-/// otherwise send requests on a connection that is being closed.
+/// The idle timeout of HTTP/1.1 connections. It exceeds the idle timeout of load balancers, so that
+/// they do not send a request on a connection that this node is closing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// How long an HTTP/2 connection stays open after a response with [`CloseConnection`].
 const HTTP2_CLOSE_DELAY: Duration = Duration::from_millis(100);
 /// The maximum number of concurrent requests on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
-/// The HTTP/2 connection windows in bytes: for clients, and for callers authenticated by TLS.
+/// The HTTP/2 flow-control windows of a connection: for `bind`, and (below) for `bind_trusted`.
 pub const CLIENT_WINDOW_BYTES: u32 = 256 * 1024;
 const TRUSTED_WINDOW_BYTES: u32 = 1024 * 1024;
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER_BYTES: usize = 64 * 1024;
 const MAX_HTTP1_HEADERS: usize = 100;
-/// How long clients wait for automatic unsealing before they get the "sealed" error. The wait keeps
-/// a node from rejecting requests during a normal start.
+/// How long new connections wait in the backlog for the node to unseal itself. After that, they get
+/// the "sealed" error. The wait keeps a node from rejecting requests during a normal start.
 const UNSEAL_WAIT: Duration = Duration::from_secs(1);
 /// How long connections that got the "sealed" error may stay open after unsealing.
 const GRACE_AFTER_UNSEAL: Duration = Duration::from_millis(500);
@@ -105,7 +106,6 @@ fn erase_type(service: Arc<impl Service>) -> AnyService {
     })
 }
 
-/// A bound listener.
 pub struct Listener {
     listener: TcpListener,
     address: SocketAddr,
@@ -127,7 +127,7 @@ struct ConnectionState {
     client_address: IpAddr,
     limits: Limits,
     requests: Arc<RequestCounts>,
-    /// Notified when the budget evicts the connection.
+    /// Notified when the memory budget closes this connection to free memory.
     evicted: Arc<Notify>,
 }
 
@@ -146,8 +146,8 @@ impl Listener {
         Self::bind_with(address, tls, limits).await
     }
 
-    /// Binds an address for callers that the TLS handshake authenticates, with a limit of
-    /// `connections` at a time. They do not count against the memory budget of clients.
+    /// Binds an address for callers that the TLS handshake authenticates. At most `connections` are
+    /// open at a time. These connections do not count against the memory budget of clients.
     pub async fn bind_trusted(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
@@ -172,7 +172,6 @@ impl Listener {
         Ok(Self { listener, address, tls, limits, proxies: Proxies::default() })
     }
 
-    /// Sets the trusted proxies.
     #[must_use]
     pub fn with_proxies(self, proxies: ProxyOptions) -> Self {
         Self { proxies: Proxies::new(proxies), ..self }
@@ -196,8 +195,8 @@ impl Listener {
         }
     }
 
-    /// Waits for `event`. If that takes longer than `UNSEAL_WAIT`, the service `meanwhile` handles
-    /// all requests until the event occurs.
+    /// Waits for `event`, which is the unsealing of the node. After `UNSEAL_WAIT`, starts to answer
+    /// requests with the service `meanwhile`, until the event occurs.
     pub async fn serve_until<T: Send>(
         self,
         meanwhile: Arc<impl Service>,
@@ -229,7 +228,7 @@ impl Listener {
             let graceful = GracefulShutdown::new();
             loop {
                 let accepted = tokio::select! {
-                    // Check `stop` first, so that waiting clients stay in the backlog.
+                    // Check `stop` first, so that the backlog is left for the next service.
                     biased;
                     () = &mut stop => return graceful,
                     accepted = accept(&self.listener, &slots) => accepted,
@@ -331,7 +330,7 @@ async fn serve_connection(
     }
 }
 
-/// Performs the TLS handshake. For plain HTTP, sends an explanatory error and returns `None`.
+/// Performs the TLS handshake. If the client speaks plain HTTP, sends an error and returns `None`.
 async fn handshake(
     mut stream: MeteredStream,
     acceptor: &TlsAcceptor,
@@ -378,7 +377,7 @@ async fn serve_http<S>(
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
-        // Some clients match `Content-InvalidLength` case-sensitively.
+        // Some clients match `Content-Length` case-sensitively.
         .title_case_headers(true)
         .max_buf_size(MAX_HTTP1_BUFFER_BYTES)
         .max_headers(MAX_HTTP1_HEADERS);
@@ -405,7 +404,7 @@ async fn serve_http<S>(
     }
 }
 
-/// Closes the connection after this response: by a header in HTTP/1, after `HTTP2_CLOSE_DELAY` in HTTP/2.
+/// Closes the connection after this response: HTTP/1 by a header, HTTP/2 after `HTTP2_CLOSE_DELAY`.
 fn close_after_response(response: &mut Response<Body>, version: Version, closing: &Notify) {
     if version < Version::HTTP_2 {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

@@ -1,4 +1,4 @@
-//! Keeps the read buffers of a connection small, and charges the [budget](crate::budget) for large ones.
+//! Keeps a connection's read buffers small, and counts large ones in the [budget](crate::budget).
 
 use std::io;
 use std::pin::Pin;
@@ -16,19 +16,20 @@ use crate::read_timeout::RequestCounts;
 /// The bytes that a connection reads before it yields to other tasks. HTTP/2 buffers these bytes
 /// until the tasks of its streams consume them.
 const MAX_BURST_BYTES: usize = 12 << 10;
-/// Handshake and header bytes that are not charged. They may include one TLS record of the body.
+/// The TLS handshake and the HTTP/1 headers may have this many bytes before they count against the
+/// budget. The allowance includes one TLS record of the body, which may arrive with the headers.
 const UNCHARGED_HEADER_BYTES: usize = 24 << 10;
 /// How long reading pauses when the budget is used up.
 const BUDGET_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A socket that yields after each burst of reads, and pauses while the budget is full.
+/// A socket that yields after each burst of reads, and stops reading while the budget is used up.
 pub(crate) struct MeteredStream {
     stream: TcpStream,
     budget: &'static Budget,
     requests: Arc<RequestCounts>,
     /// The bytes read since the task last yielded.
     burst_bytes: usize,
-    /// The header bytes read since the last request began, and that request's sequence number.
+    /// The bytes read so far of the next request's headers, and the number of requests before it.
     header_bytes: (usize, u64),
     /// The reservation for a read buffer that long headers have enlarged. The buffer never shrinks.
     buffer_reservation: Reservation,
@@ -71,7 +72,7 @@ impl MeteredStream {
     fn record_read(&mut self, bytes: usize) {
         self.burst_bytes += bytes;
         if self.requests.is_http2() {
-            // HTTP/2 frames are small, and each request is charged for its own headers.
+            // HTTP/2 needs no reservation here: frames are small, and requests reserve for headers.
             if self.buffer_reservation.is_waiting() {
                 self.buffer_reservation.set(0, false);
             }

@@ -1,4 +1,4 @@
-//! Accepts hand-edited PEM files: with a byte order mark, or with no line break between sections.
+//! Repairs PEM files that were edited by hand, and describes PEM errors without leaking keys.
 
 use rustls::pki_types::pem::Error;
 

@@ -1,8 +1,8 @@
 //! Read timeouts for the first bytes of a connection and for request headers.
 //!
-//! hyper's timeouts start only when the HTTP version is known, so a client that sends nothing, or
-//! half an HTTP/2 preface, would never time out. Also, hyper's HTTP/1.1 timeout includes the time
-//! before a request's first byte, so it has to be as long as the idle timeout.
+//! hyper's own timeouts leave two gaps. They start only when the HTTP version is known, so a client
+//! that sends nothing, or half an HTTP/2 preface, would never time out. And its HTTP/1.1 header
+//! timeout also runs between requests, so we must set that timeout to the long idle timeout.
 
 use std::io;
 use std::pin::Pin;
@@ -21,7 +21,7 @@ const PREFACE_LEN: usize = 24;
 /// The start of the HTTP/2 preface. No HTTP/1.1 request starts with these bytes.
 const HTTP2_PREFIX: &[u8] = b"PRI";
 
-/// The maximum size of one read. hyper doubles a connection's buffer whenever a read fills it.
+/// Limits each read, because hyper doubles a connection's buffer whenever a read fills it.
 const MAX_READ_BYTES: usize = 8 * 1024;
 
 /// Counts the started and the completed requests of a connection.
@@ -62,15 +62,14 @@ impl Drop for ActiveRequest {
     }
 }
 
-/// A stream whose reads fail if its first bytes, or the rest of a request's headers, arrive too
-/// late.
+/// A stream whose reads time out if its first bytes or a request's headers arrive too slowly.
 pub(super) struct ReadTimeout<S> {
     stream: S,
     /// The first bytes of the connection, up to `PREFACE_LEN`.
     first_bytes: Vec<u8>,
     /// The deadline for the first bytes, and later for request headers.
     deadline: Option<Pin<Box<Sleep>>>,
-    /// When the first byte of the current headers arrived, and the number of earlier requests.
+    /// Set while headers are arriving: the time of their first byte, and `requests.started()` then.
     pending_headers: Option<(Instant, u64)>,
     header_timeout: Duration,
     requests: Arc<RequestCounts>,

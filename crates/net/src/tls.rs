@@ -57,8 +57,7 @@ impl TlsIdentity {
         Self::load_with_verifier((cert, key), verifier, &versions, &[b"h2", b"http/1.1"])
     }
 
-    /// Loads the certificate chain and the key, for these TLS versions and ALPN protocols.
-    /// `verifier` checks client certificates.
+    /// Like [`Self::load`], with a custom client verifier, TLS versions and ALPN protocols.
     pub fn load_with_verifier(
         (cert, key): (&Path, &Path),
         verifier: Arc<dyn ClientCertVerifier>,
@@ -99,8 +98,8 @@ impl TlsIdentity {
         Arc::clone(&self.config)
     }
 
-    /// Polls the files once a second, for ever, and loads a new certificate and key once they
-    /// match. Until then, the last valid pair stays in use, and the error is logged once.
+    /// Polls the files every second, forever, and reloads them when they change. If the new
+    /// certificate and key do not match, the last valid pair stays in use. An error is logged once.
     pub fn watch(&self) -> impl Future<Output = ()> + Send + use<> {
         let files = self.files.clone();
         let watcher = files.map(|files| Watcher {
@@ -265,8 +264,8 @@ fn read_key_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     Ok(Zeroizing::new(normalise(&text)))
 }
 
-/// Returns the reasons why clients may reject a readable certificate file: the certificate is
-/// outside its validity period or is a CA certificate, or the chain is out of order.
+/// Returns the reasons why clients may reject the certificate in this file: it is outside its
+/// validity period, it is a CA certificate, or its chain is out of order.
 pub fn certificate_warnings(cert: &Path) -> Result<Vec<String>, TlsError> {
     let text = normalise(&read(cert)?);
     let chain: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
@@ -343,7 +342,7 @@ mod tests {
         }
     }
 
-    /// Connects over TLS inside the process, and trusts only `trusted`.
+    /// Performs an in-memory TLS handshake, as a client that trusts only `trusted`.
     async fn connect(
         identity: &TlsIdentity,
         trusted: &CertAndKey,

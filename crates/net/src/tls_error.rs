@@ -12,7 +12,6 @@ use crate::pem::describe_error;
 pub enum TlsError {
     #[error("cannot read {path}: {cause}")]
     Read { path: PathBuf, cause: io::Error },
-    /// The certificate file is not PEM.
     #[error("{path} holds no readable PEM certificates: {}", describe_error(cause))]
     InvalidCertificate { path: PathBuf, cause: pem::Error },
     #[error("{path} holds no certificate: expected the server's first, then its issuers'")]
@@ -31,7 +30,6 @@ pub enum TlsError {
         use a separate CA for operators"
     )]
     SharedCa { operator_ca_file: PathBuf, client_ca_file: PathBuf },
-    /// rustls rejects the configuration.
     #[error("cannot set TLS up: {0}")]
     Config(rustls::Error),
 }

@@ -57,7 +57,7 @@ impl FromStr for SpiffeId {
     }
 }
 
-/// Maps one SPIFFE id, or all ids below it, to a role.
+/// Maps one SPIFFE id, or with a wildcard all ids under that path, to a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkloadMapping {
     id: SpiffeId,
@@ -66,7 +66,7 @@ pub struct WorkloadMapping {
 }
 
 impl WorkloadMapping {
-    /// Creates a mapping for `id` or, if `id` ends in `/*`, for all ids below it.
+    /// Creates a mapping for `id` or, if `id` ends in `/*`, for all ids under that path.
     pub fn new(id: &str, role: IamArn) -> Result<Self, InvalidSpiffeId> {
         let invalid = || InvalidSpiffeId(id.to_owned());
         let (plain, is_wildcard) = match id.strip_suffix(WILDCARD_SUFFIX) {

@@ -8,7 +8,7 @@ use minicbor::{Decoder, Encoder};
 
 /// The optional tag of COSE_Sign1.
 const COSE_SIGN1_TAG: u64 = 18;
-/// The protected header `{1: -35}`.
+/// The protected header `{1: -35}`, which means "algorithm: ES384".
 const ES384_HEADER: &[u8] = &[0xA1, 0x01, 0x38, 0x22];
 /// AWS's limit on the size of the payload.
 const MAX_PAYLOAD_BYTES: usize = 16_384;

@@ -42,15 +42,15 @@ pub enum Rejection {
 
 /// The content of a verified attestation document.
 pub struct Attestation {
-    /// The id of the module that issued the document.
+    /// The id of the enclave or NitroTPM that the document describes.
     pub module_id: String,
-    /// Whether the module is a NitroTPM rather than an enclave.
+    /// Whether the document is from a NitroTPM rather than an enclave.
     pub is_tpm: bool,
     /// The values of the platform configuration registers (PCRs), by index.
     pub pcrs: BTreeMap<u8, Vec<u8>>,
     /// The PCRs as `kms:RecipientAttestation:` condition keys with their values.
     pub conditions: Vec<(String, String)>,
-    /// The public key for which the secret in the response is encrypted.
+    /// The attested public key. KMS encrypts the plaintext in its response with this key.
     pub recipient_key: RecipientKey,
 }
 

@@ -13,7 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 pub(crate) struct AdminListeners {
     pub(crate) remote_address: Option<std::net::SocketAddr>,
     remote_listener_task: Option<JoinHandle<()>>,
-    /// Stops the listener for remote operators when it is dropped.
+    /// Dropping this guard stops the listener for remote operators.
     stop_guard: DropGuard,
 }
 
@@ -51,7 +51,7 @@ impl AdminListeners {
     pub(crate) async fn close(self) {
         drop(self.stop_guard);
         if let Some(operators) = self.remote_listener_task {
-            // The task ends once it is stopped, and a panic in it has already been logged.
+            // Ignore the result: the only possible error is a panic, which is already logged.
             let _ = operators.await;
         }
     }

@@ -1,4 +1,4 @@
-//! Applies declared state while a node starts or a cluster is created.
+//! Applies declared state (a file of accounts and IAM entities) at node start or cluster creation.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Region};
 
-/// Checks declared state on an in-memory cluster with the same first account, so that an invalid
-/// file is rejected before the real cluster is created.
+/// Checks `state` on a temporary in-memory cluster that has only the account `first`, as the real
+/// cluster will. An invalid file is thus rejected before the real cluster is created.
 pub async fn dry_run(region: &Region, first: AccountId, state: &DeclaredState) -> Result<()> {
     let seals = [Seal::in_memory()?];
     let server =
@@ -26,8 +26,7 @@ pub async fn dry_run(region: &Region, first: AccountId, state: &DeclaredState) -
     Ok(checked?)
 }
 
-/// Applies declared state to a Region that has just been started. Returns the accounts that it
-/// creates.
+/// Applies declared state to a Region that has just started. Returns the newly created accounts.
 pub async fn apply(
     region: &Arc<RegionServer>,
     audit: &Arc<AuditTrail>,

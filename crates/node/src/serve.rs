@@ -23,7 +23,7 @@ use crate::signals::Signals;
 /// How long requests are still accepted after the node reports that it is not ready.
 const DRAIN_DELAY: Duration = Duration::from_millis(300);
 
-/// Starts the operations listener. With `any_port`, uses a free port if the address is in use.
+/// Serves health checks and metrics. With `any_port`, uses a free port if `address` is in use.
 pub async fn start_monitoring_listener(
     address: SocketAddr,
     any_port: bool,
@@ -46,8 +46,8 @@ pub async fn start_monitoring_listener(
     Ok(address)
 }
 
-/// Stops the nodes of these Regions, even if serving failed: a database that is still open at exit
-/// may abort the process.
+/// Stops the Raft nodes of these Regions, even if `outcome`, the result of serving, is an error.
+/// A database that is still open at exit may abort the process.
 pub async fn shut_down(regions: &[Arc<ServedRegion>], outcome: Result<()>) -> Result<()> {
     let mut stopped = Ok(());
     for region in regions {
@@ -56,7 +56,7 @@ pub async fn shut_down(regions: &[Arc<ServedRegion>], outcome: Result<()>) -> Re
     outcome.and(stopped)
 }
 
-/// Reports the last key usage of a Region, and stops its node.
+/// Records the key usage that this node has not reported yet, and stops the Region's Raft node.
 pub async fn stop_region(region: &RegionServer) -> Result<()> {
     report_uses_at_shutdown(region).await;
     region.node().shutdown().await.with_context(|| format!("stop {}", region.name()))
@@ -78,7 +78,7 @@ impl RunningRegions {
         Self { front: Arc::new(front), readiness, tasks }
     }
 
-    /// Stops these Regions after a reset has replaced them.
+    /// Stops these Regions. Called when a reset of a development node has replaced them.
     pub async fn discard(&self) -> Result<()> {
         self.tasks.iter().for_each(JoinHandle::abort);
         self.readiness.drain();
@@ -86,7 +86,7 @@ impl RunningRegions {
     }
 }
 
-/// Waits until a Region's node stops, and returns the reason. Ignores nodes replaced by a reset.
+/// Waits until a Region's Raft node fails, and returns why. Ignores Regions that were discarded.
 async fn wait_for_failure<R: Borrow<RunningRegions>>(
     mut running: watch::Receiver<Arc<R>>,
 ) -> String {
@@ -127,8 +127,8 @@ pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
         let last = current();
         let RunningRegions { front, readiness, .. } = R::borrow(&last);
         readiness.drain();
-        // Requests are still accepted, so that load balancers have time to react to the readiness
-        // change, and a new leader is in place before this node stops.
+        // Keep accepting requests for now. This gives load balancers time to see that the node is
+        // not ready, and lets a new leader take over before this node stops.
         for region in front.regions() {
             region.server.node().transfer_leadership().await;
         }

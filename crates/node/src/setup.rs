@@ -1,4 +1,4 @@
-//! Builds the parts of a node from its configuration. Commands such as `cluster init` use them too.
+//! Builds a node's parts from its configuration, for the server and for commands (`cluster init`).
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -49,8 +49,8 @@ pub fn load_tls(config: &Config) -> Result<Option<TlsIdentity>> {
     Ok(Some(TlsIdentity::load(chain, key, &config.client_cas)?))
 }
 
-/// Creates the configured join secret if its file is missing: 256 random bits in base64, readable
-/// only by the owner.
+/// Creates the join secret file if it is configured but missing. The file holds 256 random bits in
+/// base64, and only its owner can read it.
 pub fn ensure_join_secret(config: &Config) -> Result<()> {
     let path = config.cluster.join_secret_file.as_deref().filter(|path| !path.exists());
     let Some(path) = path else { return Ok(()) };
@@ -121,7 +121,7 @@ pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<
     })
 }
 
-/// Builds the backup schedule. `keystead backup rehearse` tests each backup.
+/// Builds the backup schedule, which tests each backup by running `keystead backup rehearse`.
 fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
     let BackupConfig { dir: folder, interval: every, keep, copy_destinations: copies } =
         config.backups.clone()?;

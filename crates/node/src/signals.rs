@@ -1,4 +1,4 @@
-//! The signals that stop a process, and SIGHUP.
+//! Unix signals: SIGTERM and SIGINT stop the process, and SIGHUP reopens the audit file.
 
 use std::sync::Arc;
 
@@ -7,7 +7,6 @@ use keystead_audit::AuditTrail;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-/// The signals that stop the process.
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -23,12 +22,12 @@ impl Signals {
         Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, stop_request: None })
     }
 
-    /// Also treats a stop request on this channel as a signal.
+    /// Makes [`Self::recv`] also return when `stop_request` becomes true.
     pub fn with_stop_request(self, stop_request: watch::Receiver<bool>) -> Self {
         Self { stop_request: Some(stop_request), ..self }
     }
 
-    /// Waits for a signal or a shutdown request.
+    /// Waits for SIGTERM, SIGINT or a stop request.
     pub async fn recv(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}

@@ -1,4 +1,4 @@
-//! The start of a production node: it finds its cluster, is unsealed, and opens its Region.
+//! Starts a production node: finds its cluster, waits until it is unsealed, and opens its Region.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(crate) struct StartingNode<'a> {
     location: DataLocation,
     transport: Arc<GrpcTransport>,
     peer_listener: Option<PeerListener>,
-    /// The join secret or token, with which this node joins or admits new nodes.
+    /// The join secret or token for joining a cluster. A secret also serves to admit other nodes.
     join_credential: Option<JoinCredential>,
 }
 
@@ -58,11 +58,11 @@ impl<'a> StartingNode<'a> {
         })
     }
 
-    /// Ensures that the data directory belongs to a cluster. Returns whether this node must
-    /// bootstrap the cluster.
+    /// Joins a cluster if the data directory is empty. Returns `true` if this node must instead
+    /// bootstrap a new cluster.
     pub(crate) async fn join_or_bootstrap(&mut self) -> Result<bool> {
         let config = self.config;
-        // After a crash during bootstrap, the data directory is already formatted. Resume then.
+        // A formatted directory without a certificate means that a bootstrap crashed: resume it.
         let bootstraps =
             config.cluster.bootstrap_expect.is_some() && !cluster::has_identity(&config.data_dir);
         if boot::read_metadata(&self.location)?.is_some() {
@@ -101,8 +101,8 @@ impl<'a> StartingNode<'a> {
         Ok(!joined?)
     }
 
-    /// Waits for a seal that opens the root key, and meanwhile answers clients with a "sealed"
-    /// error. If there is no root key yet, returns all the seals that will wrap the new one.
+    /// Waits for a seal that unwraps the root key, and meanwhile answers clients with a "sealed"
+    /// error. If there is no root key yet, returns all the seals that will wrap the new root key.
     pub(crate) async fn unseal(
         &self,
         clients: Listener,
@@ -197,7 +197,7 @@ impl<'a> StartingNode<'a> {
         };
         let started: Result<StartedNode> = taking_part.await;
         if started.is_err() {
-            // A database that is still open at exit may abort the process.
+            // Close the database, because exiting while it is open may abort the process.
             drop(region.node().shutdown().await);
         }
         started

@@ -14,10 +14,10 @@ use super::json::Json;
 pub(super) const MAX_DOCUMENT_BYTES: usize = 512 * 1024;
 /// The timeout for fetching one document.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The accepted media types. Kubernetes serves its keys only as the second (RFC 7517, 8.5).
+/// The `Accept` header. Kubernetes serves its keys only as `jwk-set+json` (RFC 7517, 8.5).
 const MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 
-/// Why a document could not be fetched. Only the log shows this error.
+/// Why a document could not be fetched. This error is logged, but never sent to clients.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FetchError {
     #[error("cannot fetch keys from {0}: must be an https URL, or http on the loopback address")]
@@ -76,8 +76,8 @@ pub(super) async fn discover_jwks_uri(
     validate_jwks_uri(&at, text("jwks_uri").ok_or(FetchError::InvalidDiscoveryDocument)?)
 }
 
-/// Validates the key URL in a discovery document. An HTTPS issuer may not name an HTTP URL, which
-/// would direct this node to services on its own loopback address.
+/// Validates the `jwks_uri` of a discovery document. An HTTPS issuer must not name an HTTP URL:
+/// those are loopback URLs, so a remote issuer could make this node call local services.
 fn validate_jwks_uri(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
     let url = parse_key_url(keys)?;
     let insecure = issuer.scheme_str() == Some("https") && url.scheme_str() != Some("https");

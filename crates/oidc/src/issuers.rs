@@ -1,6 +1,7 @@
-//! This node's cache of issuer keys, which are loaded in the background. A request whose token
-//! names an unknown key waits for a fetch, because the issuer may just have rotated its keys. Keys
-//! stay until they are replaced, even across restarts, so tokens work while fetches fail.
+//! This node's cache of the public keys of OIDC issuers, which a background task fetches. A request
+//! whose token names an unknown key waits for a fetch, because the issuer may have rotated its
+//! keys. Only a successful fetch replaces keys, and they survive restarts, so tokens work
+//! while an issuer is unreachable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -25,11 +26,11 @@ use super::jwt::Token;
 
 /// How often keys are refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
-/// How often to retry an issuer whose keys were never fetched, unless a request needs them.
+/// The pause between attempts while an issuer has no cached keys. A request can shorten the pause.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The minimum time between fetches that a missing key triggers.
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(3);
-/// The maximum number of unknown key ids per issuer that may trigger a fetch between refreshes.
+/// After this many unknown key ids, an issuer's tokens trigger no fetch until the next refresh.
 const MAX_UNKNOWN_KEY_IDS: usize = 100;
 /// How long a request waits for a missing key.
 const KEY_WAIT_TIMEOUT: Duration = Duration::from_secs(8);
@@ -85,16 +86,16 @@ pub enum IssuerConfigError {
     Tls(#[from] rustls::Error),
 }
 
-/// The key sets of all issuers that are configured or registered in the state. The default has no
-/// configured issuers, and trusts the system's CAs.
+/// The key sets of all issuers that are in the configuration or registered as IAM OIDC providers.
+/// `Issuers::default()` has no configured issuers, and trusts the system's CAs.
 #[derive(Default)]
 pub struct Issuers {
     configured: BTreeMap<Issuer, FetchConfig>,
-    /// The TLS settings for issuers that are not configured. Loading the system's CAs takes 10 ms.
+    /// The TLS settings for issuers that are not configured. Lazy: loading system CAs takes 10 ms.
     system_tls: OnceLock<Option<Arc<ClientConfig>>>,
     states: Mutex<BTreeMap<Issuer, IssuerState>>,
     fetch_requested: Notify,
-    /// Changes whenever a fetch ends.
+    /// Wakes the waiting requests whenever a fetch ends.
     fetch_finished: watch::Sender<()>,
 }
 
@@ -128,7 +129,7 @@ struct IssuerState {
     keys: Option<Arc<KeySet>>,
     /// When the last fetch began.
     last_attempt: Option<Instant>,
-    /// Whether a request is waiting for a missing key.
+    /// Whether a request needs a missing key, and the fetch for that request has not begun yet.
     fetch_requested: bool,
     /// Key ids that a fetch failed to find since the last periodic refresh.
     unknown_key_ids: BTreeSet<String>,
@@ -140,7 +141,6 @@ struct IssuerState {
 }
 
 impl Issuers {
-    /// Creates the cache for the configured issuers and those in the state.
     pub fn new(configured: &[IssuerConfig]) -> Result<Self, IssuerConfigError> {
         let system_tls = Arc::new(trusted_cas::client_config(trusted_cas::from_system())?);
         let fetch_config = |config: &IssuerConfig| {
@@ -173,8 +173,8 @@ impl Issuers {
         self.lock().get(issuer)?.keys.clone()
     }
 
-    /// Waits until the signing key of a token is available, if its issuer is known and may have
-    /// added the key since the last fetch. Does not verify the token.
+    /// Waits for a fetch if the key that signed `token` is not cached, because the issuer may have
+    /// added that key since. Returns at once for an unknown issuer. Does not verify the token.
     pub async fn wait_for_key(&self, token: &str) {
         let Ok(token) = Token::parse(token) else { return };
         let (issuer, key, begun) = (token.issuer(), token.key_id(), Instant::now());
@@ -194,9 +194,9 @@ impl Issuers {
         self.keys(issuer).is_some_and(|keys| key.is_none_or(|id| keys.has_key_id(id)))
     }
 
-    /// Schedules a fetch because a request needs a missing key. Returns whether the request should
-    /// wait. Returns `false` if the issuer is unknown, a fetch that began after `since` has ended,
-    /// or `unknown_key_ids` contains this key or is full.
+    /// Schedules a fetch for a request that began at `since` and needs a missing key. Returns
+    /// `true` if the request should wait. It should not if the issuer is unknown, if a fetch has
+    /// already failed to find this key, or if the issuer has reached `MAX_UNKNOWN_KEY_IDS`.
     fn request_fetch(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
@@ -256,7 +256,7 @@ impl Issuers {
                 due.push((entry.last_attempt, issuer, fetch_config));
             }
         }
-        // Fetch the longest-waiting issuers first, so that unresponsive ones cannot starve them.
+        // The longest-waiting issuer goes first, so unresponsive issuers cannot starve the rest.
         due.sort_by_key(|(last_attempt, ..)| *last_attempt);
         due.truncate(most);
         for (_, issuer, _) in &due {
@@ -295,7 +295,7 @@ impl Issuers {
                 if !known.failing {
                     tracing::warn!(%error, %issuer, %region, "cannot fetch the issuer's keys");
                 }
-                // Clear the stamp, so that a file that is restored unchanged is read again.
+                // Clear `file_version`, so that a file that is restored unchanged is read again.
                 (known.file_version, known.failing) = (None, true);
             }
         }

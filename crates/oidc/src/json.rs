@@ -1,5 +1,5 @@
-//! Unambiguous JSON: an object with a duplicate member is rejected at any depth, so that two
-//! parsers cannot read a text differently.
+//! A strict JSON parser. It rejects duplicate field names in an object, at any depth, because two
+//! parsers could disagree about which value counts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,19 +8,19 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 
 pub(super) type ObjectMembers = BTreeMap<String, Json>;
 
-/// A JSON value. Types that no caller needs become [`Json::Other`].
+/// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Json {
     Number(f64),
     Text(String),
     List(Vec<Json>),
     Object(ObjectMembers),
-    /// `null`, `true` or `false`.
+    /// `null`, `true` or `false`. No caller needs to tell them apart.
     Other,
 }
 
 impl Json {
-    /// Parses a JSON object. Returns `None` for anything else, or if a member is duplicated.
+    /// Parses a JSON object. Returns `None` for anything else, or if a field name is duplicated.
     pub(super) fn parse_object(text: &[u8]) -> Option<ObjectMembers> {
         match serde_json::from_slice(text).ok()? {
             Self::Object(members) => Some(members),

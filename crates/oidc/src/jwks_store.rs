@@ -1,4 +1,4 @@
-//! Storage that keeps the keys of issuers across restarts.
+//! Keeps the public key sets (JWKS) of OIDC issuers across restarts.
 
 use keystead_types::Issuer;
 
@@ -8,6 +8,6 @@ pub trait JwksStore: Send + Sync {
 
     fn write(&self, issuer: &Issuer, document: &[u8]);
 
-    /// Removes an issuer that is no longer registered.
+    /// Removes the key set of an issuer that is no longer registered.
     fn remove(&self, issuer: &Issuer);
 }

@@ -13,7 +13,7 @@ use super::json::{Json, ObjectMembers};
 use super::jwks::KeySet;
 
 const MAX_TOKEN_LEN: usize = 20_000;
-/// How far an issuer's clock may be ahead, in seconds.
+/// How far the issuer's clock may be ahead of this node's clock.
 const LEEWAY_SECONDS: f64 = 60.0;
 /// The maximum length of `sub`, in bytes (OpenID Connect Core, section 2).
 const MAX_SUBJECT_LEN: usize = 255;
@@ -34,7 +34,7 @@ pub enum TokenError {
     CriticalHeader,
     #[error("The token's iss is no issuer's URL.")]
     InvalidIssuer,
-    /// The issuer has no such key, as far as this node knows.
+    /// The signing key is not among the issuer's keys that this node has.
     #[error("The token was signed with a key that its issuer does not have.")]
     UnknownKey,
     #[error("The token's signature is not valid.")]
@@ -111,8 +111,9 @@ impl<'a> Token<'a> {
         &self.issuer
     }
 
-    /// Verifies the token with the `keys` of [`Token::issuer`] and returns its claims. `nbf` and
-    /// `iat` are checked against the node's time `node`, and `exp` against `latest`.
+    /// Verifies the token with the issuer's `keys` and returns its claims. Checks `nbf` and `iat`
+    /// against `node`, this node's time. Checks `exp` against `latest`, the later of this node's
+    /// time and the replicated clock.
     pub fn verify(
         self,
         keys: &KeySet,
@@ -178,8 +179,8 @@ pub struct SessionClaims {
 }
 
 impl Claims {
-    /// Returns the audience that matches one of a provider's `client_ids`: the authorised party if
-    /// the token names one, and otherwise the first matching audience.
+    /// Returns the token's audience if it is in the provider's `client_ids`. If the token has
+    /// `azp`, only that counts. Otherwise the first matching `aud` is returned.
     pub fn matching_audience(&self, client_ids: &[String]) -> Option<&str> {
         let known = |audience: &&String| client_ids.contains(audience);
         let audience = match &self.authorised_party {
@@ -265,7 +266,7 @@ impl Claims {
             Some(_) => return Err(TokenError::Malformed),
         };
         for (key, value) in principal {
-            // A tag has one value, which is written as a list.
+            // AWS writes a tag's value as a list, which must have exactly one element.
             let values = value.as_strings().ok_or(TokenError::Malformed)?;
             let [value] = values[..] else { return Err(TokenError::Malformed) };
             session.tags.push((key.clone(), value.to_owned()));

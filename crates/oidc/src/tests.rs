@@ -89,7 +89,7 @@ fn valid_token_verifies_and_any_modification_is_rejected() {
         for bit in 0..8 {
             let mut bytes = token.clone().into_bytes();
             bytes[at] ^= 1 << bit;
-            // Invalid UTF-8 cannot be a request parameter.
+            // Skip invalid UTF-8: it never reaches the parser, as request parameters are strings.
             let Ok(changed) = String::from_utf8(bytes) else { continue };
             assert!(verify_token(&changed, &keys).is_err(), "bit {bit} of byte {at}");
         }
@@ -201,7 +201,7 @@ fn missing_mistyped_and_out_of_range_claims_are_rejected() {
     ] {
         assert_eq!(judged_with(name, member.clone()), refused, "{name} = {member}");
     }
-    // Expiry is checked against the argument `latest`, not the node's time.
+    // `verify` compares `exp` with its last argument, not with the node's time `NOW`.
     let token = signer.token(&header(&signer), &claims());
     let later = UnixMillis(NOW.0 + 60_000);
     let refused = Token::parse(&token).unwrap().verify(&keys, NOW, later).unwrap_err();

@@ -34,7 +34,7 @@ pub struct GrpcRegionTransport {
 
 struct PeerConnection {
     peer: RegionPeer,
-    /// The index of the current endpoint. It is incremented after each failure.
+    /// Selects the current endpoint, modulo the number of endpoints. Each failure increments it.
     endpoint_index: usize,
     client: RegionPeersClient<Channel>,
 }

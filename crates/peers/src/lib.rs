@@ -1,8 +1,9 @@
 //! The protocol by which Regions synchronise their multi-Region keys.
 //!
-//! A Region's leader delivers its outbox to each peer. It sends a `Greeting`, encrypts its messages
-//! to the public keys in the peer's `Welcome`, and removes the messages that the peer has applied.
-//! Security does not rely on the connection; see `proto/keystead/region/v1`.
+//! A Region's leader delivers the queued messages (its outbox) to each peer. It sends a `Greeting`,
+//! and the peer's `Welcome` returns public keys. The leader encrypts the messages to those keys,
+//! and removes each message from the outbox once the peer has applied it. The protocol is secure
+//! even if the connection is not; see `proto/keystead/region/v1`.
 #![forbid(unsafe_code)]
 
 mod grpc;
@@ -44,7 +45,8 @@ pub mod wire {
     tonic::include_proto!("keystead.region.v1");
 }
 
-/// The associated data of the encrypted Region identity. It cannot collide with an access key id.
+/// The AAD for encrypting the Region's private signing keys. Secret access keys are encrypted under
+/// the same key with their id as AAD, so this value must not be a valid access key id.
 const IDENTITY_AAD: &[u8] = b"region identity";
 
 /// Why an exchange between two Regions failed.
@@ -92,7 +94,7 @@ pub struct NewRegionPeer {
     pub endpoints: Vec<String>,
 }
 
-/// Returns the Region's public identity, and creates the identity first if there is none.
+/// Returns the Region's public signing keys. Generates the keys first if the Region has none.
 pub fn ensure_identity(server: &RegionServer) -> BoxFuture<'_, Result<Vec<u8>, RegionError>> {
     Box::pin(async move {
         if let Some(identity) = server.view().region_identity() {
@@ -141,7 +143,7 @@ pub fn add_peer(
     })
 }
 
-/// A node's endpoint of the protocol between Regions. It sends to and receives from all peers.
+/// This node's side of the protocol between Regions. It sends to and receives from all peers.
 pub struct PeerExchange {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
@@ -165,7 +167,7 @@ impl PeerExchange {
         let _ = self.transport.set(transport);
     }
 
-    /// Returns the Region's decrypted identity.
+    /// Returns the Region's private signing keys. Decrypts them on the first call.
     fn region_identity(&self, view: &View) -> Result<Arc<RegionIdentity>, ExchangeError> {
         if let Some(identity) = self.identity.get() {
             return Ok(Arc::clone(identity));

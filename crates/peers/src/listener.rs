@@ -149,7 +149,7 @@ struct PeerService {
 }
 
 impl Service for PeerService {
-    /// The caller's Region. `None` is not a peer: the handshake fails, and every call would too.
+    /// The caller's Region, or `None` if the caller is not a peer. Its calls are then rejected.
     type ConnectionInfo = Option<Region>;
 
     fn connection_info(

@@ -10,7 +10,7 @@ use super::ExchangeError;
 use crate::PeerExchange;
 
 impl PeerExchange {
-    /// Prepares an outbox message for sending: unwraps its key material.
+    /// Prepares an outbox message for sending. Afterwards, its `wrapped` fields hold plaintext.
     pub(super) fn unwrap_message(
         &self,
         view: &View,
@@ -32,8 +32,8 @@ impl PeerExchange {
         Ok(message)
     }
 
-    /// Prepares a received message for the state: wraps its key material for this Region. Material
-    /// that the Region already has keeps its wrapped form.
+    /// Wraps the plaintext key material in a received message, so that this Region can store it.
+    /// For material that this Region already has, it reuses the stored wrapped form.
     pub(super) fn wrap_message(
         &self,
         view: &View,

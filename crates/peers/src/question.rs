@@ -1,4 +1,4 @@
-//! Queries about a replica key, sent to the replica's Region.
+//! Asks a peer for the details of its replica of a key, and answers such queries from peers.
 
 use keystead_state::proto::Reason;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use super::receive::BARRIER_TIMEOUT;
 use super::wire::{self, Answer, Inquiry, Question, Signed};
 use crate::{PeerExchange, ReplicaDetails};
 
-/// The timeout for a query, across all nodes of the peer.
+/// The total time limit for a query, including retries on other nodes of the peer.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// The maximum number of a peer's nodes that a query tries in turn.
 const MAX_NODES_TRIED: usize = 3;

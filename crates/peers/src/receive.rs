@@ -1,4 +1,4 @@
-//! The receiving side of the protocol.
+//! The receiving side of the protocol between Regions.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use crate::PeerExchange;
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl PeerExchange {
-    /// Answers a `Greeting` with a `Welcome`, which has the public keys for one encrypted payload.
+    /// Answers with a `Welcome` that has new public keys, to which the peer encrypts one payload.
     pub async fn answer_greeting(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, greeting) = self.verify_message::<Greeting>(&view, signed)?;
@@ -73,8 +73,8 @@ impl PeerExchange {
 }
 
 impl PeerExchange {
-    /// Writes the changes that peers made to keys to the audit trail. A write failure is only
-    /// logged, because the peer must still receive its receipt.
+    /// Writes an audit event for each change that a peer made to a key. A write failure is only
+    /// logged, because the peer must still get its `Receipt`.
     fn audit_received_changes(&self, received: &proto::MessagesReceived) {
         let view = self.region.view();
         for (keys, operation) in [
@@ -107,7 +107,7 @@ impl PeerExchange {
         }
     }
 
-    /// Writes the audit event of a change to `key`, after `complete` has added to it.
+    /// Writes an audit event for a change to `key`. `complete` can add fields to the event first.
     fn audit_change(&self, name: &'static str, key: &Key, complete: impl FnOnce(&mut Event)) {
         let event = Event::service_event(name, self.region.key_arn(key), clock::now());
         let written = event.and_then(|mut event| {

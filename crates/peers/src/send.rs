@@ -1,4 +1,4 @@
-//! The sending side of the protocol: a Region's leader sends to each of its peers.
+//! The sending side of the protocol between Regions: the leader sends its outbox to each peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl PeerExchange {
         loop {
             let view = self.region.view();
             let Some(peer) = view.region_peer(&region).cloned() else { return };
-            // Only the leader sends messages. Other nodes only check that the peer is up.
+            // Only the leader delivers the outbox. Other nodes only check that the peer is up.
             let leads = self.region.node().is_leader();
             let pause = if leads { HEARTBEAT_INTERVAL } else { FOLLOWER_HEARTBEAT_INTERVAL };
             let waits = leads && view.outbox(&region).next().is_some();
@@ -139,7 +139,8 @@ impl PeerExchange {
         Ok(&**transport)
     }
 
-    /// Opens a session with a peer. Returns the `Welcome` and the associated data for the payload.
+    /// Opens a session with a peer. Returns the `Welcome`, decoded and as the bytes that the peer
+    /// signed. Those bytes are the associated data when the payload is encrypted.
     pub(super) async fn greet(
         &self,
         transport: &dyn RegionTransport,
@@ -168,8 +169,8 @@ impl PeerExchange {
         if from.region == peer.region { Ok(statement) } else { Err(ExchangeError::InvalidMessage) }
     }
 
-    /// Resynchronises with a peer if this Region was rolled back, or if a rolled-back peer requests
-    /// it. Returns whether a resynchronisation was needed.
+    /// Starts a resynchronisation if this Region was rolled back to an older state, or if the peer
+    /// was and asks for a full sync. Returns whether it started one.
     async fn resynchronise(
         &self,
         view: &View,

@@ -1,4 +1,4 @@
-//! Signs and verifies protocol messages. Each message names its sender and its recipient.
+//! Signs and verifies the messages between Regions. Each names its sender and its recipient.
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ impl PeerExchange {
         Ok(Signed { from, statement, signature })
     }
 
-    /// Verifies and decodes a signed message to this Region. Returns the sender and the message.
+    /// Verifies and decodes a message addressed to this Region. Returns the sender and the message.
     pub(super) fn verify_message<S: SignedMessage>(
         &self,
         view: &View,

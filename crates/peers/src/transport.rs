@@ -15,13 +15,13 @@ pub trait RegionTransport: Send + Sync {
     /// Sends a `Greeting`, which opens a session, and returns the peer's `Welcome`.
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError>;
 
-    /// Sends a `Delivery` to the node that opened the session, and returns its `Receipt`.
+    /// Sends a `Delivery` to the peer's node that sent the `Welcome`, and returns its `Receipt`.
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError>;
 
     /// Sends a `Question` about a replica key and returns the peer's `Answer`.
     ///
     /// # Errors
-    /// The peer does not respond; [`ExchangeError::PeerTooOld`] if it knows no questions.
+    /// The peer does not respond, or its release lacks this call ([`ExchangeError::PeerTooOld`]).
     async fn ask_about_replica(
         &self,
         peer: &RegionPeer,

@@ -38,7 +38,7 @@ impl Caller {
         Self::new(Kind::User, Some(account), format!("arn:{PARTITION}:iam::{account}:user/{name}"))
     }
 
-    /// A role that acts without a session, by path and name without a leading slash.
+    /// A role itself, not one of its sessions. `name` is the path and name, as for [`Self::user`].
     pub fn role(account: AccountId, name: &str) -> Self {
         Self::new(Kind::Role, Some(account), role_arn(account, name))
     }
@@ -55,7 +55,7 @@ impl Caller {
         Self::new(Kind::FederatedUser, Some(account), arn)
     }
 
-    /// A user authenticated by an identity provider, who has not assumed a role yet.
+    /// A user who was authenticated by an identity provider and has not assumed a role yet.
     pub fn federated_provider(provider: &str) -> Self {
         Self::new(Kind::FederatedProvider, None, provider.to_owned())
     }
@@ -133,11 +133,11 @@ fn role_arn(account: AccountId, name: &str) -> String {
 /// How specifically a policy's principal matches a caller, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PrincipalMatch {
-    /// Matches through the caller's account, whose identity policies must also allow the request.
+    /// Matches only the caller's account. An identity policy must also allow the request.
     ByAccount,
     /// Matches through `*`, or through the caller's role.
     Direct,
-    /// Matches this exact user or session. Boundaries and session policies do not limit the allow.
+    /// Matches this exact user or session. Boundaries and session policies cannot limit its Allow.
     Exact,
 }
 
@@ -154,12 +154,12 @@ pub enum NamedPrincipal {
     Service(String),
     /// An identity provider.
     Federated(String),
-    /// A canonical user. Keystead has none, so this never matches.
+    /// An S3 canonical user id. Keystead has no such users, so this never matches.
     CanonicalUser(String),
 }
 
 impl NamedPrincipal {
-    /// Parses a principal under `AWS`: `*`, an account, an ARN or a unique id.
+    /// Parses a value of the `"AWS"` key in a `Principal`: `*`, an account, an ARN or a unique id.
     pub fn parse_aws(text: &str) -> Result<Self, Reason> {
         if text == "*" {
             return Ok(Self::Wildcard);
@@ -176,7 +176,7 @@ impl NamedPrincipal {
         parse_principal_arn(text).ok_or_else(|| Reason::invalid_text("a principal", text))
     }
 
-    /// Whether this is a federated user, which exists only as a session that an IAM user requested.
+    /// Whether this is the ARN of a federated user, which is a session from GetFederationToken.
     pub fn is_federated_user(&self) -> bool {
         let Self::Arn(arn) = self else { return false };
         let parsed = keystead_types::Arn::parse(arn);
@@ -195,7 +195,8 @@ impl NamedPrincipal {
     /// Returns how specifically this principal matches a caller, or `None` if it does not match.
     pub(crate) fn match_caller(&self, caller: &Caller) -> Option<PrincipalMatch> {
         match self {
-            // `*` alone does not allow a caller without an account: a service must be named.
+            // `*` must not suffice for a caller without an account, such as a service. `ByAccount`
+            // ensures that, because it also requires an identity policy.
             Self::Wildcard if caller.account.is_none() => Some(PrincipalMatch::ByAccount),
             Self::Wildcard => Some(PrincipalMatch::Direct),
             Self::Account(account) => {

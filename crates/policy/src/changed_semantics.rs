@@ -1,4 +1,4 @@
-//! Finds statements whose behaviour changed since [`Rules::Version8`], which authors may rely on.
+//! Finds statements that may rely on [`Rules::Version8`], because their meaning has since changed.
 
 use keystead_types::AccountId;
 
@@ -11,16 +11,16 @@ use crate::rules::{OWNER_ONLY_ACTIONS, Rules};
 pub type StatementId<'a> = (usize, Option<&'a str>);
 
 impl Document {
-    /// Returns the statements whose meaning may have changed for a principal with this context,
-    /// because they use a variable that has no value.
+    /// Returns the statements whose meaning may have changed because they use a variable that has
+    /// no value in `known`, the context of one principal.
     pub fn changed_statements<'a>(&'a self, known: &Context) -> Vec<StatementId<'a>> {
         let statements = self.statements.iter().enumerate();
         let differing = statements.filter(|(_, statement)| statement.has_changed_meaning(known));
         differing.map(|(place, statement)| (place, statement.sid.as_deref())).collect()
     }
 
-    /// Returns the statements that allow another account an action reserved for the key's owner.
-    /// Each statement comes with the principals of other accounts that it names.
+    /// Returns the statements that allow an owner-only action to another account, which no longer
+    /// has any effect. Each statement comes with the principals of other accounts that it names.
     pub fn ineffective_allows(
         &self,
         owner: AccountId,

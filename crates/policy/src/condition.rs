@@ -1,4 +1,4 @@
-//! Conditions. Each tests one key with one operator of a `Condition` element.
+//! Parses and evaluates a `Condition` element. A [`Condition`] is one operator and one key in it.
 
 use std::net::IpAddr;
 
@@ -33,7 +33,7 @@ enum Quantifier {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Predicate {
-    /// The accepted values: `true` matches an absent key, and `false` a present one.
+    /// The `Null` operator with its values: `true` matches an absent key, `false` a present key.
     Null(Vec<bool>),
     Match {
         negated: bool,
@@ -41,7 +41,7 @@ enum Predicate {
     },
 }
 
-/// The values in the policy with which a request's values are compared.
+/// The values that the policy lists. The request's values are compared with them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Values {
     Text(Vec<Pattern>),
@@ -67,7 +67,7 @@ enum Relation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ArnPattern(Vec<Pattern>);
 
-/// The comparison that an operator performs, without its prefix and suffix.
+/// The comparison that an operator performs, ignoring `ForAllValues:`, `IfExists` and the like.
 #[derive(Debug, Clone, Copy)]
 enum Comparison {
     Text { like: bool, ignore_case: bool },
@@ -165,8 +165,8 @@ impl Condition {
         Ok(Self { operator, key, lowercase_key, quantifier, if_exists, predicate })
     }
 
-    /// Evaluates the condition. A value with an unresolved variable matches nothing, so a negated
-    /// operator holds for it.
+    /// Evaluates the condition. If a policy value uses a variable that has no value, it matches
+    /// nothing, so a negated operator holds. [`Rules::Version8`] differs; see `is_unresolved`.
     pub(crate) fn holds(&self, context: &Context, rules: Rules) -> bool {
         let entry = context.entry(&self.lowercase_key);
         let (negated, values) = match &self.predicate {
@@ -194,7 +194,7 @@ impl Condition {
         }
     }
 
-    /// Returns an upper bound for the steps of [`Self::holds`].
+    /// Returns an upper bound on the work that [`Self::holds`] does, counted in steps.
     pub(crate) fn max_steps(&self, context: &Context) -> u64 {
         let (Predicate::Match { values, .. }, Some(entry)) =
             (&self.predicate, context.entry(&self.lowercase_key))
@@ -226,7 +226,8 @@ impl Condition {
         self.lowercase_key == "aws:principalarn" && by_name && !self.if_exists
     }
 
-    /// Whether the condition may hold in this context, but never does under [`Rules::Version8`].
+    /// Whether the condition may hold in the context `known` under the current rules, but fails
+    /// under [`Rules::Version8`] because a variable has no value.
     pub(crate) fn has_changed_meaning(&self, known: &Context) -> bool {
         match &self.predicate {
             Predicate::Null(_) => false,
@@ -291,8 +292,8 @@ impl Values {
         })
     }
 
-    /// Whether unresolved variables fail the condition under [`Rules::Version8`]. They do if every
-    /// value has one or, for a negated operator, if any value has one.
+    /// Whether the condition fails under [`Rules::Version8`] because of unresolved variables. A
+    /// plain operator fails if all values use such a variable, a negated operator if any does.
     fn is_unresolved(&self, negated: bool, context: &Context) -> bool {
         let (mut any, mut missing) = (false, false);
         let mut see = |known| if known { any = true } else { missing = true };

@@ -34,7 +34,7 @@ const fn multi_valued(name: &'static str) -> ConditionKey {
     ConditionKey { name, value_type: String, multi_valued: true }
 }
 
-/// The KMS, STS and global condition keys that a version 8 cluster knows.
+/// The KMS, STS and global condition keys that are known at cluster version 8.
 const VERSION8_KEYS: &[ConditionKey] = &[
     single_valued("kms:BypassPolicyLockoutSafetyCheck", Bool),
     single_valued("kms:CallerAccount", String),
@@ -126,7 +126,7 @@ const VERSION8_KEYS: &[ConditionKey] = &[
     multi_valued("sts:TransitiveTagKeys"),
 ];
 
-/// The condition keys that a version 8 cluster does not know.
+/// The condition keys that were added after cluster version 8.
 const POST_VERSION8_KEYS: &[ConditionKey] = &[
     single_valued("kms:EncapsulationAlgorithm", String),
     single_valued("aws:AssumedRoot", Bool),
@@ -164,7 +164,7 @@ impl ConditionKey {
 
 /// Validates the name of a condition key. Keys of other services are accepted, but are never set.
 /// Unknown KMS and global keys (and STS keys in a trust policy) are rejected, because a typo would
-/// make a negated condition always true. An OIDC issuer used as the prefix may contain a path.
+/// make a negated condition always true. The part before `:` may be an OIDC issuer with a path.
 pub(crate) fn check_name(language: Language, name: &str) -> Result<(), Reason> {
     let Language { kind, rules, .. } = language;
     let bad = || Reason::invalid_text("a condition key", name);
@@ -185,14 +185,14 @@ pub(crate) fn check_name(language: Language, name: &str) -> Result<(), Reason> {
     if well_formed && (!ours || known()) { Ok(()) } else { Err(bad()) }
 }
 
-/// Whether `Null` treats this key as absent when it has its default value.
+/// Whether the `Null` operator treats this key as absent if the request left it to its default.
 pub(crate) fn null_ignores_default(name: &str) -> bool {
     ["kms:BypassPolicyLockoutSafetyCheck", "kms:ExpirationModel"]
         .iter()
         .any(|key| key.eq_ignore_ascii_case(name))
 }
 
-/// Whether the key is in a single-valued family for which `ForAllValues` is rejected.
+/// Whether a policy must not use `ForAllValues` with this key, as that would be overly permissive.
 pub(crate) fn rejects_for_all_values(name: &str) -> bool {
     ["kms:EncryptionContext:", "aws:RequestTag/"].iter().any(|family| {
         name.get(..family.len()).is_some_and(|start| start.eq_ignore_ascii_case(family))

@@ -24,8 +24,8 @@ impl Context {
         self.entries.entry(key.to_lowercase()).or_default().values.push(value.into());
     }
 
-    /// Adds the default value of a parameter that the request omitted. For some keys, `Null` still
-    /// treats the parameter as absent.
+    /// Adds the default value of a parameter that the request omitted. For some condition keys, the
+    /// `Null` operator still treats the parameter as absent.
     pub fn add_default(&mut self, key: &str, value: impl Into<String>) {
         let entry = self.entries.entry(key.to_lowercase()).or_default();
         entry.values.push(value.into());

@@ -1,4 +1,4 @@
-//! The cost of one comparison, in the steps of [`decision_steps`](crate::decision_steps).
+//! The cost of a comparison in a policy, in steps. A step is about one comparison of a character.
 
 use std::iter::Sum;
 use std::ops::Add;

@@ -42,7 +42,7 @@ pub fn can_put_key_policy(query: &Query<'_>, policies: &Policies<'_>) -> bool {
 #[derive(Default, Clone, Copy)]
 struct Matches<'a> {
     deny: Option<StatementRef<'a>>,
-    /// The first allow for each level of [`PrincipalMatch`], in this field and the next two.
+    /// This field and the next two hold the first allow at each level of [`PrincipalMatch`].
     account_allow: Option<DecidedBy<'a>>,
     direct_allow: Option<DecidedBy<'a>>,
     exact_allow: Option<DecidedBy<'a>>,
@@ -65,7 +65,7 @@ struct Evaluation<'q, 'w, W> {
     on_step: &'w mut W,
 }
 
-/// Returns the permissions boundary or session policy that blocks the request, if any.
+/// Returns whether the permissions boundary or the session policies lack an allow, and which.
 pub(crate) fn blocking_boundary_or_session(
     query: &Query<'_>,
     policies: &Policies<'_>,
@@ -134,7 +134,8 @@ impl BoundaryAndSession {
     }
 }
 
-/// One way to allow a request: a matching allow, and the other policies that must also agree.
+/// One way in which a request can be allowed: the statement or grant that allows it, if any, and
+/// which other policies must allow it too.
 struct AllowPath<'a> {
     allowed_by: Option<DecidedBy<'a>>,
     needs_identity_policy: bool,
@@ -157,7 +158,7 @@ fn allow_paths<'a>(
             needs_boundary_and_session: true,
         }];
     };
-    // A caller without an account has no identity policies that could allow anything.
+    // A service or an identity provider has no account, so it needs no identity policy.
     let of_no_account =
         query.caller.is_service() || (kind == Kind::Trust && query.caller.is_federated_provider());
     let foreign = !at_home && !of_no_account;
@@ -190,7 +191,8 @@ fn allow_paths<'a>(
     ]
 }
 
-/// Returns the verdict of the first path that allows the request, or else what the last one lacked.
+/// Allows by the first path whose needs are all met. Otherwise denies, and reports what the last
+/// path with an allow lacked. `own` is the allow from the caller's identity policies.
 fn verdict_from_paths<'a>(
     allow_paths: &[AllowPath<'a>],
     own: Option<DecidedBy<'a>>,
@@ -284,7 +286,7 @@ impl<W> Evaluation<'_, '_, W> {
         if !actions.is_none_or(|actions| actions.applies_to(&self.action, context, rules)) {
             return Err(Mismatch::Action);
         }
-        // An identity policy applies to the caller to which it is attached.
+        // A statement without principals is from the caller's own policies, so it matches directly.
         let named = match &statement.principals {
             None => PrincipalMatch::Direct,
             Some(principals) => {

@@ -1,7 +1,7 @@
-//! Computes an upper bound for the cost of a decision before the decision is evaluated.
+//! Computes an upper bound on the work of an authorisation decision, before the evaluator runs.
 //!
-//! A decision compares every pattern with every value, so its work is the product of the sizes of the
-//! policies and the request. A step is about one comparison of a character or a word.
+//! The evaluator compares every pattern with every value, so the work is the size of the policies
+//! times the size of the request. The unit is a step: about one comparison of a character or word.
 
 use crate::context::Context;
 use crate::cost::{Cost, LOOKUP_STEPS};
@@ -41,7 +41,7 @@ impl StepCounter {
         self.count(cost.steps_for(1, text.len()))
     }
 
-    /// Counts a statement's steps. If its actions do not match, only their comparison is counted.
+    /// Counts a statement's steps. If the action does not match, the later elements cost nothing.
     fn count_statement(
         &mut self,
         statement: &Statement,
@@ -63,7 +63,8 @@ impl StepCounter {
         conditions.try_for_each(|condition| self.count(condition.max_steps(query.context)))
     }
 
-    /// Counts a grant's steps. The evaluator compares a context key only after its value matches.
+    /// Counts the steps to match a grant's constraints with the encryption context `given`. The
+    /// evaluator compares the keys of two pairs only if their values are equal.
     fn count_grant(&mut self, grant: &Grant<'_>, given: &[(&str, &str)]) -> Option<()> {
         let wanted = [grant.encryption_context_equals, grant.encryption_context_subset];
         for (key, value) in wanted.into_iter().flatten().flatten() {

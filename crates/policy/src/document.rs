@@ -11,8 +11,8 @@ use crate::rules::{Language, Rules};
 use crate::trust;
 
 pub const MAX_KEY_POLICY_BYTES: usize = 32_768;
-/// The largest identity policy of any kind, in bytes, white space not counted. The caller must
-/// enforce the smaller limits of some kinds.
+/// The size limit of identity policies, in bytes without white space. Some identity policies have
+/// a smaller limit, which the caller must enforce.
 pub const MAX_IDENTITY_POLICY_BYTES: usize = 10_240;
 /// The largest trust policy of a role, in bytes, white space not counted.
 pub const MAX_TRUST_POLICY_BYTES: usize = 2_048;
@@ -32,8 +32,8 @@ pub(crate) struct Statement {
     pub(crate) effect: Effect,
     /// The `Principal` or `NotPrincipal` element; `None` in identity policies.
     pub(crate) principals: Option<Principals>,
-    /// A key policy may omit actions or resources; the statement then has no effect. A trust policy
-    /// applies only to its own role, so its resources match everything.
+    /// In a key policy, `actions` or `resources` may be `None`; the statement then has no effect.
+    /// In a trust policy, `resources` matches everything, as the policy applies only to its role.
     pub(crate) actions: Option<Patterns>,
     pub(crate) resources: Option<Patterns>,
     pub(crate) conditions: Vec<Condition>,
@@ -42,7 +42,6 @@ pub(crate) struct Statement {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     Allow,
-    /// Denies the request, overriding any allow.
     Deny,
 }
 
@@ -50,13 +49,13 @@ impl Document {
     /// Reads and compiles a policy.
     ///
     /// # Errors
-    /// The error gives the reason and the position. Users see a malformed policy document, except
-    /// that [`Reason::TooLarge`] for a key or trust policy is reported as an exceeded limit.
+    /// The error gives the reason and the position. The API reports it as a malformed policy
+    /// document. For a key or trust policy, it reports [`Reason::TooLarge`] as an exceeded limit.
     pub fn parse(kind: Kind, text: &str) -> Result<Self, PolicyError> {
         Self::parse_with_rules(Rules::Current, kind, text)
     }
 
-    /// Whether a text is a valid policy that members of a version 8 cluster would reject.
+    /// Whether `text` is valid now, but a cluster that runs at cluster version 8 would reject it.
     pub fn is_rejected_by_version8(kind: Kind, text: &str) -> bool {
         let Ok(document) = Self::parse(kind, text) else { return false };
         Self::parse_with_rules(Rules::Version8, kind, text).is_err()
@@ -116,8 +115,7 @@ impl Document {
         self.kind
     }
 
-    /// Returns a policy that denies everything. It replaces a stored policy that this release can
-    /// no longer parse.
+    /// Returns a policy that denies everything, as a fallback for a policy that no longer parses.
     pub fn deny_all(kind: Kind) -> Self {
         let statement = Statement {
             sid: None,
@@ -141,8 +139,8 @@ impl Document {
         principals.flat_map(|principals| &principals.listed)
     }
 
-    /// Replaces each principal ARN that `id_of` resolves with its unique id. A principal that is
-    /// created later with the same name then does not match.
+    /// Replaces each principal's ARN with its unique id, if `id_of` returns one. The policy then
+    /// does not match a principal that is later created with the same name.
     #[must_use]
     pub fn bind_to_unique_ids(mut self, id_of: impl Fn(&str) -> Option<String>) -> Self {
         let principals = self.statements.iter_mut().filter_map(|s| s.principals.as_mut());
@@ -189,7 +187,7 @@ fn check_size_and_characters(kind: Kind, text: &str) -> Result<(), Reason> {
     text.chars().find(|c| !allowed(*c)).map_or(Ok(()), |c| Err(Reason::ForbiddenCharacter(c)))
 }
 
-/// The unparsed elements of a statement.
+/// The unparsed elements of a statement. Each array holds an element and its `Not…` form.
 #[derive(Default)]
 struct Elements<'a> {
     sid: Option<&'a Json>,

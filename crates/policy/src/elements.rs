@@ -13,7 +13,8 @@ pub(crate) struct Patterns {
     pub(crate) patterns: Vec<Pattern>,
 }
 
-/// The element used from a pair such as `Action`/`NotAction`: its value, name and negation flag.
+/// Whichever element of a pair such as `Action`/`NotAction` a statement has, as
+/// `(JSON value, element name, whether it is the Not… form)`.
 pub(crate) type ChosenElement<'a> = Option<(&'a Json, &'static str, bool)>;
 
 pub(crate) fn choose_element<'a>(
@@ -50,8 +51,8 @@ impl Patterns {
         Ok(Some(Self { negated, patterns }))
     }
 
-    /// Whether the element covers `text`. A pattern with an unresolved variable matches nothing, so
-    /// `Resource` then covers nothing and `NotResource` covers everything.
+    /// Whether the element covers `text`. If a pattern's variable has no value, the pattern matches
+    /// nothing. Under [`Rules::Version8`], such a pattern also makes `NotResource` cover nothing.
     pub(crate) fn applies_to(&self, text: &str, context: &Context, rules: Rules) -> bool {
         let mut patterns = self.patterns.iter();
         if !self.negated {
@@ -80,7 +81,7 @@ pub(crate) fn parse_action(text: &str) -> Result<Pattern, Reason> {
     Pattern::parse(&text.to_ascii_lowercase(), Syntax { wildcards: true, variables: false })
 }
 
-/// Whether the `Action` pattern `text` matches the action `known`.
+/// Whether `text`, a pattern from an `Action` element, matches the action name `known`.
 pub fn matches_action(text: &str, known: &str) -> bool {
     let pattern = parse_action(text);
     pattern.is_ok_and(|pattern| pattern.matches(&known.to_ascii_lowercase(), &Context::new()))

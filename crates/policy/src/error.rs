@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-/// An invalid policy. The position is written as in `Statement[2].Condition.StringLike`.
+/// Why and where a policy is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{position}: {reason}")]
 pub struct PolicyError {
-    /// The position; `policy` for the whole document.
+    /// For example `Statement[2].Condition.StringLike`, or `policy` for the whole document.
     pub position: String,
     pub reason: Reason,
 }
@@ -15,8 +15,8 @@ pub struct PolicyError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Reason {
-    /// The text exceeds the size limit of its kind. For a key policy, the service reports an
-    /// exceeded limit instead of a malformed document.
+    /// The text exceeds the size limit for this kind of policy. For a key policy, KMS reports this
+    /// as an exceeded limit, not as a malformed document.
     #[error("the policy is larger than {0} bytes")]
     TooLarge(usize),
     #[error("the character {0:?} is not allowed in a policy")]
@@ -29,7 +29,7 @@ pub enum Reason {
     UnknownElement,
     #[error("the element is missing")]
     MissingElement,
-    /// An element that is not allowed in this kind of policy, or together with another one.
+    /// The element is not allowed in this kind of policy, or conflicts with another element.
     #[error("not allowed here: {0}")]
     ForbiddenElement(&'static str),
     #[error("must be {0}")]
@@ -42,7 +42,7 @@ pub enum Reason {
         /// The start of the text.
         text: String,
     },
-    /// A `ForAllValues` condition on a single-valued key, which holds if the request omits the key.
+    /// `ForAllValues` on a single-valued condition key. It would match requests that omit the key.
     #[error("OverlyPermissiveCondition: ForAllValues must not be used with single-valued keys")]
     OverlyPermissive,
 }

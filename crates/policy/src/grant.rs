@@ -4,7 +4,7 @@ use crate::caller::PrincipalMatch;
 use crate::document::Effect;
 use crate::query::{DecidedBy, ExplanationEntry, Grant, Mismatch, Query};
 
-/// Operations that have no encryption context of their own.
+/// These operations take no encryption context, so a grant's constraints on it do not apply.
 const CONTEXT_FREE_OPERATIONS: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
@@ -25,7 +25,7 @@ impl<'a> Grant<'a> {
         if source { Ok(named) } else { Err(Mismatch::SourceArn) }
     }
 
-    /// Returns the explanation step that says whether this grant covers a request.
+    /// Explains whether this grant allows a request and, if not, which part does not match.
     pub fn explanation_step(&self, query: &Query<'_>) -> ExplanationEntry<'a> {
         let miss = self.match_query(query).err();
         ExplanationEntry {
@@ -35,9 +35,9 @@ impl<'a> Grant<'a> {
         }
     }
 
-    /// Whether another grant on the same key allows no more than this one: no other operations, and
-    /// constraints at least as strict. Constraints are compared literally, so a context key in a
-    /// different case does not count as equal.
+    /// Whether `other`, a grant on the same key, allows no more than `self`. It must have no extra
+    /// operations, and its constraints must be at least as strict. Unlike in requests, the keys of
+    /// encryption contexts are compared case-sensitively here.
     pub fn includes(&self, other: &Grant<'_>) -> bool {
         let operations = other.operations.iter().all(|op| self.operations.contains(op));
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
@@ -54,7 +54,7 @@ impl<'a> Grant<'a> {
     }
 
     fn context_matches(&self, given: &[(&str, &str)]) -> bool {
-        // Check both directions and the length: grants ignore case, so two keys may match one pair.
+        // Keys ignore case, so two pairs may match the same pair. Check both ways and the length.
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
             contains_all_pairs(given, wanted)
                 && contains_all_pairs(wanted, given)

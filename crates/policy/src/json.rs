@@ -31,7 +31,7 @@ impl Json {
         }
     }
 
-    /// Returns an object's elements, and rejects duplicates.
+    /// Returns an object's fields. Fails if two fields have the same name.
     pub(crate) fn as_object(&self, at: &JsonPath<'_>) -> Result<&[(String, Self)], PolicyError> {
         let Self::Object(fields) = self else {
             return at.reject(Reason::WrongType("an object"));
@@ -44,7 +44,7 @@ impl Json {
         }
     }
 
-    /// Reads a single value or each item of a list, passing its position to `read`.
+    /// Calls `read` on each item of a list, or on this value if it is not a list.
     pub(crate) fn one_or_many<T>(
         &self,
         at: &JsonPath<'_>,

@@ -5,8 +5,8 @@
 pub enum Kind {
     /// A key policy. Every statement names its principals.
     Key,
-    /// A policy of a user, group, role, boundary or session. It applies to that entity.
+    /// A policy of a user, group or role, a permissions boundary, or a session policy.
     Identity,
-    /// A role's trust policy. Its statements name who may assume the role, and no resources.
+    /// A role's trust policy. Its statements say who may assume the role, and have no `Resource`.
     Trust,
 }

@@ -14,7 +14,7 @@ enum Atom {
     AnyChar,
     /// `*`, which matches any sequence of characters.
     AnyString,
-    /// `${key, 'default'}`, the key in lower case.
+    /// `${key, 'default'}`. Holds the key in lower case, and the default if there is one.
     Variable(String, Option<String>),
 }
 
@@ -97,8 +97,8 @@ impl Pattern {
         self.all_variables_resolve(context) && matches(&self.0, text, context)
     }
 
-    /// Whether the pattern has no wildcards and equals `text`, ignoring case. Variables are not
-    /// expanded into one string: many variables with a long value would fill the memory.
+    /// Whether the pattern has no wildcards and equals `text`, ignoring case. Compares atom by
+    /// atom, because expanding many long variables into one string could exhaust memory.
     pub(crate) fn equals_ignoring_case(&self, text: &str, context: &Context) -> bool {
         let mut rest = text.chars().flat_map(char::to_lowercase);
         let mut follows = |literal: &str| {
@@ -176,7 +176,7 @@ impl Pattern {
     }
 }
 
-/// Splits `${inside}rest`. A quoted default may contain a brace.
+/// Splits `${inside}rest` into `inside` and `rest`. A quoted default may contain a brace.
 fn split_variable(text: &str) -> Result<(&str, &str), Reason> {
     let body = text.strip_prefix("${").unwrap_or(text);
     let mut quoted = false;
@@ -229,8 +229,8 @@ impl Atom {
     }
 }
 
-/// Matches without backtracking. The atoms between two `*` match a fixed length, so it suffices to
-/// take their leftmost match.
+/// Matches without backtracking. A run (the atoms between two `*`) matches a fixed number of
+/// characters, so it suffices to take the leftmost match of each run.
 fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
     let mut runs = atoms.split(|atom| *atom == Atom::AnyString).peekable();
     let front = |run: &[Atom], text| {

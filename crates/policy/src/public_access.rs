@@ -7,8 +7,8 @@ use crate::document::{Document, Effect, Statement};
 use crate::query::{PolicySource, StatementRef};
 use crate::rules::Rules;
 
-/// Condition keys that identify the caller or its origin, and whose values a caller cannot choose.
-/// Keys that another account controls, such as its users' names and tags, are not listed.
+/// Condition keys that identify the caller or its origin. A caller cannot choose their values.
+/// The list omits condition keys that the caller's account controls, such as user names and tags.
 const CALLER_RESTRICTING_KEYS: [&str; 22] = [
     "kms:calleraccount",
     "kms:viaservice",
@@ -22,7 +22,7 @@ const CALLER_RESTRICTING_KEYS: [&str; 22] = [
     "aws:principalorgpaths",
     "aws:principalservicename",
     "aws:principalservicenameslist",
-    // This key restricts callers when a policy compares it with the caller's account.
+    // A policy can compare this with `${aws:PrincipalAccount}` to exclude other accounts.
     "aws:resourceaccount",
     "aws:sourceaccount",
     "aws:sourcearn",
@@ -36,9 +36,9 @@ const CALLER_RESTRICTING_KEYS: [&str; 22] = [
 ];
 
 impl Document {
-    /// Returns the statements of a key policy that allow `stranger` an action in any of `contexts`.
-    /// Only conditions on the caller's identity or origin are evaluated, because a caller can
-    /// satisfy all others. Deny statements are ignored.
+    /// Returns the statements of a key policy that allow some action to `stranger`, a caller from
+    /// an unrelated account, in any of `contexts`. Ignores Deny statements. Evaluates only
+    /// conditions on the caller's identity or origin, because a caller can satisfy all others.
     pub fn public_statements(
         &self,
         stranger: &Caller,

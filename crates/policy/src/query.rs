@@ -17,7 +17,7 @@ pub struct Query<'a> {
     pub resource: &'a str,
     /// The account that owns the resource, or the caller's account if there is no resource.
     pub owner: AccountId,
-    /// The values for conditions and variables.
+    /// The values of the condition keys, for conditions and policy variables.
     pub context: &'a Context,
     /// The request's encryption context, for the constraints of grants.
     pub encryption_context: &'a [(&'a str, &'a str)],
@@ -41,13 +41,13 @@ pub struct Policies<'a> {
     /// The caller's identity policies: inline, attached, and those of its groups.
     pub identity: &'a [NamedDocument<'a>],
     pub boundary: Option<NamedDocument<'a>>,
-    /// The caller's session policies. An allow in any of them suffices.
+    /// The caller's session policies. It suffices that one of them allows the request.
     pub session: &'a [NamedDocument<'a>],
     /// The key's grants, or at least those that may apply.
     pub grants: &'a [Grant<'a>],
 }
 
-/// The role that a policy has in a decision.
+/// The kind of policy that a statement comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PolicySource {
     Key,
@@ -81,12 +81,13 @@ pub enum DecidedBy<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict<'a> {
     Allow {
-        /// The allow in the resource policy or grant; without a resource policy, the caller's.
+        /// What allows the request in the resource policy or the grants. If the resource has no
+        /// policy: what allows it on the caller's side (an identity policy, or being root).
         by: DecidedBy<'a>,
-        /// The caller's identity-based allow, if the request needed that too.
+        /// What allows the request on the caller's side, if `by` alone is not enough.
         also_by: Option<DecidedBy<'a>>,
     },
-    /// Denied by a statement. A deny in the caller's own policies is reported first.
+    /// Denied by a statement. If several deny, one from the caller's own policies is preferred.
     ExplicitDeny(StatementRef<'a>),
     /// Denied because nothing allows the request.
     ImplicitDeny(MissingPermission),
@@ -95,7 +96,7 @@ pub enum Verdict<'a> {
 /// The permission that an implicitly denied request lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingPermission {
-    /// The caller is not in the resource's account, and the action is reserved for that account.
+    /// Only the resource's own account may perform this action, and the caller is outside it.
     SameAccount,
     /// Neither the resource policy nor a grant allows the request.
     Key,
@@ -135,7 +136,7 @@ pub enum Mismatch<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExplanationEntry<'a> {
     pub source: DecidedBy<'a>,
-    /// The effect of the statement or grant, if it applies.
+    /// The effect that the statement or grant has when it applies.
     pub effect: Effect,
     /// Why the statement or grant did not apply; `None` if it did.
     pub mismatch: Option<Mismatch<'a>>,
@@ -147,8 +148,8 @@ impl Verdict<'_> {
     }
 }
 
-/// A grant on the queried key. The code that supplies it must check that it exists and is already
-/// usable. This crate only decides whether the grant covers the request.
+/// A grant on the queried key. The code that supplies a grant must check that the grant exists and
+/// is already usable. This crate only decides whether the grant covers the request.
 #[derive(Debug, Clone, Copy)]
 pub struct Grant<'a> {
     /// The grant id, for explanations.

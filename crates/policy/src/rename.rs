@@ -1,6 +1,6 @@
 //! Renames the principals in the text of a key policy, and changes nothing else.
 
-/// Replaces the principals under `AWS` with the names that `rename` returns. White space, order and
+/// Replaces each `AWS` principal for which `rename` returns a new name. White space, order and
 /// all other strings are preserved. Text that is not a policy is returned unchanged.
 pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) -> String {
     let mut scan = Rewriter { rest: text, out: String::with_capacity(text.len()), rename };
@@ -18,7 +18,7 @@ enum JsonPosition {
     Statement,
     /// A `Principal` or `NotPrincipal` element.
     Principal,
-    /// One principal, or a list of them.
+    /// The value of `AWS` in such an element: one principal, or a list of them.
     AwsPrincipal,
     Other,
 }
@@ -71,7 +71,7 @@ impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
         }
     }
 
-    /// Reads an object or an array, starting at its opening bracket.
+    /// Copies an object or an array from its opening bracket to `end`. `one` copies each item.
     fn copy_members(
         &mut self,
         end: char,

@@ -6,10 +6,10 @@ use crate::caller::{NamedPrincipal, PrincipalMatch};
 use crate::decide::{blocking_boundary_or_session, decide};
 use crate::query::{DecidedBy, Grant, MissingPermission, Policies, Query, Verdict};
 
-/// Decides whether the caller may retire a grant: as its retiring principal, as a grantee with
-/// `RetireGrant`, or as the issuing account. Users who qualify only through their account also need
-/// an allow in their identity policies. Boundaries and session policies apply as they do to any use
-/// of a grant. The key policy is ignored.
+/// Decides whether the caller may retire a grant. The retiring principal, a grantee with
+/// `RetireGrant` and the issuing account may do so. A caller who matches only as a member of an
+/// account also needs an Allow in an identity policy. Permissions boundaries and session policies
+/// apply, as they do to any use of a grant. The key policy is ignored.
 pub fn decide_retirement<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,

@@ -1,4 +1,4 @@
-//! Policy evaluation rules: those in the AWS documentation, or those of an older release with bugs.
+//! The versions of the policy evaluation rules: AWS's documented rules, and an older, buggy set.
 
 use crate::kind::Kind;
 
@@ -8,14 +8,15 @@ pub enum Rules {
     /// The rules in the AWS documentation. Requests are authorised under these rules.
     #[default]
     Current,
-    /// The rules that the state machine uses at cluster version 8. All members must store the same
-    /// state, and some may run an older release, which differs as follows:
+    /// The rules that the state machine uses at cluster version 8, when some members may run an
+    /// older release. All members must compute the same state, so that release's bugs are kept:
     ///
-    /// - A negated or `…IfExists` condition never holds if a variable has no value.
+    /// - A negated or `…IfExists` condition never holds if one of its variables has no value.
     /// - `NotResource` matches nothing if a variable has no value.
-    /// - Another account can be allowed every operation.
-    /// - Boundaries and session policies also limit callers matched by `*` and `aws:PrincipalArn`.
-    /// - Some condition keys, dates and actions of trust policies are not known.
+    /// - A policy can allow even the `OWNER_ONLY_ACTIONS` to another account.
+    /// - Permissions boundaries and session policies also limit a caller whom a statement allows
+    ///   through `"Principal": "*"` with a condition on `aws:PrincipalArn`.
+    /// - The parser does not know some condition keys, date formats and trust policy actions.
     Version8,
 }
 
@@ -24,7 +25,7 @@ pub enum Rules {
 pub(crate) struct Language {
     pub(crate) rules: Rules,
     pub(crate) kind: Kind,
-    /// Whether policy variables are supported. The older language version has none.
+    /// Whether policy variables are supported. Only `"Version": "2012-10-17"` has them.
     pub(crate) supports_variables: bool,
 }
 

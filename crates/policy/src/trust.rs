@@ -1,7 +1,7 @@
-//! Trust policies say who may assume a role. They are evaluated in place of a key policy.
+//! Trust policies say who may assume a role. They are to a role what a key policy is to a key.
 //!
-//! - Within the role's account, it suffices that the trust policy names the caller (the user, its
-//!   role, its session or `*`). Naming only the account delegates to identity policies.
+//! - A caller in the role's account is allowed if the trust policy names its user, role or session,
+//!   or `*`. If the trust policy names only the account, the caller's identity policies decide.
 //! - From another account, the trust policy must name the caller or its account, and the caller's
 //!   identity policies must also allow the action. An account's root needs no identity policy.
 //! - A service, or a user of an identity provider, is allowed only if the policy names that service
@@ -24,10 +24,10 @@ const TRUST_ACTIONS: [&str; 6] = [
     "sts:SetContext",
 ];
 
-/// How many of [`TRUST_ACTIONS`] are known under [`Rules::Version8`].
+/// [`Rules::Version8`] accepts only this many actions from the start of [`TRUST_ACTIONS`].
 const VERSION8_ACTION_COUNT: usize = 4;
 
-/// Rejects the elements that only other kinds of policies may have.
+/// Rejects `NotAction`, `Resource` and `NotResource`, which a trust policy may not have.
 pub(crate) fn check_elements(
     actions: ChosenElement<'_>,
     resources: [Option<&Json>; 2],

@@ -38,7 +38,7 @@ pub(crate) fn parse_instant(text: &str) -> Option<Decimal> {
     })
 }
 
-/// Like [`parse_instant`], but a date needs a day and a time needs a zone.
+/// Like [`parse_instant`], but rejects a date without a day and a time without a time zone.
 pub(crate) fn parse_zoned_instant(text: &str) -> Option<Decimal> {
     if let Some(seconds) = parse_decimal(text) {
         return Some(seconds);
@@ -125,7 +125,7 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     [true, false].into_iter().find(|value| text.eq_ignore_ascii_case(&value.to_string()))
 }
 
-/// Whether a text is canonical base64, so that comparing texts is the same as comparing bytes.
+/// Whether `text` is canonical base64. Two such strings are equal exactly if their bytes are.
 pub(crate) fn is_base64(text: &str) -> bool {
     let body = text.trim_end_matches('=');
     let padding = text.len() - body.len();

@@ -1,5 +1,5 @@
-//! The log indexes that members have acknowledged, and the guard that keeps a starting node out of
-//! consensus. `crate::rollback_detection` explains why.
+//! The state that `crate::rollback_detection` needs: the log indexes that members have
+//! acknowledged, and the guard that keeps a starting node out of consensus.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::traits::{Batch, Column, NoAnswer, Store};
 use crate::types::{LogId, Vote};
 
-/// The key of the table in the column `raft_meta`.
+/// The key of the row in the column `raft_meta` that stores the [`AckTable`].
 const ACK_TABLE_ROW_KEY: [u8; 1] = [0x07];
 
 /// The highest log index that each member has acknowledged, as far as this node knows. All these
@@ -76,9 +76,10 @@ impl AckTable {
 #[derive(Debug, Default)]
 pub(crate) struct RollbackGuard {
     is_verified: AtomicBool,
-    /// The node votes only in terms after this one.
+    /// The highest term known at the rollback check. The node votes only in later terms.
     last_term_before_start: AtomicU64,
-    /// The last entry of the longest reported log, and when that log's election priority expires.
+    /// The last entry of the longest log that a member reported at the rollback check, and a
+    /// deadline. Until then, this node supports no candidate with a shorter log, not even itself.
     longest_log: Mutex<Option<(LogId, Instant)>>,
 }
 
@@ -99,7 +100,7 @@ impl RollbackGuard {
         vote.leader_id.term <= self.last_term_before_start.load(Ordering::Acquire)
     }
 
-    /// Whether a member whose log goes beyond `last` still has priority in elections.
+    /// Whether a candidate whose log ends at `last` must still yield to a member with a longer log.
     pub(crate) fn awaits_longer_log(&self, last: Option<LogId>, now: Instant) -> bool {
         let longest_log = *self.longest_log.lock().unwrap_or_else(PoisonError::into_inner);
         longest_log.is_some_and(|(longest_log, until)| now < until && last < Some(longest_log))

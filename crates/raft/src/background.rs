@@ -12,13 +12,13 @@ use crate::node_core::Core;
 use crate::options::Timings;
 use crate::rounds::RoundRunner;
 
-/// How long requests wait for a leader. After that long without one, they fail immediately.
+/// How long requests wait for a leader. Once there has been none for this long, they fail at once.
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a diverged or disk-full node waits for another leader before it stands for election.
 const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
-/// How far the Region's time may be ahead of all clocks before an error is logged. The Region's
-/// time never goes back, even when the clocks are corrected.
+/// An error is logged if the replicated clock is this far ahead of all voters' clocks. That happens
+/// after wrong clocks are corrected, because the replicated clock never goes back.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -27,7 +27,7 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
     let view_rounds = ViewRound::new(Arc::clone(core));
     let view_rounds =
         RoundRunner::new(Arc::clone(&core.view_rounds), view_rounds, clock(), LEADER_WAIT_TIMEOUT);
-    // These rounds do not wait for a leader, because the requesting node does that.
+    // Read index rounds do not wait for a leader: the node that asks for the index does that.
     let read_index_rounds = ReadIndexRound::new(Arc::clone(core));
     let read_index_rounds = RoundRunner::new(
         Arc::clone(&core.read_index_rounds),
@@ -65,8 +65,9 @@ async fn compare_clocks(core: Arc<Core>) {
     }
 }
 
-/// A node with a full disk or a diverged state cannot propose, so it leads only if no other can.
-/// Without a leader, reads would fail too, and a member with a shorter log would never catch up.
+/// A node with a full disk or a diverged state cannot propose, so it avoids leading. It still leads
+/// if no other member can: without a leader, reads would fail too, and a member with a shorter log
+/// would never catch up.
 async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
     loop {
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
@@ -99,8 +100,8 @@ async fn log_leader_changes(core: Arc<Core>) {
     }
 }
 
-/// Waits until this node is known not to be rolled back, then broadcasts acknowledged indexes so
-/// that other members can make the same check.
+/// Waits until this node has verified that its disk was not rolled back. Then, whenever it leads,
+/// broadcasts each member's acknowledged index, which the members need for the same check.
 async fn run_rollback_detection(core: Arc<Core>) {
     core.wait_for_rollback_check().await;
     core.broadcast_acks().await;
@@ -116,7 +117,7 @@ async fn make_snapshots(core: Arc<Core>, timings: Timings) {
         let enough = timings.snapshot_threshold.max(rows / timings.snapshot_rows_per_entry);
         let view = core.view_publisher.wait_for(last + enough).await;
         last = view.applied_index();
-        // A snapshot that cannot be written would stop the node.
+        // Wait for disk space, because a failure to write the snapshot would stop the node.
         while core.disk.is_full(core.clock.monotonic()) {
             tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         }

@@ -1,16 +1,17 @@
 //! The read barrier: proves that a View includes everything acknowledged before a request.
 //!
 //! ```text
-//! any node    request ─► round ─► read index from the leader ─► wait until the View includes it
-//! the leader  read index ─► round ─► a majority of the voters still follow this leader
+//! any node    request ─► ViewRound ─► read index from the leader ─► wait until it is applied
+//! the leader  read index request ─► ReadIndexRound ─► a majority still follows this leader
 //! ```
 //!
-//! Openraft confirms leadership with an empty append, which a follower answers only once its log is
-//! on disk. This barrier asks each voter whether it has seen a higher vote, which the voter knows
-//! from memory. A leader that was replaced before the round began is not confirmed: the majority
-//! that elected its successor and the confirming majority share a voter, which knows the higher
-//! vote. So everything acknowledged before the round was committed by this leader or an earlier
-//! one, and is at or below its commit index, provided that an entry of its own term is committed.
+//! A round is one confirmation, shared by all requests that were waiting when it began.
+//!
+//! Openraft's own confirmation is an empty append, which a follower answers only once its log is on
+//! disk. A round instead asks each voter whether it has seen a higher vote, which needs no disk.
+//! A leader that was replaced before the round began fails this check: every majority includes a
+//! voter that elected the successor. So a confirmed leader's commit index covers all that was
+//! acknowledged before the round, provided that an entry of the leader's own term is committed.
 
 use std::sync::Arc;
 
@@ -46,8 +47,8 @@ impl ViewRound {
         let Some((leader, member)) = self.core.leader() else { return Err(Unavailable::NoLeader) };
         if leader == self.core.node_id {
             let index = self.core.read_index(attempt).await;
-            // A leader whose followers do not respond counts as no leader. The next attempt shows
-            // whether it has a quorum again.
+            // A timeout means that the followers do not respond, so report that there is no leader.
+            // The next attempt shows whether this node has a quorum again.
             return index.map_err(|error| match error {
                 Unavailable::Timeout => Unavailable::NoLeader,
                 error => error,
@@ -135,8 +136,8 @@ impl Round for ReadIndexRound {
     }
 }
 
-/// Asks the other voters whether they follow this vote, until a majority does. A joint membership
-/// needs a majority of each voter set. Also records the voters' clocks.
+/// Returns whether a majority of the voters still follows the leader with this `vote`. A joint
+/// membership needs a majority of each voter set. Also records the clock time in each answer.
 async fn majority_follows(
     core: &Core,
     vote: Vote,

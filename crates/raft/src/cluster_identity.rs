@@ -38,7 +38,7 @@ impl ClusterIdentity {
         }
     }
 
-    /// Returns the node that a certificate from this cluster's CA names.
+    /// Returns the node id in a certificate, if it names exactly one node of this incarnation.
     pub(crate) fn node_id_of(self, certificate: &CertificateDer<'_>) -> Option<NodeId> {
         let names = node_dns_labels(certificate, &self.dns_suffix())?;
         match names.as_slice() {
@@ -57,7 +57,7 @@ pub(crate) fn cluster_dns_suffix(cluster: ClusterId) -> String {
     format!("{cluster}.{DNS_SUFFIX}")
 }
 
-/// Returns the text between `n-` and `suffix` in each node name of a certificate.
+/// Returns the `<label>` of each DNS name `n-<label>.<suffix>` in a certificate.
 pub(crate) fn node_dns_labels(
     certificate: &CertificateDer<'_>,
     suffix: &str,

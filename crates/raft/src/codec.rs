@@ -1,8 +1,9 @@
-//! The one place where payloads and values are encrypted and decrypted.
+//! Encrypts and decrypts all log payloads, state rows and snapshot records.
 //!
-//! Each ciphertext is bound to its location, so that no two can be swapped: a log payload to the
-//! cluster and the command id, a state value to its row key, and a snapshot record to the cluster
-//! and its row key.
+//! The associated data binds each ciphertext to its location, so that no two can be swapped:
+//! - a log payload is bound to the cluster id and the command id;
+//! - a state row is bound to its row key;
+//! - a snapshot record is bound to the cluster id and its row key.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +12,6 @@ use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_types::ClusterId;
 
-/// Encrypts and decrypts stored data.
 #[derive(Clone)]
 pub(crate) struct Codec {
     keyring: Arc<Keyring>,
@@ -53,16 +53,16 @@ impl Codec {
         &self.keyring
     }
 
-    /// Returns a codec that encrypts with the root key that these seals wrap.
+    /// Returns a codec that encrypts with the root key in `sealed`, even if a newer one exists.
     pub(crate) fn for_wrapped_roots(&self, sealed: &[WrappedRootKey]) -> Self {
         let keyring = self.keyring.copy_up_to_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }
 
-    /// Switches to the root key that `sealed` wraps.
+    /// Switches to the root key that `sealed` holds in wrapped form, if that key is newer.
     ///
     /// # Errors
-    /// [`CodecError::RootKeyRotated`]: this node lacks that key and cannot read later data.
+    /// [`CodecError::RootKeyRotated`]: this node cannot unwrap that key, so cannot read newer data.
     pub(crate) fn switch_root_key(&self, sealed: &[WrappedRootKey]) -> Result<(), CodecError> {
         self.keyring
             .switch_root_key(sealed, self.cluster_id)

@@ -1,11 +1,11 @@
 //! Members compare the digests of their states.
 //!
 //! Each member asks the others for their digest at its own applied index, and decides only whether
-//! its own state has diverged. This needs no leader and no log entry. Members whose release has no
-//! digests do not respond.
+//! its own state has diverged. This needs no leader and no log entry. Members that run an older
+//! release without digests do not respond.
 //!
-//! A diverged member serves no requests and gives up leadership. Its log is intact, so it still
-//! stores entries and votes, and the cluster can survive the loss of another member.
+//! A diverged member serves no requests and gives up leadership. Its log is intact, so it keeps
+//! voting and storing entries. The cluster can therefore still survive the loss of another member.
 
 use std::io;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ use crate::node_core::Core;
 use crate::traits::ConnectionPurpose;
 
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a member waits to apply the index whose digest was requested.
+/// When asked for the digest at an index that it has not applied yet, a member waits this long.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -112,7 +112,7 @@ impl Core {
         log_divergence(mark.index);
         self.set_divergence_mark(Some(mark)).await;
         self.transfer_to_healthier_member().await;
-        // The next entries may overwrite the records that differ.
+        // Archive the state now, because later log entries may overwrite the records that differ.
         if let Err(error) = self.archive_state().await {
             tracing::warn!(%error, "cannot keep a copy of the diverged state");
         }
@@ -124,8 +124,8 @@ impl Core {
         }
     }
 
-    /// Writes the state to the archive, once per divergence. The node may have the only copy of a
-    /// key that it acknowledged, so this must run before anything replaces its state.
+    /// Writes the state to the archive, once per divergence. Call this before anything replaces the
+    /// state: this node may hold the only copy of a KMS key whose creation it confirmed.
     pub(crate) async fn archive_state(&self) -> io::Result<Option<PathBuf>> {
         let Some(archive) = self.archive.clone() else { return Ok(None) };
         if self.disk.is_full(self.clock.monotonic()) {

@@ -1,7 +1,7 @@
-//! Rejects mutations before the disk is full, while reads, votes and barriers continue.
+//! Detects a nearly full disk. The node then rejects changes, but still serves reads and votes.
 //!
-//! Entries from other members must still be written, and other programs may fill the disk. So a
-//! reserve file holds some space, and is deleted when the disk is almost full.
+//! The disk can fill up anyway: the node must write entries from other members, and other programs
+//! write too. So a reserve file occupies some space, and is deleted when the rest is almost gone.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,6 @@ const MAX_RESERVE_BYTES: u64 = 64 << 20;
 /// How long a measurement of the free space is cached.
 const CACHE_TTL: Duration = Duration::from_millis(500);
 
-/// The space of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
     pub free_bytes: u64,
@@ -36,7 +35,7 @@ pub enum MinFree {
 
 type SpaceProbe = Box<dyn Fn() -> io::Result<DiskSpace> + Send + Sync>;
 
-/// Monitors the free space of a disk. It recovers automatically when space is freed.
+/// Reports whether a disk is too full for changes. It measures repeatedly, so it needs no reset.
 pub struct DiskGuard {
     probe: Option<SpaceProbe>,
     min_free: MinFree,
@@ -69,7 +68,7 @@ impl DiskGuard {
         Self { probe: None, min_free, reserve_file: None, last_check: Mutex::new(None) }
     }
 
-    /// Releases the reserve if the disk is too full for the node to start.
+    /// Deletes the reserve file if almost no space is left, so that the node can start.
     pub fn release_reserve_if_full(&self) {
         self.is_full(Instant::now());
     }
@@ -104,7 +103,7 @@ impl DiskGuard {
         full
     }
 
-    /// Releases the reserve when little other space is left, and restores it when there is enough.
+    /// Deletes the reserve file if less than its size is free. Creates it if there is enough space.
     fn update_reserve(&self, space: DiskSpace) {
         let Some(path) = &self.reserve_file else { return };
         let min_free = self.min_free.bytes(space.total_bytes);

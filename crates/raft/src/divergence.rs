@@ -12,15 +12,15 @@ use keystead_types::NodeId;
 use crate::blocking::run_blocking;
 use crate::traits::{Batch, Column, Store};
 
-/// The `raft_meta` key of the [`DivergenceMark`]. The value is the index followed by the digest.
+/// Where the [`DivergenceMark`] is stored in the `raft_meta` column, as index and then digest.
 const META_KEY: [u8; 1] = [0x09];
 
-/// The result of a comparison, for the node that made it.
+/// What a comparison of state digests says about this node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// A majority of the voters has the state of this node.
+    /// A majority of the voters has the same state as this node.
     Agrees,
-    /// All members that responded have the state of this node, but they are not a majority.
+    /// All members that responded have the same state as this node, but they are not a majority.
     Unconfirmed,
     /// Members differ, and no majority of the voters has the same state.
     NoMajority,
@@ -40,7 +40,7 @@ impl Verdict {
     }
 }
 
-/// The digests of the members at one log index.
+/// The members' state digests at one log index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Comparison {
     pub index: u64,
@@ -110,15 +110,16 @@ impl DivergenceMark {
     }
 }
 
-/// The last comparison, and whether the node has diverged. The divergence mark survives a restart,
-/// and only a repair removes it.
+/// Holds the last comparison and, if this node has diverged, a mark that records it. The mark
+/// survives a restart, and only a repair removes it.
 pub(crate) struct Divergence {
     store: Arc<dyn Store>,
     mark: ArcSwapOption<DivergenceMark>,
     pub(crate) last_comparison: ArcSwapOption<Comparison>,
-    /// Whether an operator has repaired another member from this node since this node diverged.
+    /// Whether an operator has copied this node's diverged state to another member. If so, the
+    /// mark is removed once a majority has that state.
     pub(crate) is_repair_source: AtomicBool,
-    /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
+    /// Held while comparing or replacing the state, so that no verdict is about a replaced state.
     pub(crate) state_lock: tokio::sync::Mutex<()>,
     pub(crate) repair_lock: tokio::sync::Mutex<()>,
 }
@@ -173,7 +174,7 @@ impl Divergence {
 mod tests {
     use super::*;
 
-    /// Returns node 1's verdict. `states` has one letter per node, or `-` for no response.
+    /// Returns node 1's verdict. `states` has a letter for each node's state, or `-` for no reply.
     fn verdict(states: &str, voters: &[&[u64]]) -> Verdict {
         let digest = |letter| StateDigest::from_bytes([letter; 16]);
         let answers = (1..).zip(states.bytes()).filter(|(_, letter)| *letter != b'-');

@@ -20,9 +20,9 @@ impl Node {
         Box::pin(self.core.change_membership(change))
     }
 
-    /// Takes this node one step from non-member to learner to voter. Asks the leader, or the seeds
-    /// if no leader is known. The caller can safely repeat this until the node has the wanted
-    /// standing.
+    /// Takes this node one step from non-member to learner to voter; with `learner`, it stays a
+    /// learner. Asks the leader, or the seed addresses if no leader answers. The caller can safely
+    /// repeat this until the node has the wanted status.
     ///
     /// # Errors
     /// Returns the last [`MembershipChangeError`] if no member made the change.
@@ -42,8 +42,8 @@ impl Node {
         })
     }
 
-    /// Whether this node or the leader knows that this node was removed. Members stop replicating
-    /// to a node that they remove, so the node may never see the entry that removes it.
+    /// Whether this node was removed from the cluster. Asks the leader unless this node already
+    /// knows: replication to a removed node stops, so it may never see the entry that removes it.
     pub fn was_removed<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let id = self.core.node_id;
@@ -55,7 +55,7 @@ impl Node {
         })
     }
 
-    /// Sends a change to the leader, or to the seeds if no leader is known.
+    /// Sends a change to the leader. If no leader answers, tries each seed address in turn.
     async fn change_via_seeds(
         &self,
         seeds: &[String],
@@ -81,7 +81,7 @@ impl Node {
         self.core.leads_as_sole_voter()
     }
 
-    /// Whether the voters still have a majority without the `absent` members.
+    /// Whether a majority of the voters remains if the `absent` members are down.
     pub fn has_majority_without(&self, absent: &[NodeId]) -> bool {
         let membership = self.core.membership();
         let is_there = |id: &&u64| !absent.contains(&NodeId(**id));

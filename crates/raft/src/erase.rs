@@ -1,11 +1,11 @@
 //! Erases data from the disk after it was deleted from the state.
 //!
 //! ```text
-//! lost at index i ─► snapshot that covers i ─► log purged up to i ─► store written anew
+//! deleted at index i ─► snapshot that covers i ─► log purged up to i ─► store files rewritten
 //! ```
 //!
-//! Until then the bytes remain in log entries before i, in the previous snapshot, and in store
-//! files whose rows have since been replaced or removed.
+//! Until these steps are done, the deleted bytes remain in log entries before i, in the previous
+//! snapshot, and in store files that still contain overwritten or removed rows.
 
 use std::io;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ pub(crate) async fn erase_through(
         core.raft.trigger().snapshot().await.map_err(|_| Unavailable::Stopped)?;
         wait_to_retry(core, deadline, "the snapshot").await?;
     }
-    // The leader does not purge entries while it is sending them.
+    // Retry, because a leader does not purge entries while it is sending them to a follower.
     while log.purged_index().is_none_or(|purged| purged < through) {
         core.raft.trigger().purge_log(through).await.map_err(|_| Unavailable::Stopped)?;
         wait_to_retry(core, deadline, "purging the log").await?;

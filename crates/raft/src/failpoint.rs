@@ -4,7 +4,7 @@
 //! process aborts when it passes the point of that name for the `count`-th time. Without the
 //! feature the points cost nothing.
 
-/// All crash points, in the order in which a mutation passes them.
+/// All crash points, in order: log write, sync, apply, snapshot, log purge, snapshot installation.
 #[cfg(feature = "failpoints")]
 pub const CRASH_POINTS: [&str; 19] = [
     LOG_BEFORE_WRITE,
@@ -52,7 +52,7 @@ pub(crate) const INSTALL_AFTER_CLEAR: &str = "install_after_clear";
 #[inline(always)]
 pub(crate) fn crash_point(_name: &str) {}
 
-/// Aborts the process if `KEYSTEAD_CRASH_AT` names this point and its count is reached.
+/// Aborts the process on the `count`-th call with this name, if `KEYSTEAD_CRASH_AT=name:count`.
 #[cfg(feature = "failpoints")]
 pub(crate) fn crash_point(name: &str) {
     use std::sync::OnceLock;

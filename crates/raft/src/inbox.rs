@@ -92,7 +92,7 @@ impl Inbox {
     ) -> Answer<VoteResponse<TypeConfig>> {
         self.0.rollback_guard.ensure_verified()?;
         if self.0.membership().voter_ids().next().is_none() {
-            // This node may have voted before its disk was emptied.
+            // Do not vote without a log: the disk may have been emptied after an earlier vote.
             return Err(NoAnswer("this node has no log yet".to_owned()));
         }
         let raft = &self.0.raft;
@@ -134,7 +134,7 @@ impl Inbox {
         answer.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// Returns whether this node has seen no vote above `vote`, and its wall clock time.
+    /// Returns whether this node's vote is still the leader's `vote`, and this node's wall clock.
     pub async fn confirm_leadership(&self, vote: Vote) -> Answer<LeadershipConfirmation> {
         self.0.rollback_guard.ensure_verified()?;
         let seen = self.0.raft.with_raft_state(|state| *state.vote_ref()).await;
@@ -174,7 +174,7 @@ impl Inbox {
         self.0.snapshot_for_repair(at_least).await
     }
 
-    /// Reports up to which index another node has acknowledged the log, as far as this node knows.
+    /// Reports the highest log index that member `of` has acknowledged, as far as this node knows.
     pub async fn ack_report(&self, of: NodeId) -> Answer<AckReport> {
         self.0.ack_report(of).await
     }
@@ -182,7 +182,7 @@ impl Inbox {
     /// Records the log index that each member has acknowledged, as sent by the leader of `term`.
     ///
     /// # Errors
-    /// The disk failed, or this node had acknowledged more than it has.
+    /// The disk failed, or this node has lost log entries that it had acknowledged.
     pub async fn record_acks(&self, acknowledged: &BTreeMap<u64, u64>, term: u64) -> Answer<()> {
         self.0.record_acks(acknowledged, term).await
     }
@@ -192,10 +192,10 @@ impl Inbox {
         self.0.new_receiver_keys()
     }
 
-    /// Keeps the next root key until it is activated. Returns it wrapped by this node's open seals.
+    /// Keeps the next root key until it is activated. Returns that key, wrapped by each open seal.
     ///
     /// # Errors
-    /// The message is not encrypted for the most recently generated keys.
+    /// `next` is not encrypted for the keys from the latest call of `new_receiver_keys`.
     pub fn add_pending_root_key(&self, next: NextRootKey) -> Answer<Vec<WrappedRootKey>> {
         self.0.add_pending_root_key(next)
     }

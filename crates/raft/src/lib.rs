@@ -1,13 +1,13 @@
 //! Consensus and storage: openraft on one RocksDB, snapshots, and the read barrier.
 //!
 //! ```text
-//! propose ─► sealed Command ─► openraft ─► log (one flusher) ─► committed ─► machine ─► View
-//! barrier ─► read index ◄── leader                                             │
-//!    └────────────────────► waits until the View includes it ◄─────────────────┘
+//! propose ─► encrypted command ─► openraft ─► log ─► committed ─► state machine ─► View
+//! barrier ─► read index ◄── leader                                                  │
+//!    └────────────────────► waits until the View includes that index ◄──────────────┘
 //! ```
 //!
-//! No other crate names openraft or RocksDB. A [`Node`] reaches time, randomness, peers and the
-//! disk through the traits in [`traits`].
+//! No other crate uses openraft or RocksDB directly. A [`Node`] accesses time, randomness, peers
+//! and the disk through the traits in [`traits`].
 #![forbid(unsafe_code)]
 
 mod acknowledged;

@@ -39,8 +39,8 @@ impl Core {
         future::join_all(asked).await
     }
 
-    /// On the leader, returns the highest version that every member supports. A member whose
-    /// software does not know this request does not respond.
+    /// Returns the highest cluster version that every member supports. Returns `None` if this node
+    /// is not the leader, or if a member is unreachable or too old to know the request.
     pub(crate) async fn common_cluster_version(&self) -> Option<u32> {
         if !self.is_leader() {
             return None;

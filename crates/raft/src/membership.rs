@@ -1,6 +1,6 @@
 //! Membership changes: enrolling, promoting and removing nodes, and transferring leadership.
 //!
-//! The leader executes every change. Any member accepts a request and forwards it at most once.
+//! The leader executes every change. Other members forward a request to it, over at most one hop.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,16 +19,16 @@ use crate::types::{StoredMembership, TypeConfig};
 
 /// The maximum number of entries by which a learner may lag and still be promoted.
 const MAX_PROMOTION_LAG: u64 = 1000;
-/// A member that answered the leader within this time is alive and is not replaced.
+/// A member counts as alive if it answered the leader within this time.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(3);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a member may take to report whether it can lead.
+/// The timeout for asking a member whether it is healthy enough to lead.
 const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
-    /// Makes a change through the current leader.
+    /// Changes the membership, forwarding the request to the leader if necessary.
     pub(crate) async fn change_membership(
         &self,
         change: MembershipChange,
@@ -46,7 +46,7 @@ impl Core {
         }
     }
 
-    /// Makes a change on this node, which must lead.
+    /// Changes the membership on this node. Fails if this node is not the leader.
     pub(crate) async fn change_membership_as_leader(
         &self,
         change: MembershipChange,
@@ -57,7 +57,7 @@ impl Core {
         }
         match change {
             MembershipChange::Enrol { id, member, learner, was_member: returning } => {
-                // Do not rely on `returning` alone: a removed node may still have a certificate.
+                // A removed node may still have a certificate, so do not trust its own claim alone.
                 let was_here = returning || self.removed_members.contains(id);
                 if was_here && self.membership_status(id) == MembershipStatus::Absent {
                     return removed_error(id);
@@ -93,8 +93,8 @@ impl Core {
         }
     }
 
-    /// Whether a node is in the last membership that this node knows to be committed. If so, every
-    /// later leader knows whether the node is still a member.
+    /// Whether node `id` is in the last membership that this node knows to be committed. If so, no
+    /// later leader can have missed that `id` joined.
     pub(crate) async fn is_committed_member(&self, id: NodeId) -> bool {
         let known = self.raft.with_raft_state(move |state| {
             state.membership_state.committed().membership().get_node(&id.0).is_some()
@@ -126,7 +126,7 @@ impl Core {
             (MembershipStatus::Learner, _) if !learner && self.has_caught_up(id) => {
                 return self.promote(id).await;
             }
-            // The node's promotion was interrupted, and nothing else would complete it.
+            // The promotion stopped in the joint membership. Nothing else would complete it.
             (MembershipStatus::Voter, _)
                 if is_joint(&membership) && next_voters(&membership).contains(&id.0) =>
             {
@@ -137,7 +137,7 @@ impl Core {
         Ok(self.membership_status(id))
     }
 
-    /// Promotes a learner to voter, and removes a dead member of the same name.
+    /// Promotes a learner to voter. If a dead member has the same name, removes that member.
     async fn promote(&self, id: NodeId) -> Result<MembershipStatus, MembershipChangeError> {
         let membership = self.membership();
         match self.membership_status(id) {
@@ -222,7 +222,8 @@ impl Core {
         id == self.node_id.0 || answered.flatten().is_some_and(|at| at.elapsed() < LIVENESS_WINDOW)
     }
 
-    /// Whether a member differed from the majority at the last comparison, and still does.
+    /// Whether a member's state digest differed from the majority's when last compared, and still
+    /// differs in a new comparison.
     async fn has_diverged(&self, id: NodeId) -> bool {
         if !self.divergence.differs_from_majority(id) {
             return false;
@@ -295,7 +296,7 @@ impl Core {
     }
 
     /// Transfers the leadership to a healthier member, if there is one. A member with a full disk
-    /// counts as healthier than a diverged one, because it still serves reads.
+    /// is preferred to a member whose state has diverged, because it can still serve reads.
     pub(crate) async fn transfer_to_healthier_member(&self) {
         if !self.is_leader() || self.leads_as_sole_voter() {
             return;
@@ -335,9 +336,8 @@ impl Core {
         if voters.contains(&self.node_id.0) {
             return self.propose_change(change).await;
         }
-        // This node was elected while it was being removed. Openraft lets it lead briefly, but not
-        // append another membership. So complete the removal, and leave `change` to the next
-        // leader.
+        // This node was elected while it was being removed. Openraft lets it lead briefly, but does
+        // not let it start another change. Complete the removal; leave `change` to the next leader.
         if is_joint(&membership) {
             self.propose_change(ChangeMembers::ReplaceAllVoters(voters)).await?;
         }
@@ -362,8 +362,8 @@ fn is_joint(membership: &StoredMembership) -> bool {
     membership.membership().get_joint_config().len() > 1
 }
 
-/// Returns the voters or, in a joint membership, the new voters. The next change must not restore a
-/// voter that the current change removes.
+/// Returns the voters. In a joint membership, returns only the new voters, so that the next change
+/// does not restore a voter that is being removed.
 fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }

@@ -21,7 +21,7 @@ use crate::stale_commit;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
-/// Makes one client per peer and kind of traffic.
+/// Creates one client for each combination of peer and [`ConnectionPurpose`].
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
     divergence: Arc<Divergence>,
@@ -66,7 +66,7 @@ pub(crate) struct Client {
 type StreamAppendOutput<'s> =
     Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>;
 
-/// Forwards every method to the peer. Openraft's default `pre_vote` would grant without asking.
+/// Keep the `pre_vote` override: openraft's default grants the vote without asking the peer.
 impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = SnapshotData;
 

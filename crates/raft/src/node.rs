@@ -40,7 +40,7 @@ use crate::traits::{Clock, ConnectionPurpose, NoAnswer, Store, Transport};
 use crate::types::TypeConfig;
 
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a node that is its cluster's only voter may take to apply its log at start.
+/// How long a cluster's only voter may take to apply its log when it starts.
 const LOG_REPLAY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the first election may take.
 const INITIALISE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -71,7 +71,6 @@ pub enum InitialiseError {
     Raft(String),
 }
 
-/// A running node.
 pub struct Node {
     pub(crate) core: Arc<Core>,
     log: LogStore,
@@ -114,7 +113,7 @@ impl Node {
             let started =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
-            // Elections stay off until this node is known not to be rolled back.
+            // Elections stay off until other members confirm that this disk was not rolled back.
             raft.runtime_config().elect(false);
             replay_log_if_sole_voter(&raft, format.node_id).await?;
 
@@ -181,8 +180,8 @@ impl Node {
     }
 
     /// Proposes a command through the current leader and waits until this node has applied it.
-    /// Returns the outcome and the log index, which [`Node::view`] then includes. The leader sets
-    /// the command's time.
+    /// Returns the outcome and the log index. From then on, [`Node::view`] includes the command.
+    /// The leader sets the command's time.
     ///
     /// # Errors
     /// See [`ProposeError`]. After some errors the command may still take effect.
@@ -191,7 +190,7 @@ impl Node {
     }
 
     /// Returns a View that includes every mutation acknowledged on any node before this call. With
-    /// [`ReadConsistency::Bounded`], the View may lack the mutations acknowledged within the bound.
+    /// [`ReadConsistency::Bounded`], the View may be out of date by up to the configured duration.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let ReadConsistency::Bounded(bound) = self.read_consistency
             && !self.core.divergence.has_diverged()
@@ -207,7 +206,7 @@ impl Node {
         self.strict_barrier(deadline).await
     }
 
-    /// Like [`Node::barrier`], but ignores [`ReadConsistency::Bounded`], so the View is never outdated.
+    /// Like [`Node::barrier`], but never returns an outdated View, even if reads are `Bounded`.
     pub async fn strict_barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if self.core.divergence.has_diverged() {
             return Err(Unavailable::Diverged);
@@ -247,7 +246,7 @@ impl Node {
         Inbox::new(Arc::clone(&self.core))
     }
 
-    /// Returns whether this node is a voter, a learner or absent in the effective membership.
+    /// Returns whether this node is a voter, a learner or no member, by its latest membership.
     pub fn membership_status(&self) -> MembershipStatus {
         self.core.membership_status(self.core.node_id)
     }
@@ -257,7 +256,7 @@ impl Node {
         self.core.is_leader() && !self.core.divergence.has_diverged()
     }
 
-    /// On the leader, returns the time that the clocks of a majority have reached.
+    /// Returns the latest time that a majority of the voters' clocks has reached. For the leader.
     pub fn majority_time(&self) -> UnixMillis {
         self.core.majority_time()
     }
@@ -272,12 +271,12 @@ impl Node {
         Box::pin(self.core.common_cluster_version())
     }
 
-    /// Asks all members for their [`MemberInfo`], which is `None` if a member does not respond.
+    /// Asks each member for its [`MemberInfo`]. A member that does not respond gets `None`.
     pub fn member_infos(&self) -> BoxFuture<'_, Vec<(Member, Option<MemberInfo>)>> {
         Box::pin(self.core.member_infos())
     }
 
-    /// Records which step of a CA rotation this node's connections use.
+    /// Records the step of the CA rotation that this node's TLS certificates have reached.
     pub fn set_ca_rotation_step(&self, step: u64) {
         self.core.ca_rotation_step.store(step, Ordering::Relaxed);
     }
@@ -294,7 +293,7 @@ impl Node {
         metrics.last_log_index.is_none() && metrics.last_applied.is_none()
     }
 
-    /// Triggers a snapshot regardless of the log's length. The log that it covers is then purged.
+    /// Triggers a snapshot, however short the log is. Entries in the snapshot are then purged.
     ///
     /// # Errors
     /// The node is stopping or has failed.
@@ -320,8 +319,8 @@ impl Node {
         self.core.node_id
     }
 
-    /// Resolves with the reason when consensus or the disk has failed permanently. The process must
-    /// then exit. Never resolves after [`Node::shutdown`].
+    /// Waits until consensus or the disk has failed permanently, and returns the reason. The
+    /// process must then exit. After [`Node::shutdown`], this waits forever.
     pub fn wait_for_failure(&self) -> impl Future<Output = String> + Send + use<> {
         let health = self.core.health.clone();
         let mut metrics = self.core.raft.metrics();
@@ -336,7 +335,7 @@ impl Node {
                         Ok(()) => {}
                     }
                     if metrics.changed().await.is_err() {
-                        // Raft ended without an error, by an orderly stop or by a panic.
+                        // Raft ended without reporting an error: it was shut down, or it panicked.
                         if core.upgrade().is_none_or(|core| core.is_stopping()) {
                             std::future::pending::<()>().await;
                         }
@@ -352,8 +351,8 @@ impl Node {
         }
     }
 
-    /// Sends the next root key and its wrapped copies to every other member. Returns the key
-    /// wrapped by the members' open seals, and the members that did not receive it.
+    /// Sends the next root key and its wrapped copies to every other member. Each member also wraps
+    /// the key with the seals that it has open. Returns those copies, and the unreached members.
     pub fn send_next_root_key<'a>(
         &'a self,
         root: &'a RootKey,
@@ -408,8 +407,8 @@ impl Node {
         }
     }
 
-    /// Asks the seeds which log index this node had acknowledged. The node's own membership is not
-    /// enough: a disk that was rolled back may not list the members that joined later.
+    /// Detects a rolled-back disk: asks the `seeds` (configured addresses) which log index this
+    /// node had acknowledged. The stored membership is not enough, as it may lack newer members.
     ///
     /// # Errors
     /// The disk was rolled back, and the node has stopped permanently.
@@ -456,8 +455,8 @@ fn check_cluster_id(view: &View, expected: ClusterId) -> Result<(), StartError> 
     }
 }
 
-/// Makes a sole voter apply its whole log. A sole voter needs no other node for that, and does not
-/// have to wait for another leader's lease to expire.
+/// If this node is the only voter, elects it at once and waits until it has applied its whole log.
+/// That is safe, because there is no other leader whose lease would have to expire first.
 async fn replay_log_if_sole_voter(
     raft: &Raft<TypeConfig, Machine>,
     node_id: NodeId,

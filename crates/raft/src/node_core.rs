@@ -35,7 +35,7 @@ pub(crate) struct Core {
     pub(crate) cluster_identity: ClusterIdentity,
     pub(crate) member: Member,
     pub(crate) max_cluster_version: u32,
-    /// The step of a CA rotation that this node's connections use.
+    /// A counter of the CA rotation steps that this node's TLS connections have followed.
     pub(crate) ca_rotation_step: AtomicU64,
     pub(crate) raft: Raft<TypeConfig, Machine>,
     pub(crate) server_metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
@@ -54,7 +54,7 @@ pub(crate) struct Core {
     pub(crate) time: ReplicatedTime,
     /// Requests of this node that wait for a View.
     pub(crate) view_rounds: Arc<RoundQueue<Arc<View>>>,
-    /// Requests of all members that wait for this node, as their leader, to confirm an index.
+    /// Requests from any member that wait for this node, as the leader, to confirm a read index.
     pub(crate) read_index_rounds: Arc<RoundQueue<u64>>,
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
@@ -99,13 +99,13 @@ impl Core {
         heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= duration))
     }
 
-    /// Whether this node leads as the only voter. It has then applied everything that was
-    /// acknowledged, and needs no confirmation.
+    /// Whether this node is the leader and the only voter. If so, it has applied everything that
+    /// was acknowledged, and a read needs no round trip to confirm the leadership. The reasons:
     ///
-    /// This is safe without a round trip. `Node::start` has applied what was acknowledged before
-    /// the restart. A membership of one takes effect only after this node has applied all earlier
-    /// entries. And before another voter can lead, this node must commit a joint membership, which
-    /// it sees first.
+    /// - `Node::start` has applied everything that was acknowledged before the restart.
+    /// - This node becomes the only voter only after it has applied all earlier entries.
+    /// - Another voter can lead only after this node has committed a joint membership. This node
+    ///   sees that membership before the commit, and then returns false here.
     pub(crate) fn leads_as_sole_voter(&self) -> bool {
         if self.is_stopping() || self.health.failure().is_some() {
             return false;
@@ -127,8 +127,8 @@ impl Core {
         }
     }
 
-    /// Collects the voters' clocks with an extra confirmation round, and logs the skewed ones.
-    /// Returns by how many milliseconds the Region's time is ahead of all clocks.
+    /// On the leader, asks the voters for their clocks and logs the skewed ones. Returns how many
+    /// milliseconds the replicated clock is ahead of this node's clock, or 0 if a clock is skewed.
     pub(crate) async fn compare_clocks(&self) -> u64 {
         let now = self.clock.boottime();
         self.time.observe(self.view_publisher.view().clock(), self.clock.test_offset_ms(), now);
@@ -137,7 +137,7 @@ impl Core {
             offset.set(0);
             return 0;
         }
-        // The result does not matter: the round records the clocks as a side effect.
+        // Ignore the index. The heartbeats that confirm it also collect the voters' clocks.
         let _ = self.read_index(self.clock.monotonic() + Duration::from_secs(1)).await;
         let membership = self.membership();
         let mut greatest_ms = 0;

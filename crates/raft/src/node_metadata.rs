@@ -15,11 +15,11 @@ pub const FORMAT_VERSION: u32 = 1;
 /// The key of the node's identity in the column `raft_meta`.
 const META_KEY: [u8; 1] = [0x01];
 
-/// The `raft_meta` key of the wrapped root keys, one for each current seal. They are stored apart
-/// from the write-once identity, so that the copy of a removed seal can be deleted.
+/// The key of the row in `raft_meta` that has the root key, wrapped by each seal. The row is apart
+/// from the write-once identity, so that it can be rewritten when a seal is removed.
 const WRAPPED_ROOTS_KEY: [u8; 1] = [0x06];
 
-/// The bytes before the version, which distinguish a foreign database from a newer format.
+/// The first bytes of the identity row. They tell another program's database from a newer format.
 const MAGIC: [u8; 4] = *b"KSTD";
 
 /// The identity of a node and how its root key is sealed. The identity is written once: a node that
@@ -27,7 +27,7 @@ const MAGIC: [u8; 4] = *b"KSTD";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMetadata {
     pub cluster_id: ClusterId,
-    /// The node's random id. It is never reused once the disk is lost.
+    /// Chosen at random.
     pub node_id: NodeId,
     pub region: Region,
     /// The root key, wrapped by each seal.
@@ -58,7 +58,7 @@ impl NodeMetadata {
         ClusterIdentity { cluster: self.cluster_id, incarnation: self.incarnation }
     }
 
-    /// Reads the format. Returns `None` if the store has none yet.
+    /// Reads the metadata. Returns `None` if the store has none yet.
     pub fn read(store: &dyn Store) -> Result<Option<Self>, NodeMetadataError> {
         let Some(bytes) = store.get(Column::RaftMeta, &META_KEY)? else { return Ok(None) };
         let damaged = |why: &str| NodeMetadataError::Damaged(why.to_owned());
@@ -77,10 +77,10 @@ impl NodeMetadata {
         form.into_metadata(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
     }
 
-    /// Writes the format of a new data directory, durably.
+    /// Writes the metadata of a new data directory, and syncs it to disk.
     ///
     /// # Errors
-    /// See [`NodeMetadataError`]. An existing format is not overwritten.
+    /// See [`NodeMetadataError`]. Existing metadata is never overwritten.
     pub fn write(&self, store: &dyn Store) -> Result<(), NodeMetadataError> {
         if let Some(existing) = Self::read(store)? {
             let Self { node_id, cluster_id, .. } = existing;

@@ -24,7 +24,7 @@ pub struct NodeOptions {
     /// The store for the log and the state.
     pub store: Arc<dyn Store>,
     pub snapshots: SnapshotStore,
-    /// The archive for a state that has diverged.
+    /// Where the node saves a copy of its state if that state diverges from the other members'.
     pub archive: Option<Arc<dyn Archive>>,
     /// The keys that encrypt the log and the state.
     pub keyring: Arc<Keyring>,
@@ -35,7 +35,6 @@ pub struct NodeOptions {
     pub max_cluster_version: u32,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
-    /// The monitor of free disk space.
     pub disk_guard: DiskGuard,
     pub timings: Timings,
     pub read_consistency: ReadConsistency,
@@ -82,8 +81,8 @@ pub enum ReadConsistency {
 
 /// Raft's timings and sizes.
 ///
-/// An outage after the loss of a leader lasts up to twice `election_timeout_max`. `heartbeat_interval` is also the
-/// timeout for a peer's response.
+/// After the leader is lost, the outage lasts up to twice `election_timeout_max`.
+/// `heartbeat_interval` is also the timeout for a peer's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timings {
     pub heartbeat_interval: Duration,
@@ -91,11 +90,11 @@ pub struct Timings {
     pub election_timeout_max: Duration,
     /// The minimum number of entries between two snapshots.
     pub snapshot_threshold: u64,
-    /// How many snapshot rows may be written per log entry. A larger state therefore gets fewer
-    /// snapshots, and a longer log.
+    /// The next snapshot also waits until the log has grown by one entry for this many rows of
+    /// state. A larger state therefore gets fewer snapshots, and a longer log.
     pub snapshot_rows_per_entry: u64,
-    /// How many entries are kept although a snapshot covers them, so that a briefly disconnected
-    /// peer needs no snapshot.
+    /// How many log entries to keep even though a snapshot covers them. A briefly disconnected
+    /// peer can then catch up without a snapshot.
     pub trailing_entries: u64,
 }
 
@@ -125,14 +124,15 @@ impl Timings {
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
             max_payload_entries: 1024,
             max_append_entries: Some(4096),
-            // A peer that lags by fewer entries receives entries; any other receives a snapshot.
+            // A peer that lags by this many entries or more receives a snapshot instead.
             replication_lag_threshold: self.snapshot_threshold.saturating_mul(2),
-            // See `background::make_snapshots`.
+            // `background::make_snapshots` triggers the snapshots instead of Openraft.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.trailing_entries,
             enable_pre_vote: Some(true),
-            // A leader without a majority pauses, so that the nodes it still reaches can elect
-            // another leader. Openraft requires at least the lease plus one election.
+            // A leader that lost its majority pauses its heartbeats for this long, so that the
+            // nodes it still reaches can elect another leader. Openraft's minimum is the leader
+            // lease plus one election timeout.
             quorum_loss_probe_interval: Some(2 * millis(self.election_timeout_max)),
             // A restarted leader must be elected again before it leads.
             enable_leader_restore: Some(false),

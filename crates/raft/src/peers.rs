@@ -1,4 +1,4 @@
-//! Caches handles to other members until their addresses change.
+//! Caches the handles used to call other members. A handle is replaced when the address changes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +8,7 @@ use keystead_types::NodeId;
 use crate::member::Member;
 use crate::traits::{ConnectionPurpose, Peer, Transport};
 
-/// One handle per member and kind of traffic.
+/// Holds one handle for each member and [`ConnectionPurpose`].
 pub(crate) struct Peers {
     transport: Arc<dyn Transport>,
     cache: Mutex<BTreeMap<(NodeId, ConnectionPurpose), CachedPeer>>,

@@ -1,5 +1,5 @@
-//! Tests for the known Raft pitfalls that need the crate's internals. The others are in
-//! `tests/it/traps.rs`.
+//! Tests of known Raft pitfalls ("traps"). The tests here need the crate's internals. The rest are
+//! in `tests/it/traps.rs`.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -206,7 +206,8 @@ async fn a_damaged_snapshot_changes_nothing() {
     assert_eq!(rows(&target.view()), rows(&source.view()));
 }
 
-/// A node that missed a root key rotation restarts with the seals from a snapshot.
+/// A node that missed a root key rotation cannot install a newer snapshot. It stores the snapshot's
+/// wrapped root keys for its next start, but only if the snapshot is undamaged.
 #[tokio::test]
 async fn damaged_snapshot_does_not_replace_the_wrapped_root_keys() {
     let root = RootKey::generate().unwrap();
@@ -328,7 +329,7 @@ async fn trap_26_batches_are_bounded_by_bytes() {
     let mut log = open().unwrap();
     let entries: Vec<Entry> = (0..20).map(|index| proposal(index, vec![0; 600_000])).collect();
     log.append(entries.clone(), IoFlushed::noop()).await.unwrap();
-    // From memory, and from the store after a restart.
+    // The first log reads from memory. The reopened log reads from the store.
     for mut log in [log, open().unwrap()] {
         let mut reader = log.get_log_reader().await;
         let some = reader.limited_get_log_entries(0, 20).await.unwrap();

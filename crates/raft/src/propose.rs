@@ -35,7 +35,7 @@ impl Core {
     /// Proposes a command through the current leader, and waits until this node has applied it.
     ///
     /// A command with a request id is retried until it is acknowledged or times out. That is safe,
-    /// because the state returns the first result for a repeated command.
+    /// because the state machine answers a repeated request id with the stored first result.
     pub(crate) async fn propose(&self, command: Command) -> Result<(Outcome, u64), ProposeError> {
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
@@ -44,7 +44,7 @@ impl Core {
             return Err(ProposeError::Diverged);
         }
         let deadline = self.clock.monotonic() + self.propose_timeout;
-        // Whether an attempt may still take effect.
+        // Whether a failed attempt may have reached the log, and so may still be applied.
         let mut may_take_effect = false;
         loop {
             if self.is_stopping() {
@@ -109,13 +109,13 @@ impl Core {
         })
     }
 
-    /// Proposes a command of another member on this node, which must lead.
+    /// Proposes a command that another member forwarded. This node must be the leader.
     pub(crate) async fn propose_forwarded(
         &self,
         Proposal { id, sealed }: Proposal,
         limit: Duration,
     ) -> Result<(Outcome, u64), ProposeError> {
-        // Fails if this node does not have the root key yet, or if the payload is invalid.
+        // Decryption fails if this node has no root key yet, or if the payload is invalid.
         let unreadable = |_| ProposeError::NoLeader { leader: None };
         let plain = self.codec.decrypt_command(&id, &sealed).map_err(unreadable)?;
         let command =
@@ -123,7 +123,7 @@ impl Core {
         self.propose_as_leader(command, limit).await
     }
 
-    /// Proposes a command on this node, which must lead. It sets the command's time.
+    /// Sets the command's time and proposes the command. This node must be the leader.
     pub(crate) async fn propose_as_leader(
         &self,
         mut command: Command,
@@ -135,7 +135,7 @@ impl Core {
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
         }
-        // A diverged node could compute a wrong outcome. The command waits for the next leader.
+        // A diverged node could compute a wrong outcome. `NoLeader` makes the caller retry.
         if self.divergence.has_diverged() {
             return Err(ProposeError::NoLeader { leader: None });
         }
@@ -144,7 +144,7 @@ impl Core {
         let written = timeout(limit, self.raft.client_write(proposal)).await;
         let response = written.map_err(|_| ProposeError::Timeout)?.map_err(to_propose_error)?;
         let index = response.log_id.index;
-        // The reply to a command always has an outcome; only other entries have none.
+        // The outcome is never missing here: only blank and membership entries have none.
         response.data.0.map(|outcome| (outcome, index)).ok_or(ProposeError::Stopped)
     }
 
@@ -176,7 +176,7 @@ fn to_propose_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) 
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             ProposeError::NoLeader { leader: forward.leader_id.map(NodeId) }
         }
-        // The entry was in a log, so another member may still have it.
+        // This node discarded the entry, but another member may have it and still commit it.
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => ProposeError::Timeout,
         RaftError::APIError(_) => ProposeError::NoLeader { leader: None },
         RaftError::Fatal(_) => ProposeError::Stopped,

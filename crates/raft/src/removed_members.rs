@@ -11,7 +11,7 @@ use prost::Message;
 use crate::traits::{Batch, Column, Store};
 use crate::types::StoredMembership;
 
-/// The key of the list in the column `raft_meta`.
+/// The row key under which the removed members' ids are stored in the column `raft_meta`.
 const META_KEY: [u8; 1] = [0x08];
 
 /// The ids of the members whose removal this node has seen. An id is never reused.
@@ -36,8 +36,8 @@ impl RemovedMembers {
         self.lock().contains(&node.0)
     }
 
-    /// Records the members that are in `old` but not in `new`. This takes effect at once, and
-    /// survives a restart once the batch is written.
+    /// Records the members that are in `old` but not in `new` as removed. `contains` reports them
+    /// at once, but they are persisted only when `batch` is written.
     pub(crate) fn record_removals(
         &self,
         batch: &mut Batch,

@@ -1,4 +1,4 @@
-//! Repairs a member whose state has diverged: it takes the state of another member.
+//! Repairs a member whose state has diverged, by copying the state of another member.
 //!
 //! The repair copies a snapshot instead of replaying the log. The members may have diverged by
 //! applying the same log differently, and a replay would then give the same wrong state.
@@ -34,7 +34,6 @@ pub enum RepairError {
     /// The source is this node, or is not a member.
     #[error("the state must come from another member of the cluster")]
     InvalidSource,
-    /// The disk has no room for a snapshot.
     #[error("the disk of this node is full")]
     DiskFull,
     #[error("a repair of this node is already running")]
@@ -43,7 +42,7 @@ pub enum RepairError {
     Archive(io::Error),
     #[error("cannot fetch the state of {member}: {cause}")]
     NoSnapshot {
-        /// The name of the source.
+        /// The name of the member that was asked for its state.
         member: String,
         cause: NoAnswer,
     },
@@ -59,7 +58,7 @@ pub struct RepairReport {
     pub source: String,
     /// The log index at which the state was replaced.
     pub index: u64,
-    /// The file with the previous state, if the node has an archive.
+    /// The copy of the state before the repair. `None` if no archive is configured.
     pub archive_path: Option<PathBuf>,
 }
 
@@ -118,7 +117,7 @@ impl Core {
         Ok(RepairReport { source, index, archive_path: kept })
     }
 
-    /// Fetches a member's snapshot, and waits until this node has applied its last entry.
+    /// Fetches a member's snapshot, and waits until this node has applied the log up to its index.
     async fn fetch_snapshot(&self, id: NodeId) -> Result<PeerSnapshot, RepairError> {
         let membership = self.membership();
         let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
@@ -138,7 +137,7 @@ impl Core {
         reached.map(|_| snapshot).map_err(|_| RepairError::Lagging)
     }
 
-    /// Returns a snapshot of the current state that includes this index, for a member's repair.
+    /// Waits until index `at_least` is applied, then returns a snapshot to repair another member.
     pub(crate) async fn snapshot_for_repair(
         &self,
         at_least: u64,

@@ -20,7 +20,7 @@ pub enum Unavailable {
     Diverged,
 }
 
-/// The requested node is not the leader, or has no quorum.
+/// The node that received the request is not the leader, or has no quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the node does not lead")]
 pub struct NotLeader {
@@ -30,14 +30,14 @@ pub struct NotLeader {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// Enrols a node. Each repeated request advances it one step: absent, learner, voter.
+    /// Adds a node. The node repeats the request to advance from absent to learner to voter.
     Enrol {
         id: NodeId,
-        /// The node's name and address. A dead member of the same name is replaced.
+        /// The node's name and address. The node replaces an unresponsive member of that name.
         member: Member,
         /// Whether the node stays a learner.
         learner: bool,
-        /// Whether the node was a member before. A removed node is not readmitted.
+        /// Whether the node has been a member. If so, and it was removed, the request fails.
         was_member: bool,
     },
     /// Checks that a node is still a member. Changes nothing, and fails if the node was removed.
@@ -73,7 +73,7 @@ pub enum MembershipChangeError {
 /// the same request id, so that the command takes effect only once.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// There is no leader, or the requested node is not the leader. Nothing was proposed.
+    /// There is no leader, or the node that was asked is not the leader. Nothing was proposed.
     #[error("the cluster has no leader")]
     NoLeader {
         /// The leader, if known.
@@ -110,7 +110,7 @@ pub struct MemberInfo {
     pub is_short_of_space: bool,
     /// Whether the member has found that its state differs from the majority's.
     pub has_diverged: bool,
-    /// The step of a CA rotation that the member's connections use.
+    /// How far the member's TLS connections have followed CA rotations, as a step counter.
     pub ca_rotation_step: u64,
 }
 
@@ -127,7 +127,7 @@ pub struct AckReport {
     pub membership: StoredMembership,
 }
 
-/// The next root key, as sent to one member.
+/// The new root key of a rotation, as sent to one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextRootKey {
     /// The root key, encrypted for the member.

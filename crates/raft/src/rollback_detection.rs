@@ -1,24 +1,22 @@
 //! Detects that a node's disk was rolled back, by a machine snapshot or a restored volume.
 //!
-//! Raft relies on every node remembering what it acknowledged. So the members record this for each
-//! other, and a starting node takes no part until enough of them confirm that it lost nothing:
+//! Raft relies on every node remembering which entries it acknowledged. So the members record each
+//! other's acknowledged indexes, and a starting node checks its log against those records:
 //!
-//! ```text
-//! leader, each second: up to where each member has acknowledged ─► all members, on their disks
-//! node at start: nothing is appended, nobody gets a vote ─► asks the others
-//!                a majority, itself included, or the leader ─► it takes part
-//!                one knows that it had more                 ─► it stops for good
-//! ```
+//! 1. Each second, the leader sends these indexes to all members, which store them on disk.
+//! 2. A starting node accepts no entries and grants no votes. It asks the others for its own index.
+//! 3. If a member reports an index beyond the node's log, the node stops permanently.
+//! 4. Otherwise the node takes part once the leader or a majority (itself included) has reported.
 //!
-//! A rollback is detected if a responding member knows of the missing entries. A member knows of
-//! them if it was connected to a leader a second or two after they were acknowledged. More recent
-//! entries are known only to the leader, or are in a former leader's log. So a starting node also
-//! denies its vote to candidates whose log is shorter than a reported log, until the member with
-//! the longer log has had time to be elected. The node also votes in no term that another member
-//! has seen, because it may already have voted in that term.
+//! This detects a rollback only if a responding member knows that the lost entries were
+//! acknowledged. A member learns that from the leader within a second or two. More recent entries
+//! are known only to the leader, or are in a former leader's log. So a starting node also denies
+//! its vote to a candidate whose log is shorter than a log that a member reported. This lasts until
+//! that member has had time to be elected. The node also does not vote in any term that a member
+//! reported, or in an earlier term, because it may have forgotten a vote that it cast there.
 //!
-//! A node detects on its own that its disk lost the last entries while the process was down
-//! (`crate::log::ack_watermark`), unless the power failed.
+//! A node also detects by itself that its disk lost the last entries while the process was down
+//! (`crate::log::ack_watermark`). That local check may miss the loss after a power failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -36,14 +34,13 @@ use crate::traits::{ConnectionPurpose, NoAnswer};
 use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
 const BROADCAST_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout of a request to a member, and the delay before all members are asked again.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long a member with a longer log may take to be elected.
+/// How long a starting node holds back in elections, so that a member with a longer log can win.
 const LONGER_LOG_HEAD_START: Duration = Duration::from_secs(3);
 
 impl Core {
-    /// Reports up to which index another node has acknowledged the log, as far as this node knows.
+    /// Reports the highest index that the member `of` has acknowledged, as far as this node knows.
     pub(crate) async fn ack_report(&self, of: NodeId) -> Result<AckReport, NoAnswer> {
         let term = self.term().await?;
         let live = if self.is_leader() { self.acked_index_of(of) } else { 0 };
@@ -74,14 +71,14 @@ impl Core {
         found.await.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// The term of the last vote.
+    /// Returns this node's current Raft term.
     async fn term(&self) -> Result<u64, NoAnswer> {
         let term = self.raft.with_raft_state(|state| state.vote_ref().leader_id.term).await;
         term.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// Records the acknowledged indexes that a leader sent. This either detects a rollback or lets
-    /// this node take part in consensus, even if all members that it knows of are gone.
+    /// Stores the acknowledged indexes that a leader sent, and checks this node for a rollback.
+    /// If there is none, a starting node may take part, even if all members that it knows are gone.
     pub(crate) async fn record_acks(
         &self,
         acknowledged: &BTreeMap<u64, u64>,
@@ -96,7 +93,7 @@ impl Core {
         Ok(())
     }
 
-    /// Stops this node if it had acknowledged more entries than it has.
+    /// Stops this node if its log and its state both end before the index `acknowledged`.
     pub(crate) fn check_rollback(&self, acknowledged: u64) -> Result<(), NoAnswer> {
         let own = self
             .log
@@ -115,8 +112,8 @@ impl Core {
         Err(NoAnswer(text))
     }
 
-    /// Lets this node take part in consensus, and raises its term to at least `term`. The node
-    /// stands for election once no member with a longer log has priority.
+    /// Lets this node take part in consensus, and raises its term to at least `term`. If its log
+    /// ends before `longest`, the node waits up to `LONGER_LOG_HEAD_START` before it campaigns.
     async fn start_participating(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
         let seen = VoteRequest::new(Vote::new(term, 0), self.log.last_log_id());
         self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
@@ -137,7 +134,7 @@ impl Core {
             if !self.is_leader() || self.is_stopping() {
                 continue;
             }
-            // A partitioned leader does not know what the others have acknowledged since.
+            // Confirm the leadership first: a partitioned leader's indexes may be outdated.
             if self.read_index(self.clock.monotonic() + BROADCAST_INTERVAL).await.is_err() {
                 continue;
             }
@@ -162,7 +159,7 @@ impl Core {
         }
     }
 
-    /// Asks the other members until this node is known not to be rolled back.
+    /// Polls the other members until the rollback check passes, or this node stops or fails.
     pub(crate) async fn wait_for_rollback_check(&self) {
         let mut membership = StoredMembership::default();
         while !self.rollback_guard.is_verified()
@@ -176,7 +173,8 @@ impl Core {
         }
     }
 
-    /// Asks the members for reports. `membership` is the newest one known: our own may be outdated.
+    /// Asks the members for reports, and starts participating if a majority shows no rollback.
+    /// `membership` keeps the newest membership seen so far, because this node's may be outdated.
     async fn collect_ack_reports(&self, membership: &mut StoredMembership) -> Result<(), NoAnswer> {
         let own = self.effective_membership().await?;
         if own.log_id() >= membership.log_id() {

@@ -1,8 +1,8 @@
 //! Root key rotation: sends the next root key to all members before it is used.
 //!
-//! The key goes from member to member and never into the log, which anyone with the previous root
-//! key can read. It travels in a sealed message that only the receiving member can decrypt, so even
-//! a recording of the connection with its TLS keys does not reveal it.
+//! The key goes from member to member and never into the log, because anyone with the previous root
+//! key can read the log. The sender encrypts the key for one-time keys of the receiver, so even a
+//! recording of the connection with its TLS keys does not reveal the root key.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::peer::join::root_key_aad;
 use crate::requests::NextRootKey;
 use crate::traits::{ConnectionPurpose, NoAnswer};
 
-/// How long a member may take for each step.
+/// How long a member may take to answer each of the two requests that deliver the key.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Core {
@@ -31,7 +31,8 @@ impl Core {
         Ok(public)
     }
 
-    /// Keeps the next root key until it is activated. Returns it wrapped by this node's open seals.
+    /// Decrypts the next root key and keeps it in memory until the rotation activates it.
+    /// Returns the key wrapped by each automatic seal that this node has opened.
     pub(crate) fn add_pending_root_key(
         &self,
         next: NextRootKey,
@@ -51,8 +52,8 @@ impl Core {
         keyring.wrap_with_open_seals(root, self.codec.cluster_id(), view.wrapped_root_keys())
     }
 
-    /// Sends the next root key to every other member. Returns the key wrapped by each seal that is
-    /// open on any member, including this one, and the members that did not receive the key.
+    /// Sends the next root key to every other member. Returns two lists: the key as wrapped by the
+    /// open automatic seals of each member (this one too), and the members that did not confirm.
     pub(crate) async fn send_next_root_key(
         &self,
         root: &RootKey,

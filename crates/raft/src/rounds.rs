@@ -1,7 +1,7 @@
-//! Batches concurrent barrier requests into rounds.
+//! Batches concurrent barrier requests. Each round confirms the leader's read index once.
 //!
 //! ```text
-//! request ─► waits for the next round ─► round: one confirmation ─► the same proof for all
+//! request ─► waits for the next round ─► round: one confirmation ─► the same result for all
 //! ```
 //!
 //! A request joins only a round that starts after it arrived. One round serves all waiting
@@ -20,7 +20,7 @@ use crate::traits::Clock;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How long one attempt may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long one attempt may take once the wait for a leader has expired.
+/// How long one attempt may take after there has been no leader for `RoundRunner::leader_wait`.
 const SHORT_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(60);
 
 type ResultSender<P> = oneshot::Sender<Result<P, Unavailable>>;
@@ -47,7 +47,7 @@ impl<P> RoundQueue<P> {
         }
     }
 
-    /// Waits for a round that starts after this call, and returns its proof.
+    /// Waits for a round that starts after this call, and returns its read index or View.
     pub(crate) async fn wait_for_round(&self, deadline: Instant) -> Result<P, Unavailable> {
         let (result_tx, answered) = oneshot::channel();
         let first = {
@@ -61,7 +61,8 @@ impl<P> RoundQueue<P> {
         }
         match timeout_at(deadline, answered).await {
             Ok(Ok(result)) => result,
-            // A round drops expired waiters, possibly just before their own timeout fires.
+            // The sender was dropped. Before the deadline, that means that the node is stopping.
+            // After it, the runner discarded this expired waiter just before the timeout fired.
             Ok(Err(_)) if Instant::now() < deadline => Err(Unavailable::Stopped),
             Ok(Err(_)) | Err(_) => Err(Unavailable::Timeout),
         }
@@ -88,14 +89,14 @@ impl<P> RoundQueue<P> {
     }
 }
 
-/// The confirmation that a round performs.
+/// The work of one round: confirming the read index with the leader or with a quorum.
 #[async_trait::async_trait]
 pub(crate) trait Round: Send + Sync + 'static {
     /// The result that a round returns to all its waiters.
     type Output: Clone + Send + 'static;
 
-    /// Returns a proof that holds at some moment after this call. `attempt` is the deadline for
-    /// reaching the leader or its quorum, and `latest` for applying the confirmed index.
+    /// Returns a read index or View that includes everything acknowledged before this call. The
+    /// leader or quorum must reply by `attempt`. This node must apply the index by `latest`.
     async fn confirm(&self, attempt: Instant, latest: Instant)
     -> Result<Self::Output, Unavailable>;
 
@@ -109,7 +110,7 @@ pub(crate) struct RoundRunner<C: Round> {
     queue: Arc<RoundQueue<C::Output>>,
     round: C,
     clock: Arc<dyn Clock>,
-    /// How long requests wait for a leader. After that long without one, they fail immediately.
+    /// How long requests wait for a leader. Once there has been none for this long, they fail fast.
     leader_wait: Duration,
     leaderless_since: Option<Instant>,
     leader_known: bool,
@@ -164,14 +165,14 @@ impl<C: Round> RoundRunner<C> {
                 continue;
             }
             for waiter in joined.drain(..) {
-                // A waiter that is gone has already timed out or was cancelled.
+                // Sending fails only if the request has timed out or was cancelled.
                 let _ = waiter.result_tx.send(result.clone());
             }
         }
     }
 
-    /// Records whether a leader is known. Only a newly known leader resets the wait. Whether an
-    /// already known leader has a quorum shows only in a round.
+    /// Records whether a leader is known. Only a change from unknown to known resets the wait for a
+    /// leader. A leader that was known before may have lost its quorum, which only a round reveals.
     fn on_leader_change(&mut self, known: bool) {
         if !known || !self.leader_known {
             self.update_leader_wait(known);
@@ -205,7 +206,6 @@ mod tests {
     use super::*;
     use crate::traits::SystemClock;
 
-    /// How long the rounds of these tests wait for a leader.
     const LEADER_WAIT: Duration = Duration::from_millis(500);
 
     type RoundResult = Result<u64, Unavailable>;
@@ -262,7 +262,7 @@ mod tests {
         }
     }
 
-    /// A clock whose suspended time, in seconds, is set by the test.
+    /// A clock for which the test sets how many seconds the machine has been suspended.
     #[derive(Debug, Default)]
     struct SuspendedClock(AtomicU64);
 
@@ -343,7 +343,7 @@ mod tests {
         tokio::time::sleep(LEADER_WAIT).await;
         changes.send(true).unwrap();
         settle().await;
-        // No request arrived while there was no leader. This one must get the full `LEADER_WAIT`.
+        // The wait expired while no request was queued. The new leader resets it for this request.
         let patient = wait_for_round(&barrier);
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         rounds.recv().await.unwrap().send(Ok(1)).unwrap();

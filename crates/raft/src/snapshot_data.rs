@@ -17,18 +17,17 @@ enum Source {
 }
 
 impl SnapshotData {
-    /// Wraps the bytes of a snapshot. They are verified at installation.
+    /// Wraps the bytes of a snapshot. They are not verified until the snapshot is installed.
     pub fn from_bytes(bytes: impl Into<Arc<[u8]>>) -> Self {
         Self(Source::Memory(bytes.into()))
     }
 
-    /// Wraps a snapshot file. It is verified at installation.
+    /// Wraps a snapshot file. It is not verified until the snapshot is installed.
     pub fn from_file(file: File) -> io::Result<Self> {
         let bytes = file.metadata()?.len();
         Ok(Self(Source::File { file: Arc::new(file), len: bytes }))
     }
 
-    /// Returns the size in bytes.
     pub fn len(&self) -> u64 {
         match &self.0 {
             Source::File { len: bytes, .. } => *bytes,
@@ -94,7 +93,7 @@ pub enum IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// Returns the snapshot after all of it was received. It is verified at installation.
+    /// Returns the completely received snapshot. It is not verified until it is installed.
     pub fn into_data(self) -> io::Result<SnapshotData> {
         match self {
             Self::File(file) => SnapshotData::from_file(file),

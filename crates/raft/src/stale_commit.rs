@@ -4,13 +4,13 @@
 //! If the node loses and regains leadership in between, it sends old entries with a new commit
 //! index. The follower would apply them, although they may never have been committed.
 //!
-//! A leader cannot know an entry of a later leader, so such a commit index is easy to recognise.
-//! One from the leader's own or an earlier term is in its log, and is harmless. Both sender and
-//! receiver check, because the other side may run an earlier release without this guard.
+//! The commit index is a log id, so it names the leader that wrote the entry. If that leader is
+//! later than the request's vote, the race has happened. Otherwise the entry is in the sender's
+//! log and is harmless. Both sides check, as the other may run a release without this guard.
 
 use crate::types::AppendRequest;
 
-/// Removes the request's commit index if it belongs to a later leader than the request's vote.
+/// Removes `leader_commit` if a later leader than the one in the request's vote wrote that entry.
 pub(crate) fn strip_later_leader_commit(mut request: AppendRequest) -> AppendRequest {
     request.leader_commit.take_if(|committed| committed.leader_id > request.vote.leader_id);
     request

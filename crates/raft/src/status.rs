@@ -28,8 +28,8 @@ pub struct Status {
     pub leader: Option<NodeId>,
     pub last_log_index: Option<u64>,
     pub applied_index: Option<u64>,
-    /// The last log index of the current snapshot, and the digest of its plaintext records. The
-    /// digest is the same on every replica.
+    /// The last log index of the current snapshot, and the digest of its plaintext records.
+    /// Snapshots at the same index have the same digest on every member.
     pub snapshot: Option<(u64, [u8; 32])>,
     pub purged_index: Option<u64>,
     /// Why the node failed, if it has.
@@ -49,9 +49,9 @@ pub struct MemberStatus {
     pub id: NodeId,
     pub member: Member,
     pub is_voter: bool,
-    /// The index up to which the member has the log. Known only on the leader.
+    /// The index up to which the member's log matches the leader's. Known only on the leader.
     pub matched_index: Option<u64>,
-    /// Whether the member responded in the last seconds. Known only on the leader.
+    /// Whether the member responded within `LIVENESS_WINDOW`. Known only on the leader.
     pub is_reachable: Option<bool>,
 }
 

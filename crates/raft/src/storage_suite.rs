@@ -67,8 +67,8 @@ async fn suite_passes_on_rocksdb() {
     let builder = Builder::new(StoreKind::Rocks);
     let opened = Arc::clone(&builder.opened);
     Suite::test_all(builder).await.unwrap();
-    // The flusher threads release the stores shortly after their logs do. A database that is still
-    // open at exit may crash the process.
+    // A flusher thread holds its store for a moment after the `LogStore` is dropped. Wait until all
+    // stores are released, because a database that is still open at exit may crash the process.
     let is_open = || opened.lock().unwrap().iter().any(|store| store.strong_count() > 0);
     for _ in 0..1000 {
         if !is_open() {

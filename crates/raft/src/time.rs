@@ -1,9 +1,9 @@
 //! Computes the time that a leader proposes for the replicated clock.
 //!
-//! A leader proposes the greatest time that a majority of the voters' clocks have reached, but at
-//! most one second beyond the last proposed time plus the monotonic time elapsed since. So a wrong
-//! or jumping clock does not move the Region's time, even if it is the leader's. The limit applies
-//! once a majority has agreed on a time, because either of two conflicting clocks may be wrong.
+//! A leader proposes the greatest time that a majority of the voters' clocks have reached. So one
+//! wrong clock, even the leader's, does not move the replicated clock. To limit jumps, a proposal
+//! is at most the previous one, plus the monotonic time since, plus one second. This limit starts
+//! only when a majority's clocks have agreed: until then, the previous proposal may be wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,13 +12,13 @@ use std::time::Duration;
 use keystead_types::{NodeId, UnixMillis};
 use tokio::time::Instant;
 
-/// How far the proposed time may run ahead of the time that has passed.
+/// How much more than the elapsed monotonic time one proposal may advance the replicated clock.
 const MAX_JUMP_MS: u64 = 1000;
 /// How long a voter's clock report is valid.
 const REPORT_TTL: Duration = Duration::from_secs(3);
 /// A clock report that takes longer to arrive is ignored.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
-/// The clock skew above which an error is logged.
+/// The largest difference at which two clocks still agree. Greater skew is logged as an error.
 const MAX_SKEW_MS: u64 = 2000;
 
 /// Computes the time to propose.
@@ -31,8 +31,8 @@ pub(crate) struct ReplicatedTime {
 struct State {
     /// The last observed value of the replicated clock, to detect that another node advanced it.
     last_seen_time: Option<UnixMillis>,
-    /// A replicated time, and the instant at which it was current. After a restart this is `None`
-    /// until a new time is proposed or observed, because the elapsed time is unknown.
+    /// The last proposed or observed time, and the instant at which it was current. After a restart
+    /// this is `None` until the replicated clock advances or this node proposes a time.
     anchor: Option<(UnixMillis, Instant)>,
     /// Whether the clocks of a majority have agreed since the process started.
     majority_has_agreed: bool,
@@ -40,21 +40,21 @@ struct State {
 }
 
 impl ReplicatedTime {
-    /// Records the wall clock of a voter that was asked at `asked`. A delayed response, for example
-    /// after this process was paused, is outdated and is ignored.
+    /// Records a voter's wall clock, which this node requested at `asked`. Ignores a late response,
+    /// for example after this process was paused, because its time is outdated.
     pub(crate) fn record_clock(&self, id: NodeId, clock: UnixMillis, asked: Instant, now: Instant) {
         if now.saturating_duration_since(asked) <= MAX_ROUND_TRIP {
             self.lock().reports.insert(id, (clock, now));
         }
     }
 
-    /// Records the current value of the replicated clock, which includes `shift`.
+    /// Records the replicated clock. `clock` includes `shift`, an offset by which tests skip days.
     pub(crate) fn observe(&self, clock: UnixMillis, shift: u64, now: Instant) {
         self.lock().observe(clock, shift, now);
     }
 
-    /// Returns the time to propose, from this node's wall clock and the reports of `voters`. The
-    /// result is never before `floor`, the current value of the replicated clock.
+    /// Returns the time to propose, from this node's wall clock and the reports of `voters`, plus
+    /// the test offset `shift`. It is never before `floor`, the replicated clock's current value.
     pub(crate) fn next_time(
         &self,
         own: (NodeId, UnixMillis),
@@ -80,7 +80,7 @@ impl ReplicatedTime {
                 reached.map_or(passed, |reached| reached.min(limit)).max(time)
             }
         };
-        // The Region has already reached `floor`.
+        // Keep the anchor from falling behind the replicated clock.
         let time = time.max(UnixMillis(floor.0.saturating_sub(shift)));
         state.anchor = Some((time, now));
         state.majority_has_agreed |= voters.iter().all(|set| state.majority_agrees(set, now));
@@ -89,8 +89,8 @@ impl ReplicatedTime {
         proposed
     }
 
-    /// Returns the time that a majority's clocks have reached. Unlike `next_time`, this does not limit
-    /// how fast the time advances.
+    /// Returns the time that a majority's clocks have reached. Unlike `next_time`, this does not
+    /// limit how fast the time advances.
     pub(crate) fn majority_time(
         &self,
         own: (NodeId, UnixMillis),
@@ -134,7 +134,7 @@ impl State {
         (age <= REPORT_TTL).then(|| clock.plus(millis(age)))
     }
 
-    /// The greatest time that a majority of each set has reached.
+    /// The greatest time that a majority has reached in each voter set of a joint configuration.
     fn joint_quorum_time(&self, voters: &[BTreeSet<u64>], now: Instant) -> Option<UnixMillis> {
         voters.iter().map(|set| self.quorum_time(set, now)).min().flatten()
     }
@@ -184,7 +184,7 @@ mod tests {
             Self { time, started_at: Instant::now(), clock }
         }
 
-        /// Returns the time proposed after `after` milliseconds, with the clock offsets `off`.
+        /// Proposes a time `after` ms from the start. `off` holds each voter's clock error in ms.
         fn propose(&mut self, after: u64, off: [i64; 3]) -> UnixMillis {
             let now = self.started_at + Duration::from_millis(after);
             let clock = |off: i64| START.plus(after).0.saturating_add_signed(off);

@@ -35,7 +35,7 @@ pub type Entry = alias::EntryOf<TypeConfig>;
 /// The voters and learners of a cluster.
 pub type Membership = openraft::Membership<u64, crate::member::Member>;
 
-/// A membership and the log id that set it.
+/// A membership, and the id of the log entry that introduced it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 
 /// The last log id and the membership that a snapshot includes.
@@ -49,7 +49,7 @@ pub type RpcError = openraft::errors::RPCError<TypeConfig>;
 /// A failed snapshot transfer.
 pub type StreamingError = openraft::errors::StreamingError<TypeConfig>;
 
-/// The error that reports that replication to a node has ended.
+/// Signals that replication to a node has ended.
 pub type ReplicationClosed = openraft::errors::ReplicationClosed;
 
 /// Log entries for a follower. An empty request is a heartbeat.
@@ -77,7 +77,7 @@ pub(crate) type IoFlushed = openraft::storage::IOFlushed<TypeConfig>;
 /// A command as stored in the log: encrypted once by the proposer, then only copied.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// A random id, to which the ciphertext is bound.
+    /// A random id. The ciphertext decrypts only together with this id.
     pub id: [u8; 16],
     /// The encrypted command.
     pub sealed: Bytes,

@@ -1,4 +1,4 @@
-//! The encodings of this crate's rows and of snapshot headers.
+//! Encodes Raft's log entries, log ids, votes and memberships, for rows and snapshot headers.
 //!
 //! Every value is a version byte followed by one Protocol Buffers message. Log ids, votes and
 //! memberships are not encrypted; commands and records are encrypted before they are encoded.
@@ -16,7 +16,7 @@ use crate::types::{Entry, LeaderId, LogId, Membership, Proposal, StoredMembershi
 
 const VERSION: u8 = 1;
 
-/// A value with its own encoding.
+/// A type that is encoded by converting it to a Protocol Buffers message.
 pub(crate) trait ProtoCodec: Sized {
     type Proto: Message + Default;
 
@@ -36,7 +36,7 @@ pub(crate) trait ProtoCodec: Sized {
     /// Decodes a value from the bytes of a row.
     ///
     /// # Errors
-    /// Returns `InvalidData` that names `what`. A damaged value is never treated as missing.
+    /// Returns `InvalidData`, with `what` in its text. A damaged value is never treated as missing.
     fn decode(bytes: impl Into<Bytes>, what: &str) -> io::Result<Self> {
         let invalid =
             |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("stored {what}: {why}"));
@@ -89,7 +89,7 @@ pub(crate) struct VotersProto {
     ids: Vec<u64>,
 }
 
-/// A membership: one set of voters, or two while it changes, and every node's address.
+/// The voters and every node's address. There are two sets of voters during joint consensus.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct MembershipProto {
     #[prost(message, repeated, tag = "1")]

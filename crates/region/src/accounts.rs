@@ -1,4 +1,4 @@
-//! Account operations for operators: create, suspend, and revoke sessions.
+//! Lets operators create accounts, suspend accounts and revoke sessions.
 
 use futures::future::BoxFuture;
 use keystead_crypto::{constant_time_eq, random};

@@ -10,7 +10,7 @@ pub fn now() -> UnixMillis {
     test_clock::shift(ServerClock.unix_millis())
 }
 
-/// The machine's clocks, as an implementation of Raft's `Clock`.
+/// The operating system's clocks, as Raft's `Clock`. Tests can skew the wall clock.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ServerClock;
 
@@ -47,7 +47,7 @@ mod test_clock {
         UnixMillis(time.0.saturating_add_signed(seconds.saturating_mul(1000)))
     }
 
-    /// Fast-forwards time on all nodes of a Region alike. Clock skew checks ignore this shift.
+    /// Fast-forwards time equally on all nodes of a Region. Clock skew checks ignore this shift.
     pub(super) fn shift(time: UnixMillis) -> UnixMillis {
         add_seconds(time, read_offset_seconds("KEYSTEAD_TEST_CLOCK"))
     }

@@ -8,7 +8,7 @@ pub fn to_timestamp(time: UnixMillis) -> keystead_api::Timestamp {
     keystead_api::Timestamp { seconds, nanos }
 }
 
-/// Converts an enum value to its number on the wire.
+/// Converts a value of an API enum to its protobuf number.
 pub fn enum_number<E: Into<i32>>(member: Option<E>) -> Option<i32> {
     member.map(Into::into)
 }

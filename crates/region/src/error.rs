@@ -6,12 +6,12 @@ use keystead_raft::{InitialiseError, NodeMetadataError, OpenError, StartError};
 use keystead_state::proto::Reason;
 use keystead_types::{AccountId, Region};
 
-/// An error while starting a Region or applying a system command.
+/// An error while starting a Region, or while running a command of the operator or the node.
 #[derive(Debug, thiserror::Error)]
 pub enum RegionError {
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The format file of the data directory cannot be used.
+    /// The node's metadata, such as the data directory's format version, cannot be used.
     #[error(transparent)]
     Metadata(#[from] NodeMetadataError),
     /// The root key cannot be unwrapped.
@@ -30,6 +30,7 @@ pub enum RegionError {
     Crypto(#[from] CryptoError),
     #[error("cannot use the data directory")]
     Io(#[from] std::io::Error),
+    /// The cluster did not acknowledge a command. The command may still take effect.
     #[error(transparent)]
     Unacknowledged(#[from] keystead_api::Error),
     /// The state machine rejected a command.

@@ -10,7 +10,7 @@ use keystead_types::{AccountId, KeyId, KeySpec, KeyUsage, MaterialId, Origin};
 
 use crate::region::{RegionServer, decryption_error};
 
-/// The attributes that wrapped key material is bound to, in addition to the material's id.
+/// The attributes of a KMS key that are authenticated, with the material id, when wrapping.
 pub struct KeyAttributes {
     pub account: AccountId,
     pub id: KeyId,
@@ -20,8 +20,8 @@ pub struct KeyAttributes {
 }
 
 impl RegionServer {
-    /// Returns the unwrapped material of a key, from the cache or by unwrapping it. The View, not
-    /// the cache, decides whether the material may be used.
+    /// Returns key material in clear, from the cache or by unwrapping it. Fails if `material` is
+    /// marked as deleted, even if it is still cached.
     pub fn unwrapped_material(
         &self,
         view: &View,
@@ -82,7 +82,7 @@ impl RegionServer {
         })
     }
 
-    /// Wraps key material whose id is already in `binding` with the current domain key.
+    /// Like [`Self::wrap_material`], but takes a complete binding and returns only the ciphertext.
     pub fn wrap_with_binding(
         &self,
         view: &View,
@@ -98,7 +98,7 @@ impl RegionServer {
         self.material_cache.remove(key, material);
     }
 
-    /// Removes all key material from the cache that is no longer present in `view`.
+    /// Evicts every cached key material that `view` no longer contains.
     pub fn evict_deleted_material(&self, view: &View) {
         self.material_cache.retain(|key, material| {
             let key = view.key(key);

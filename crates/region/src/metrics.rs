@@ -269,7 +269,7 @@ pub fn count_throttled(reason: &'static str, class: &'static str) {
     });
 }
 
-/// Counts a request that a setting of `[security]` would have rejected.
+/// Counts a request that was allowed only because a check in `[security]` is turned off.
 pub fn count_unsafe_use(kind: UnsafeUse) {
     unsafe_use_counter(kind).increment(1);
 }
@@ -283,7 +283,7 @@ pub fn count_key_store_call(kind: &'static str, succeeded: bool) {
     counter!("keystead_key_store_calls_total", "kind" => kind, "result" => result).increment(1);
 }
 
-/// Sets the number of automatic seals that this node could open if it restarted now.
+/// Sets the number of seals that this node could open without an operator if it restarted now.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
 pub fn set_automatic_seals(usable: usize) {
     gauge!("keystead_automatic_seals").set(usable as f64);
@@ -308,7 +308,6 @@ pub fn count_region_messages(peer: &Region, count: usize) {
     counter!("keystead_region_messages_total", "peer" => peer.to_string()).increment(count);
 }
 
-/// Counts a failed exchange with a peer.
 pub fn count_region_failure(peer: &Region) {
     counter!("keystead_region_failures_total", "peer" => peer.to_string()).increment(1);
 }

@@ -14,7 +14,7 @@ use serde::Serialize;
 /// The JSON size at which a page is full. The item that reaches this size is still included.
 pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
 
-/// The size of the items of a page so far.
+/// Adds up the JSON sizes of the items on a page.
 #[derive(Default)]
 pub struct PageByteCounter(usize);
 
@@ -45,15 +45,15 @@ pub fn page_limit(wanted: Option<i32>, default: usize, maximum: usize) -> usize 
     wanted.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(default).min(maximum)
 }
 
-/// Identifies a list, so that its markers are valid for no other list.
+/// Builds the pages of one listing. The markers that it issues are valid only for that listing.
 pub struct Paginator<'a> {
     keyring: &'a Keyring,
     aad: Vec<u8>,
 }
 
 impl<'a> Paginator<'a> {
-    /// Identifies the list that `operation` returns for `account`. `arguments` are the parameters
-    /// that select items. They exclude the limit, which may differ from page to page.
+    /// Creates a paginator for the listing that `operation` returns for `account`. `arguments` are
+    /// the parameters that select items. Leave out the limit, which may differ from page to page.
     pub fn new(
         keyring: &'a Keyring,
         operation: &str,
@@ -71,7 +71,8 @@ impl<'a> Paginator<'a> {
         Self { keyring, aad }
     }
 
-    /// Builds a page from `items`, which start after the marker. `id` returns an item's id.
+    /// Builds a page from `items`, which must start after the previous page's last item. `id`
+    /// returns an item's id, and `show` converts an item for the response.
     pub fn page<S, T>(
         &self,
         limit: usize,
@@ -98,7 +99,7 @@ impl<'a> Paginator<'a> {
         })
     }
 
-    /// Builds a page that ends early when `show` reports that the page is full.
+    /// Like [`Self::page`], but `show` also returns a flag: true ends the page after that item.
     pub fn page_until<S, T, E: From<Error>>(
         &self,
         limit: usize,

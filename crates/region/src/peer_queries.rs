@@ -16,7 +16,7 @@ pub struct ReplicaDetails {
 
 #[async_trait::async_trait]
 pub trait PeerQueries: Send + Sync {
-    /// Returns the peer's replica of `key`, or `None` if the peer's release lacks this query.
+    /// Describes the peer's replica of `key`. Returns `None` if the peer's version is too old.
     async fn describe_replica(
         &self,
         view: &View,

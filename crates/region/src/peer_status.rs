@@ -15,11 +15,11 @@ pub struct PeerStatus {
     /// The error of the last exchange, if that exchange failed.
     pub last_error: Option<String>,
     pub unreachable_since: Option<UnixMillis>,
-    /// The applied log index at the first valid response. Older Views lack that response's effects.
+    /// The log index applied after the first valid response. Older Views do not reflect it.
     first_response_index: Option<u64>,
 }
 
-/// The period after startup during which multi-Region key requests wait for the peers to respond.
+/// For this long after startup, a request for a multi-Region key waits for the peers to respond.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the keys of a rolled-back Region wait for updates from its peers.
@@ -96,14 +96,15 @@ impl PeerTracker {
                 .is_some_and(|index| view.applied_index() < index)
     }
 
-    /// Returns whether each peer with a related key has responded since startup, as of `view`.
-    /// Until then, this Region may have been rolled back, and another Region may have the primary
-    /// key. Lost Regions, and peers that never exchanged messages with this Region, are ignored.
+    /// Returns whether `view` reflects a response, since startup, from each peer with a related
+    /// key. Before that, this Region cannot rule out that it was rolled back and that the primary
+    /// has moved. Ignores Regions lost in a failover, and peers that never exchanged a message.
     pub fn peers_have_responded(&self, view: &View, key: &Key) -> bool {
         self.first_response_index(view, key).is_some_and(|index| view.applied_index() >= index)
     }
 
-    /// Returns the log index by which all awaited peers of `key` had responded, if they all have.
+    /// Returns the log index that a View needs for `peers_have_responded` to hold, or `None` if a
+    /// peer has not responded yet.
     fn first_response_index(&self, view: &View, key: &Key) -> Option<u64> {
         let Some(relatives) = key.multi_region.as_deref() else { return Some(0) };
         let mut met = view.region_peers().map(|peer| &peer.region).filter(|region| {
@@ -116,8 +117,8 @@ impl PeerTracker {
         })
     }
 
-    /// Returns whether a key of a rolled-back Region still waits for its related keys. The wait
-    /// lasts at most 30 seconds, because their Regions may be unreachable.
+    /// Returns whether this Region was rolled back and `key` must still wait for updates from its
+    /// related keys. The wait ends after `CATCH_UP_TIMEOUT`, as their Regions may be unreachable.
     pub fn is_catching_up(&self, view: &View, key: &Key) -> bool {
         view.key_awaits_full_sync(key)
             && self.rollback_seen_at.get_or_init(Instant::now).elapsed() < CATCH_UP_TIMEOUT

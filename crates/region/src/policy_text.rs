@@ -1,4 +1,4 @@
-//! Renders stored policies, which refer to users and roles by unique id, with their current ARNs.
+//! Renders stored policies. They refer to users and roles by unique id; the output shows ARNs.
 
 use keystead_state::{Policy, View};
 

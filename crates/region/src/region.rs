@@ -1,4 +1,4 @@
-//! One Region: its Raft node, and what every request needs. A process may serve several Regions,
+//! One Region: its Raft node, keyring, caches and settings. A process may serve several Regions,
 //! which share nothing.
 
 use std::sync::Arc;
@@ -52,11 +52,12 @@ pub struct RegionServer {
 pub struct RequestSettings {
     pub quotas: Quotas,
     pub security: SecuritySettings,
-    /// The keys of token issuers.
+    /// The public keys of OpenID Connect issuers, for verifying web identity tokens.
     pub issuers: Issuers,
     /// The mapping from SPIFFE workloads to roles.
     pub workloads: Vec<WorkloadMapping>,
-    /// Set only on development nodes, where test suites inject faults and choose ids and material.
+    /// Injected faults. Set only on development nodes. If it is set, CreateKey also lets tests
+    /// choose the key id and the key material.
     pub dev_faults: Option<Arc<Faults>>,
 }
 
@@ -66,7 +67,6 @@ pub struct AppliedCommand {
 }
 
 impl RegionServer {
-    /// Creates a Region from a running Raft node and the keyring of its root key.
     pub fn new(name: Region, node: Node, keyring: Arc<Keyring>) -> Self {
         Self {
             name,
@@ -155,7 +155,7 @@ impl RegionServer {
             principal: "system".into(),
             authorised_at: u64::MAX,
             version: match operation {
-                // No member of a new cluster is older than this node, so use the highest version.
+                // All members of a new cluster support this node's version, so start with that.
                 command::Operation::Initialise(_) => self.node.max_cluster_version(),
                 _ => required_version(&operation),
             },
@@ -194,7 +194,7 @@ impl RegionServer {
         random::bytes().map_err(|_| messages::internal())
     }
 
-    /// Returns the last known use of a key. Other nodes report their uses once per interval.
+    /// Returns the last known use of a key. Uses on other nodes appear only once they are reported.
     pub fn last_use(&self, view: &View, key: &KeyId) -> Option<KeyUse> {
         let (reported, noted) = (view.last_use(key).copied(), self.key_uses.latest_use(key));
         reported.into_iter().chain(noted).max_by_key(|known| known.at)
@@ -223,7 +223,7 @@ fn is_supported(command: &Command, cluster_version: u32) -> bool {
     raises || command.version <= cluster_version
 }
 
-/// Logs that `what` cannot be decrypted, and returns an internal error without that detail.
+/// Logs that `what` cannot be decrypted, and returns an internal error that does not say why.
 pub fn decryption_error(what: &str) -> Error {
     tracing::error!(what, "cannot be opened with this region's keys");
     messages::internal()

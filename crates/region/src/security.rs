@@ -1,16 +1,16 @@
-//! The `[security]` section of the configuration. Its checks are off by default, because earlier
-//! releases did not make them.
+//! The `[security]` section of the configuration. Its checks are off by default, because they can
+//! reject clients of earlier releases.
 
 /// The security checks that are enabled on this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SecuritySettings {
     /// Whether a gRPC call with a session token must prove possession of the secret access key.
     pub require_token_proof: bool,
-    /// Whether an alias that publishes a key requires the permission `kms:PublishKey`.
+    /// Whether a caller needs `kms:PublishKey` for an alias that puts a key in the public JWK Set.
     pub require_publish_permission: bool,
 }
 
-/// A security check that is disabled.
+/// A security check that is disabled, and the risk of leaving it disabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnsafeSetting {
     /// The setting that enables the check.
@@ -19,7 +19,6 @@ pub struct UnsafeSetting {
 }
 
 impl SecuritySettings {
-    /// Returns the checks that are disabled.
     pub fn unsafe_settings(self) -> impl Iterator<Item = UnsafeSetting> {
         let tokens = UnsafeSetting {
             setting: "security.require_token_proof",
@@ -35,7 +34,7 @@ impl SecuritySettings {
     }
 }
 
-/// A kind of request that a disabled check would have rejected.
+/// A kind of request that was allowed only because a security check is disabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnsafeUse {
     TokenWithoutProof,
@@ -45,7 +44,7 @@ pub enum UnsafeUse {
 impl UnsafeUse {
     pub const ALL: [Self; 2] = [Self::TokenWithoutProof, Self::PublishWithoutPermission];
 
-    /// Returns the value of the metric label `metric_label`.
+    /// Returns the value of the label `kind` in the metric `keystead_unsafe_uses_total`.
     pub fn metric_label(self) -> &'static str {
         match self {
             Self::TokenWithoutProof => "token_without_proof",

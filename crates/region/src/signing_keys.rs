@@ -15,7 +15,7 @@ const CAPACITY: usize = 10_000;
 
 pub struct SigningKeys(Cache<SigningKeyId, Arc<SigningKey>>);
 
-/// The cache key of a signing key. `version` changes when the secret changes.
+/// Identifies a signing key in the cache. `version` changes with the access key's secret.
 #[derive(Clone, Hash, PartialEq, Eq)]
 struct SigningKeyId<Text = Box<str>> {
     access_key_id: AccessKeyId,
@@ -25,7 +25,7 @@ struct SigningKeyId<Text = Box<str>> {
     service: Text,
 }
 
-/// Allows lookups with borrowed strings, because every request does a lookup.
+/// Allows lookups with borrowed strings, which saves allocations on every request.
 impl Equivalent<SigningKeyId> for SigningKeyId<&str> {
     fn equivalent(&self, owned: &SigningKeyId) -> bool {
         (&self.access_key_id, self.version) == (&owned.access_key_id, owned.version)
@@ -51,7 +51,7 @@ impl SigningKeys {
         Self(Cache::new(CAPACITY))
     }
 
-    /// Returns the signing key for one day, Region and service. Calls `secret` if it is not cached.
+    /// Returns the signing key for one day, Region and service. Calls `secret` on a cache miss.
     pub fn get(
         &self,
         credential: &AccessKey,

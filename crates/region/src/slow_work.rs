@@ -73,7 +73,7 @@ async fn run_on_low_priority_thread<T: Send + 'static>(
     let started = thread::Builder::new().name("keystead-slow".into()).spawn(move || {
         // On Linux this affects only the calling thread. On failure, the work runs anyway.
         let _ = setpriority_process(None, NICENESS);
-        // The request may have been cancelled.
+        // Sending fails if the request was cancelled, which is harmless.
         let _ = done.send(work());
     });
     started.map_err(|error| {

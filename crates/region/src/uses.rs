@@ -1,5 +1,5 @@
-//! When keys, access keys and roles were last used. Each node keeps the uses in memory and
-//! reports them in batches, so that the cost does not grow with the number of uses.
+//! Tracks when keys, access keys and roles were last used. Each node keeps the uses in memory and
+//! reports them to the replicated state in batches, so the cost does not grow with the use count.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -14,7 +14,7 @@ use keystead_types::{KeyId, UnixMillis};
 /// The number of shards. Each has its own lock, which is held only for map operations.
 const SHARDS: usize = 64;
 
-/// One use of a key, access key or role, which may have been deleted since.
+/// One use of a key, access key or role. The resource may have been deleted since.
 pub trait ResourceUse: Clone + PartialEq {
     type Id: Clone + Eq + Hash;
 
@@ -98,14 +98,14 @@ impl<U: ResourceUse> UsageTracker<U> {
         }
     }
 
-    /// Returns the latest use of a resource that is held in memory.
+    /// Returns the resource's latest use, if this tracker still holds it.
     pub fn latest_use(&self, id: &U::Id) -> Option<U> {
         self.shard(id).get(id).cloned()
     }
 
-    /// Returns the uses that are at least `min_lag_ms` later than those in `view`. If they do not
-    /// fit into one command, the uses with the largest lag are chosen. Drops the uses that `view`
-    /// already has, and those of deleted resources.
+    /// Returns the uses to report: those at least `min_lag_ms` newer than the last use in `view`.
+    /// If they do not fit into one command, returns those with the largest lag.
+    /// Also forgets the uses that `view` already has, and the uses of deleted resources.
     pub fn unreported(&self, view: &View, min_lag_ms: u64) -> Vec<U> {
         let mut uses = Vec::new();
         for shard in &self.shards {

@@ -6,8 +6,8 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
-/// Records the commit, once. The binary crate passes it in, because a compile-time constant here
-/// would make every commit recompile this crate.
+/// Records the Git commit. Only the first call counts. The binary crate passes the commit in,
+/// because a constant here would force this crate to be recompiled after every Git commit.
 pub fn set_commit(commit: &'static str) {
     COMMIT.get_or_init(|| commit);
 }

@@ -10,7 +10,7 @@ use crate::build_info;
 use crate::readiness::{NotReady, Readiness};
 use crate::served_region::ServedRegion;
 
-/// Sets the gauges to their current values. It may block on a disk.
+/// Sets the gauges to their current values. May block while it reads the free disk space.
 pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
     let is_sealed = matches!(readiness.startup_state(), NotReady::Sealed);
@@ -23,7 +23,7 @@ pub(crate) fn refresh(readiness: &Readiness) {
     }
     match readiness.regions() {
         Some(regions) => regions.iter().for_each(|region| set_region_gauges(region)),
-        // Readiness checks set this gauge, but none runs before the node has started.
+        // Readiness checks normally set this gauge, but they do not run until the node has started.
         None => gauge!("keystead_ready").set(0),
     }
 }

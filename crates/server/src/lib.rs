@@ -1,4 +1,4 @@
-//! The listeners of clients and operators, and readiness.
+//! The listeners that serve clients and operators, and the readiness check.
 //!
 //! A [`Frontend`] accepts requests in all protocols and passes each to the services of one
 //! [`ServedRegion`]. Only [`build_info`] is process-wide: Regions use no global state.

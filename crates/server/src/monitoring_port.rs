@@ -1,4 +1,4 @@
-//! The operations listener: health, readiness and metrics, for monitoring.
+//! The HTTP listener for health, readiness and metrics. The docs call it the operations port.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -19,19 +19,20 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use crate::gauges;
 use crate::readiness::Readiness;
 
-/// How often metrics are refreshed without a scrape: for OTLP export, and to aggregate histograms.
+/// How often metrics are refreshed even if nobody scrapes them. The OTLP export needs fresh values,
+/// and histogram samples pile up until a refresh aggregates them.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a scrape waits for fresh values before it uses the previous ones.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum number of connections, and the buffer size of each. No request body is read.
 const MAX_CONNECTIONS: usize = 512;
+/// The size limit of each connection's buffer. Request bodies are never read.
 const MAX_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Serves `/healthz`, `/readyz` and `/metrics`.
 pub struct MonitoringPort {
-    /// The current readiness. Resetting a development node replaces it.
+    /// The `Readiness` to report. A reset of a development node sends a new one.
     readiness: watch::Receiver<Arc<Readiness>>,
     metrics: Option<Metrics>,
     /// Held during a refresh, so that a hanging disk blocks only one thread.

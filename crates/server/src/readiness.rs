@@ -14,16 +14,16 @@ use tokio::sync::watch;
 
 use crate::served_region::ServedRegion;
 
-/// The timeout of each Region's read barrier (a linearizable read).
+/// How long a readiness check waits for each Region's barrier (a linearizable read).
 const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often readiness is checked for watchers.
+/// How often the streams from [`Readiness::watch`] check for a change.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often readiness is checked to log changes.
+/// How often [`Readiness::log_changes`] checks for a change.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Tracks whether the process can serve its Regions, from startup until it drains.
+/// Tracks whether the process can serve its Regions, from startup until shutdown.
 pub struct Readiness {
     /// Unset while the process is starting.
     regions: OnceLock<Vec<Arc<ServedRegion>>>,
@@ -71,13 +71,13 @@ impl Readiness {
         Self { regions: OnceLock::from(regions), ..Self::starting() }
     }
 
-    /// Sets the unseal handle, so that readiness can report "sealed".
+    /// Sets the gate at which the node waits to be unsealed, so that checks can report "sealed".
     #[must_use]
     pub fn with_unseal_gate(self, unsealer: Arc<UnsealGate>) -> Self {
         Self { unseal_gate: Some(unsealer), ..self }
     }
 
-    /// Sets the audit trail, whose disk must have free space.
+    /// Sets the audit trail. The process is not ready while the trail's disk is full.
     #[must_use]
     pub fn with_audit_trail(self, audit: Arc<AuditTrail>) -> Self {
         Self { audit: Some(audit), ..self }
@@ -179,7 +179,8 @@ impl Readiness {
         })
     }
 
-    /// Waits until the readiness differs from `reported`. Returns `None` if it never will.
+    /// Waits until the readiness differs from `reported`, and returns it. Returns `None` if the
+    /// process is draining and `reported` is already "not ready".
     async fn wait_for_change(&self, reported: Option<bool>) -> Option<bool> {
         let mut draining = self.draining.subscribe();
         loop {
@@ -223,7 +224,7 @@ mod tests {
         region.server.node().shutdown().await.unwrap();
         assert!(matches!(readiness.check().await, Err(NotReady::Barrier(_))));
         assert_eq!(watching.next().await, Some(false));
-        // The stream has already reported that the process is not ready.
+        // The stream has already reported "not ready", so draining ends it without another item.
         readiness.drain();
         assert_eq!(watching.next().await, None);
     }

@@ -1,4 +1,4 @@
-//! The parts that serve one Region on this node, and their background tasks.
+//! The components that serve one Region on this node, and their background tasks.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use keystead_lifecycle::{backup_copies, erasure, key_stores, scheduled_backups, 
 use keystead_peers::PeerExchange;
 use keystead_region::region::RegionServer;
 
-/// The settings of a Region's parts. The default suits a node without a configuration.
+/// The options of a [`ServedRegion`]. The default suits a node without a configuration file.
 #[derive(Default)]
 pub struct RegionOptions {
     pub kms: KmsOptions,
@@ -20,7 +20,7 @@ pub struct RegionOptions {
     pub enrolment: Enrolment,
 }
 
-/// One Region with everything that serves it. Each crate's part has only what that crate uses.
+/// Owns all components that serve one Region. Each component is given only the others that it uses.
 pub struct ServedRegion {
     pub server: Arc<RegionServer>,
     pub audit: Arc<AuditTrail>,

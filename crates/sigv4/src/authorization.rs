@@ -121,8 +121,8 @@ impl Authorization<'_> {
         self.signed_headers.binary_search(&header).is_ok()
     }
 
-    /// Runs the checks that need no secret: Region, service, scope date, clock, and that long-term
-    /// keys (`AKIA…`) have no session token while temporary ones (`ASIA…`) have one.
+    /// Runs the checks that need no secret: Region, service, scope date and clock. Also requires a
+    /// session token with a temporary key (`ASIA…`), and forbids it with a long-term key (`AKIA…`).
     pub fn check(&self, now: UnixMillis, expect: &ExpectedScope<'_>) -> Result<(), Rejection> {
         if !expect.regions.contains(&self.region) {
             return Err(Rejection::WrongRegion);
@@ -205,7 +205,7 @@ impl<'a> Parameters<'a> {
             if slot.is_some() {
                 return Err(Rejection::UnexpectedParameter(truncate_for_error(name)));
             }
-            // An empty value counts as missing, but the parameter still must not be repeated.
+            // Store even an empty value, to detect a repetition. Empty values are dropped below.
             *slot = Some(value);
         }
         Ok(parameters.without_empty_values())

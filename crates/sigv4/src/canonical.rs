@@ -20,8 +20,8 @@ pub enum PathRule {
     Verbatim,
 }
 
-/// Builds the canonical request from the signed headers (lower case, sorted) and the body's
-/// hexadecimal hash. Returns bytes, because header values need not be UTF-8.
+/// Builds the canonical request. `signed_headers` must be lower case and sorted, and `body_hash`
+/// hexadecimal. Returns bytes, because header values need not be UTF-8.
 pub fn canonical_request(
     request: &Request<'_>,
     signed_headers: &[&str],

@@ -1,4 +1,4 @@
-//! The dates of signatures: ISO 8601 basic form, UTC, to the second.
+//! The timestamp of a SigV4 signature: ISO 8601 basic form, in UTC, to the second.
 
 use keystead_types::UnixMillis;
 use time::format_description::well_known::Rfc2822;
@@ -11,12 +11,12 @@ pub struct AmzDate {
     pub unix_secs: i64,
     /// `yyyymmddThhmmssZ`, the second line of the string to sign.
     pub text: String,
-    /// Name of the header it came from, which must be signed.
+    /// The name of the header that contained the date. The signature must cover that header.
     pub header: &'static str,
 }
 
 impl AmzDate {
-    /// The name of the header that takes precedence over `date`.
+    /// The preferred date header. A request's `Date` header is used only if this one is absent.
     pub const HEADER: &'static str = "x-amz-date";
 
     /// The date to put on a request that is signed now.
@@ -58,7 +58,7 @@ pub(crate) fn format_iso_basic(seconds: i64) -> String {
 
 fn parse_iso_basic(text: &str) -> Option<OffsetDateTime> {
     let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-    // The length excludes a sign before the year, which the format would accept.
+    // The format accepts a sign before the year, so check the length to reject that.
     Some(PrimitiveDateTime::parse(text, format).ok().filter(|_| text.len() == 16)?.assume_utc())
 }
 

@@ -5,7 +5,7 @@
 //! Errors are reported in the order of these steps:
 //!
 //! 1. [`parse`]: a missing or malformed `Authorization` header or date;
-//! 2. [`Authorization::check`]: Region, service, scope date, clock, kind of credential;
+//! 2. [`Authorization::check`]: Region, service, scope date, clock skew, session token presence;
 //! 3. the caller's lookup of the secret: [`Rejection::InvalidToken`] if it is unknown;
 //! 4. [`verify`]: unsigned headers, the body's hash, the signature.
 #![forbid(unsafe_code)]
@@ -43,7 +43,7 @@ pub struct ExpectedScope<'a> {
     pub regions: &'a [&'a str],
     /// The signing names of the accepted services, such as `kms`.
     pub services: &'a [&'a str],
-    /// How the signer treated the path.
+    /// How the signer canonicalised the URI path.
     pub path_rule: PathRule,
 }
 

@@ -1,5 +1,5 @@
-//! Signatures in the query string. `aws eks get-token` presigns GetCallerIdentity, and a server that
-//! sends this URL to STS learns the identity of the signer.
+//! SigV4 signatures in the query string (presigned URLs). For example, `aws eks get-token` presigns
+//! GetCallerIdentity. A server then sends that URL to STS to learn who signed it.
 
 use crate::date::AmzDate;
 use crate::{ALGORITHM, Rejection};
@@ -7,8 +7,8 @@ use keystead_api::query::Params;
 
 const MAX_LIFETIME_SECONDS: i64 = 15 * 60;
 
-/// The action whose signature is valid for `MAX_LIFETIME_SECONDS` regardless of `X-Amz-Expires`. AWS behaves
-/// this way, and token generators rely on it.
+/// A presigned URL for this action is valid for `MAX_LIFETIME_SECONDS`, whatever `X-Amz-Expires`
+/// says. AWS behaves this way, and tools that generate EKS tokens rely on it.
 const GET_CALLER_IDENTITY: &str = "GetCallerIdentity";
 
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl QuerySignature {
         }))
     }
 
-    /// Returns the part of the credential at `index`. The access key id is at index 0.
+    /// Splits `X-Amz-Credential` at `/` and returns part `index`. Part 0 is the access key id.
     pub fn credential_part(&self, index: usize) -> Option<&str> {
         self.credential.split('/').nth(index)
     }

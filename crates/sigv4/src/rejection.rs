@@ -31,19 +31,19 @@ pub enum Rejection {
     /// Another authorisation scheme or signature version.
     #[error("Unsupported AWS 'algorithm': '{0}'.")]
     UnsupportedAlgorithm(String),
-    /// The header is a single word. The error omits the word, which may be a token or a secret.
+    /// The `Authorization` header is one word. The error does not quote it: it may be a secret.
     #[error("Authorization header must be an algorithm, a space, and key=value pairs.")]
     NoAlgorithm,
-    /// A part of the header lacks `=`. The error omits the header, which contains the signature.
+    /// A part of the header lacks `=`. The error does not quote the header: it has the signature.
     #[error("Invalid key=value pair (missing equal-sign) in Authorization header.")]
     NotKeyValue,
     #[error("Authorization header has a repeated or unknown parameter: '{0}'.")]
     UnexpectedParameter(String),
-    /// Parameters or the date are missing. Holds one error sentence for each missing part.
+    /// The date or `Authorization` parameters are missing. Holds one sentence per missing part.
     #[error("{}", .0.join(" "))]
     MissingParts(Vec<&'static str>),
-    /// The credential does not have five parts. The error omits it, because a common cause is a
-    /// secret access key, which may contain slashes, in place of the access key id.
+    /// The credential does not have five parts. The error does not quote it, because the client may
+    /// have sent its secret access key, which can contain slashes, as the access key id.
     #[error(
         "Credential must have exactly 5 slash-delimited elements, e.g. \
          keyid/date/region/service/term. Check that the access key id is not the secret access key."
@@ -62,7 +62,7 @@ pub enum Rejection {
     /// The last part of the scope is not `aws4_request`.
     #[error("Credential should be scoped with a valid terminator: '{SCOPE_TERMINATOR}'.")]
     WrongTerminator,
-    /// A Region that is not served here.
+    /// The scope names a Region that this node does not serve.
     #[error("Credential should be scoped to a valid region.")]
     WrongRegion,
     /// The scope names another service. Holds the accepted services.
@@ -118,10 +118,10 @@ pub enum Rejection {
     SignatureMismatch,
 }
 
-/// The code of one error in AWS JSON and in the query protocol.
+/// The error codes of one rejection: one for AWS JSON, and one for the query protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ErrorCodes {
-    /// For AWS JSON, always with status 400.
+    /// The code for AWS JSON. Its HTTP status is always 400.
     pub json: &'static str,
     pub query: &'static str,
     pub query_status: u16,

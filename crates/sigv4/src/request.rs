@@ -17,7 +17,7 @@ pub struct Request<'a> {
     /// Query string without the `?`, as sent: not decoded. Empty when there is none.
     pub query: &'a str,
     pub headers: &'a HeaderMap,
-    /// The `:authority` of an HTTP/2 request, which replaces `host`.
+    /// The `:authority` of an HTTP/2 request. It takes the place of the `host` header.
     pub authority: Option<&'a str>,
     /// The signature in the query string, if the endpoint accepts presigned requests.
     pub presigned: Option<&'a QuerySignature>,

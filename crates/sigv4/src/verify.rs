@@ -16,7 +16,7 @@ use crate::{
 /// Region and service.
 ///
 /// # Errors
-/// The first error, in the order that the crate's documentation gives.
+/// If several checks fail, returns the error of the earliest. The crate documentation orders them.
 pub fn verify(
     request: &Request<'_>,
     authorization: &Authorization<'_>,
@@ -31,11 +31,11 @@ pub fn verify(
     check_signature(request, authorization, key, &body_hash, expect.path_rule)
 }
 
-/// Verifies the signature of a forwarded request whose body is not available. `payload` is the
-/// signed payload value: a hash, or an S3 placeholder such as `UNSIGNED-PAYLOAD`.
+/// Verifies a user's signed request that a service such as S3 passed on without its body. `payload`
+/// is what the user signed for the body: its hash, or an S3 placeholder such as `UNSIGNED-PAYLOAD`.
 ///
 /// # Errors
-/// As [`verify`]; also if the payload value is missing, or the header and `payload` disagree.
+/// As [`verify`]; also if `payload` and [`CONTENT_HASH_HEADER`] differ or are both missing.
 pub fn verify_forwarded(
     request: &Request<'_>,
     authorization: &Authorization<'_>,

@@ -1,4 +1,4 @@
-//! Lists the records in which two states differ, for an operator. The names contain no secrets.
+//! Lists the records in which two states differ, for an operator. The list contains no secrets.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ impl View {
         found
     }
 
-    /// Returns the results of recent requests, by log index.
+    /// Returns the encoded outcomes that the state keeps to answer retries, by log index.
     fn request_results(&self) -> BTreeMap<u64, Vec<u8>> {
         let requests = self.request_chunks.values().flat_map(|chunk| chunk.requests());
         requests.map(|request| (request.index, request.outcome)).collect()
@@ -107,7 +107,7 @@ fn display_name(row: &[u8], record: &[u8]) -> Option<String> {
     })
 }
 
-/// Returns the key id at the start of a row key.
+/// Returns the id of the KMS key that a row belongs to. It follows the row key's kind byte.
 fn key_id(row: &[u8]) -> Option<KeyId> {
     Some(KeyId::new(row.get(2..18)?.try_into().ok()?, row[1] == 1))
 }

@@ -1,8 +1,8 @@
-//! A digest of the whole state that each change updates in constant time.
+//! A digest of the whole state. Updating it after a change takes constant time.
 //!
-//! It is the sum of the hashes of all rows, so the order of the changes does not matter: a member that
-//! loaded a snapshot has the same digest as one that applied the log. Records are hashed as this program
-//! encodes them, not as an earlier release stored them.
+//! The digest is the sum of the hashes of all rows, so the order of changes does not matter. A
+//! member that loaded a snapshot therefore has the same digest as a member that applied the log.
+//! A record is hashed in this release's encoding, even if an earlier release stored other bytes.
 //!
 //! Members of different releases compare their digests, so the computation must never change. The
 //! digest detects faults; it does not protect against a malicious member.
@@ -40,7 +40,7 @@ impl fmt::Display for StateDigest {
     }
 }
 
-/// Hashes a row. A row key's first byte fixes its length, so the concatenation is unambiguous.
+/// Hashes a row key and its record. The key's first byte implies its length: no separator needed.
 fn hash(row: &[u8], record: &[u8]) -> u128 {
     let mut half = [0; 16];
     half.copy_from_slice(&sha256(&[row, record].concat())[..16]);

@@ -1,8 +1,8 @@
-//! Tracks deleted or expired ("lost") key material, and how far each node has erased it from disk.
+//! Tracks deletions of key material (expiry is one too), and which of them each node has erased.
 //!
 //! The state drops key material at once, but a node's log, snapshot and table files keep the
-//! wrapped bytes until the node rewrites them. Each node reports when it has done so, so any node
-//! can tell when the last copy was erased.
+//! wrapped bytes until the node rewrites those files. That rewrite is the erasure. Each node
+//! reports its erasures, so any node can tell when the last copy was erased.
 
 use std::ops::Bound;
 
@@ -17,7 +17,7 @@ use crate::proto;
 pub struct DeletedMaterial {
     pub key: KeyId,
     pub account: AccountId,
-    /// The log index of the key's most recent loss of key material.
+    /// The log index of the most recent deletion of this key's material.
     pub index: u64,
     /// The time of that log entry.
     pub at: UnixMillis,
@@ -31,7 +31,7 @@ pub(crate) struct ErasureReport {
     pub(crate) at: UnixMillis,
 }
 
-/// The keys that lost key material within the last year, and the nodes' erasure reports.
+/// The deletions of key material within the last year, and the nodes' erasure reports.
 #[derive(Debug, Clone, Default)]
 pub struct Erasures {
     deletions: HashTrieMapSync<KeyId, DeletedMaterial>,
@@ -44,14 +44,14 @@ impl Erasures {
         self.deletions.get(key)
     }
 
-    /// Returns the records of key material lost after a log index, earliest first.
+    /// Returns the deletions after a log index, earliest first.
     pub fn deletions_after(&self, index: u64) -> impl Iterator<Item = &DeletedMaterial> {
         let start = index.saturating_add(1);
         let range = (Bound::Included((start, KeyId::new([0; 16], false))), Bound::Unbounded);
         self.by_index.range(range).filter_map(|(_, key)| self.deletions.get(key))
     }
 
-    /// Returns the log index at which any key last lost key material, or 0 if none has.
+    /// Returns the log index of the most recent deletion for any key, or 0 if there is none.
     pub fn last_deletion_index(&self) -> u64 {
         self.by_index.last().map_or(0, |(index, _)| *index)
     }
@@ -62,7 +62,7 @@ impl Erasures {
         self.reports.range(all).next_back().map_or(0, |((_, through), _)| *through)
     }
 
-    /// Returns when a node first reported erasing the key material that was lost at `index`.
+    /// Returns when a node first reported erasing the key material that was deleted at `index`.
     pub fn erased_at(&self, node: NodeId, index: u64) -> Option<UnixMillis> {
         let since = (node, index)..=(node, u64::MAX);
         self.reports.range(since).next().map(|(_, at)| *at)
@@ -113,7 +113,7 @@ impl Erasures {
     }
 }
 
-/// Returns whether changing `old` to `new`, or deleting it (`None`), removes any key material.
+/// Whether replacing the key `old` with `new` removes key material. `None` deletes the key.
 pub(crate) fn removes_material(old: &Key, new: Option<&Key>) -> bool {
     let new = new.map_or(&[][..], |key| &key.materials);
     let stays = |gone: &Material| new.iter().any(|one| one.id == gone.id && one.is_present());

@@ -1,12 +1,12 @@
-//! The calls by which services obtained credentials to act for users. Each call is stored for as
-//! long as it could be accepted, so that it cannot be replayed.
+//! The GetForwardAccessToken calls by which services obtained credentials to act for users. To
+//! prevent replays, each call is stored until it is too old to be accepted.
 
 use keystead_types::UnixMillis;
 use rpds::RedBlackTreeSetSync;
 
 use crate::proto;
 
-/// A call with which a service forwarded a request.
+/// Identifies one GetForwardAccessToken call of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ForwardedCall {
     pub(crate) signed_at: UnixMillis,

@@ -16,7 +16,8 @@ pub struct KeyStore {
     pub created: UnixMillis,
     /// The name, unique in the account.
     pub name: String,
-    /// The encrypted (sealed) PIN of the HSM token, or secret access key of the XKS proxy.
+    /// The PIN of the HSM token, or the secret access key of the XKS proxy. It is encrypted under
+    /// a key derived from the root key.
     pub sealed_secret: Vec<u8>,
     /// The HSM or XKS proxy that holds the keys.
     pub backend: Backend,
@@ -66,7 +67,7 @@ impl KeyStore {
 #[derive(Debug, Clone, Default)]
 pub struct KeyStores {
     pub(crate) by_id: RedBlackTreeMapSync<String, Arc<KeyStore>>,
-    /// The keys of all key stores, as [`StoredKey::index_entry`] values.
+    /// One (key store id, key name in that store) pair for each key in a custom key store.
     pub(crate) keys: RedBlackTreeSetSync<(String, String)>,
 }
 
@@ -80,7 +81,7 @@ impl KeyStores {
         self.by_id.values()
     }
 
-    /// Returns the name of any one key in a key store, or `None` if the key store is empty.
+    /// Returns the name of an arbitrary key in the key store `id`, or `None` if it has no keys.
     pub fn any_key_name(&self, id: &str) -> Option<&str> {
         let (store, name) = self.keys.range((id.to_owned(), String::new())..).next()?;
         (store == id).then_some(name)

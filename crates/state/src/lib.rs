@@ -64,19 +64,19 @@ pub mod limits {
     /// The maximum number of on-demand rotations per key.
     pub const MAX_ON_DEMAND_ROTATIONS: usize = 25;
     pub const TAGS_PER_KEY: usize = 50;
-    /// The maximum number of key uses that one command reports.
+    /// The maximum number of last-use records of keys in one `RecordKeyUses` command.
     pub const KEY_USES_PER_COMMAND: usize = 2_000;
-    /// How far a reported use may be ahead of the replicated clock, in milliseconds.
+    /// How far a key's last-use time may be ahead of the replicated clock, in milliseconds.
     pub const MAX_KEY_USE_SKEW_MS: u64 = 5 * 60 * 1000;
-    /// How long the record of lost key material is kept, in milliseconds.
+    /// How long the state remembers that key material was deleted or expired, in milliseconds.
     pub const DELETION_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
-    /// How long the first result of a request is kept, in milliseconds.
+    /// How long a request's result is kept to answer retries, in milliseconds.
     pub const REQUEST_RETENTION_MS: u64 = 10 * 60 * 1000;
     pub const MAX_REQUEST_RESULTS: usize = 200_000;
-    /// How long after signing a service's call can be exchanged for credentials, in milliseconds.
-    /// Nodes allow only half of this time, because their clocks may be wrong.
+    /// How long a service's GetForwardAccessToken call is remembered after it was signed, in
+    /// milliseconds. Nodes accept a call for only half that time, as their clocks may be wrong.
     pub const FORWARDED_CALL_RETENTION_MS: u64 = 10 * 60 * 1000;
-    /// The maximum number of forwarded calls that are stored for replay protection.
+    /// The maximum number of GetForwardAccessToken calls that are stored to detect replays.
     pub const MAX_FORWARDED_CALLS: usize = 1_000_000;
     pub const USERS_PER_ACCOUNT: usize = 5_000;
     pub const GROUPS_PER_ACCOUNT: usize = 300;
@@ -101,6 +101,6 @@ pub mod limits {
     pub const MAX_ROLE_INLINE_CHARS: usize = 10_240;
     /// The allowed range for a role's maximum session duration, in seconds.
     pub const ROLE_SESSION_SECONDS: std::ops::RangeInclusive<u32> = 3_600..=43_200;
-    /// The maximum size of a managed policy version. The proposer enforces this limit.
+    /// The maximum size of a managed policy version. Crate `iam` checks it, before proposing.
     pub const MAX_MANAGED_POLICY_CHARS: usize = 6_144;
 }

@@ -44,7 +44,8 @@ impl Quotas {
         }
     }
 
-    /// Returns a command's quotas. System commands carry none, and have no limit on keys.
+    /// Returns the quotas that a command carries. A command without quotas, such as one from the
+    /// node itself, gets the AWS defaults but no limit on the number of keys.
     pub(crate) fn from_command(command: &Command) -> Self {
         let aws = Self::default();
         let Some(given) = command.quotas else {

@@ -1,4 +1,4 @@
-//! Messages for the reasons why a command is rejected. Services use AWS's wording if it exists.
+//! A message for each reason to reject a command. The APIs prefer AWS's message, if there is one.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,5 +1,5 @@
-//! The stored results of requests, in chunks. The log entries of a chunk share one row, so commands
-//! that are applied together write that row once.
+//! Stores the results of commands, to answer retries. The results of consecutive log entries form a
+//! chunk. A chunk is one row on disk, so commands that are applied together share one write.
 
 use keystead_types::UnixMillis;
 use prost::Message;
@@ -31,7 +31,7 @@ pub(crate) struct RequestChunk {
 }
 
 impl RequestChunk {
-    /// Parses a stored chunk. Returns `None` if it is malformed or does not belong to `number`.
+    /// Parses chunk `number`. Returns `None` if it is malformed or has a result of another chunk.
     pub(crate) fn decode(number: u64, record: &[u8]) -> Option<Self> {
         let RequestChunkRecord { requests } = RequestChunkRecord::decode(record).ok()?;
         let mut newest_time = UnixMillis::default();
@@ -64,7 +64,7 @@ impl RequestChunk {
 
     /// Returns the chunk's requests in log order.
     pub(crate) fn requests(&self) -> impl Iterator<Item = RequestResult> {
-        // Decoding cannot fail: `from_record` validated the bytes, or `push` encoded them.
+        // Decoding cannot fail: `Self::decode` validated the bytes, or `push` encoded them.
         let record = RequestChunkRecord::decode(self.record()).unwrap_or_default();
         record.requests.into_iter().filter_map(RequestResult::from_record)
     }

@@ -1,5 +1,5 @@
-//! Row keys: a tag byte and a fixed-width id or number. They contain no names: a name is always
-//! replaced by its [`name_hash`].
+//! Builds the keys of rows: a tag byte for the kind of record, then fixed-width ids or numbers.
+//! A row key never contains a name in clear, only its [`name_hash`].
 
 use std::ops::RangeInclusive;
 
@@ -8,7 +8,7 @@ use keystead_types::{
     Region, RoleId, UnixMillis, UserId,
 };
 
-/// The first bytes of the state's row keys. All other values are reserved for the store.
+/// The tag bytes that the state's row keys may begin with. The others are reserved for the store.
 pub const ROW_TAGS: RangeInclusive<u8> = 0x10..=0xEF;
 
 /// A row to write, or to delete if `value` is `None`. Values are plaintext; the store encrypts.
@@ -153,7 +153,7 @@ pub(crate) fn outgoing_message(region: &Region, sequence: u64) -> Vec<u8> {
     row_key(OUTGOING_MESSAGE, &[&name_hash(region.as_str()), &sequence.to_be_bytes()])
 }
 
-/// Returns the first half of the SHA-256 of a name, which is short and reveals only equality.
+/// Returns the first 16 bytes of a name's SHA-256. The hash shows only whether two names are equal.
 fn name_hash(name: &str) -> [u8; 16] {
     let digest = keystead_crypto::digest::sha256(name.as_bytes());
     let mut half = [0; 16];

@@ -430,7 +430,7 @@ impl View {
         let mut view = Self::default();
         for (key, value) in rows {
             let kind = kind_of(&key).ok_or(CorruptRecord { record_kind: "unknown" })?;
-            // The transition's row changes are dropped: they equal the row that is being loaded.
+            // Discard the rows that the Transition would write: they are already stored.
             (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)
                 .ok_or(CorruptRecord { record_kind: kind.name })?;
         }

@@ -21,10 +21,10 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub enum CollectorError {
     #[error("otlp.ca_file: cannot read PEM certificates from {}", .0.display())]
     CaFile(PathBuf),
-    /// The headers file cannot be read. Its name is hidden: the setting may be a header by mistake.
+    /// The message omits the file's name, as an operator may have put a secret header in its place.
     #[error("cannot read the file that otlp.headers_file names")]
     HeadersFile(#[source] std::io::Error),
-    /// A line of the headers file is malformed. The line is hidden, because it may be a secret.
+    /// The message omits the text of the line, because it may be a secret.
     #[error("otlp.headers_file: line {1} of {path} is not `Name: value`", path = .0.display())]
     MalformedHeader(PathBuf, usize),
     #[error("cannot set up TLS for the OTLP collector")]
@@ -33,7 +33,7 @@ pub enum CollectorError {
     Exporter(#[from] opentelemetry_otlp::ExporterBuildError),
 }
 
-/// The HTTP client of an exporter. It runs requests on `runtime`, as exporter threads have none.
+/// An OTLP exporter's HTTP client. Exporters run outside Tokio, so it spawns requests on `runtime`.
 #[derive(Debug)]
 pub(crate) struct CollectorClient {
     client: Arc<dyn HttpClient>,

@@ -34,7 +34,7 @@ pub struct OtlpSettings {
     pub headers_file: Option<PathBuf>,
     /// Time between two exports of the metrics.
     pub interval: Duration,
-    /// Traces one in this many requests that have no `traceparent`; 0 traces none.
+    /// Of the requests without a `traceparent` header, one in this many is traced. 0 means none.
     pub trace_one_in: usize,
 }
 
@@ -92,7 +92,6 @@ impl OtlpSettings {
     }
 }
 
-/// The running exporters of traces and metrics.
 pub struct Exporters {
     traces: SdkTracerProvider,
     metrics: SdkMeterProvider,

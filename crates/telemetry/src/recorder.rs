@@ -1,7 +1,7 @@
-//! Records the metrics of the `metrics` crate in OpenTelemetry's instruments.
+//! A recorder for the `metrics` crate that forwards all metrics to OpenTelemetry instruments.
 //!
-//! `metrics-exporter-opentelemetry` is not used, because it creates a new instrument and loses the
-//! value on each macro call such as `counter!`, which is how this project records most metrics.
+//! Most of our metrics call a macro such as `counter!` for each update. On each such call,
+//! `metrics-exporter-opentelemetry` creates a new instrument and loses the value, so we avoid it.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -55,7 +55,7 @@ impl OtelRecorder {
         Series { name, unit, description, labels: labels.collect() }
     }
 
-    /// Returns the value of a series. Calls `observe` if the series is new.
+    /// Returns the atomic that holds a series' value. For a new series, `observe` registers it.
     fn get_or_register_value(
         &self,
         key: &Key,

@@ -11,7 +11,7 @@ use opentelemetry::{Context, KeyValue};
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracer;
 
-/// The W3C Trace Context header. The related `tracestate` header is free text, and is ignored.
+/// The W3C Trace Context header. Keystead ignores the related `tracestate`, which is free text.
 pub const TRACEPARENT_HEADER: &str = "traceparent";
 
 static TRACER: OnceLock<SdkTracer> = OnceLock::new();
@@ -20,7 +20,7 @@ pub(crate) fn enable(tracer: SdkTracer) {
     TRACER.get_or_init(|| tracer);
 }
 
-/// The span of a request, if it is traced.
+/// The root span of a request on this node. Holds `None` if the request is not traced.
 #[derive(Debug)]
 pub struct RequestTrace(Option<Context>);
 

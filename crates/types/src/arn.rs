@@ -1,4 +1,4 @@
-//! Amazon Resource Names: the general form, and those of keys and aliases.
+//! Amazon Resource Names: a generic ARN, key ARNs and alias ARNs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -108,7 +108,7 @@ fn kms_parts(text: &str) -> Option<(Region, AccountId, &str)> {
     ours.then_some((arn.region.parse().ok()?, arn.account.parse().ok()?, arn.resource))
 }
 
-/// The ARN of anything that a request to KMS can name.
+/// A key ARN or an alias ARN.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KmsArn {
     Key(KeyArn),

@@ -66,7 +66,6 @@ aws_enum!(
         EccNistP384 = 6, "ECC_NIST_P384";
         /// NIST P-521 (secp521r1).
         EccNistP521 = 7, "ECC_NIST_P521";
-        /// SECG secp256k1.
         EccSecgP256k1 = 8, "ECC_SECG_P256K1";
         EccNistEdwards25519 = 9, "ECC_NIST_EDWARDS25519";
         /// HMAC with a 28-byte key.
@@ -136,7 +135,7 @@ aws_enum!(
         PendingImport = 4, "PendingImport";
         /// A replica being created.
         Creating = 5, "Creating";
-        /// A primary key that is deleted once its replicas are deleted.
+        /// A primary key whose deletion waits until all its replicas are deleted.
         PendingReplicaDeletion = 6, "PendingReplicaDeletion";
         /// The key's custom key store is disconnected.
         Unavailable = 7, "Unavailable";

@@ -84,7 +84,7 @@ unique_id!(
     "OIDC provider id"
 );
 
-/// Defines a name of `[A-Za-z0-9_+=,.@-]` that preserves case but is unique ignoring case.
+/// Defines a name type of `[A-Za-z0-9_+=,.@-]`. Names keep their case, but IAM ignores it.
 macro_rules! iam_name {
     ($(#[$doc:meta])* $name:ident, $most:literal, $kind:literal) => {
         $(#[$doc])*

@@ -233,7 +233,8 @@ impl FromStr for AliasName {
     }
 }
 
-/// An access key id: 1 to 128 bytes of `[A-Za-z0-9_]`. IAM's have 20; emulators use `test`.
+/// An access key id: 1 to 128 bytes of `[A-Za-z0-9_]`. Ids from IAM have 20 bytes, but shorter
+/// ids are valid because clients of KMS emulators use `test`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessKeyId(Arc<str>);
 

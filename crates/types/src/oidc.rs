@@ -11,8 +11,8 @@ const SCHEME: &str = "https://";
 /// The prefix of the resource in a provider's ARN.
 const RESOURCE_PREFIX: &str = "oidc-provider/";
 
-/// An issuer URL without `https://`: a host with an optional port and path. A trailing slash makes
-/// it a different issuer, because tokens must match their issuer exactly.
+/// An issuer URL without `https://`: a host with an optional port and path. URLs that differ only
+/// in a trailing slash are different issuers, because a token's `iss` claim must match exactly.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Issuer(Arc<str>);
 

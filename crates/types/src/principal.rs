@@ -28,7 +28,7 @@ pub enum Principal {
         /// The session name, chosen by the caller that assumed the role.
         session: Arc<str>,
     },
-    /// A federated user, whose credentials a user of the account requested.
+    /// A federated user: temporary credentials that an IAM user requested with GetFederationToken.
     Federated {
         account: AccountId,
         /// The name that the requesting user gave the federated user.
@@ -40,7 +40,7 @@ pub enum Principal {
     },
     /// A service that acts on its own behalf.
     Service {
-        /// The account that holds the service's own keys and has no other principals.
+        /// A dedicated account that holds the service's keys. It has no other principals.
         account: AccountId,
         /// The name, such as `s3.amazonaws.com`.
         name: ServiceName,
@@ -76,7 +76,7 @@ impl Principal {
         }
     }
 
-    /// Returns the unique id of the user, or of the user who requested a federated session.
+    /// Returns the unique id of an IAM user. For a federated user, returns the requesting user's.
     pub fn underlying_user_id(&self) -> Option<&str> {
         self.entity_id().filter(|_| self.role_id().is_none())
     }
@@ -140,8 +140,8 @@ impl Principal {
         }
     }
 
-    /// Returns the ARN that commands record as their author. For a service, this is the root of its
-    /// account; for a federated user, the user who requested the credentials.
+    /// Returns the ARN that a command records as its author. A service is recorded as the root of
+    /// its account. A federated user is recorded as the user who requested the credentials.
     pub fn author_arn(&self) -> String {
         match self {
             Self::Service { account, .. } => Self::Root(*account).to_string(),
@@ -221,7 +221,7 @@ impl FromStr for SessionArn {
     }
 }
 
-/// The ARN of a principal in a certificate, a policy or a grant. The principal need not exist.
+/// The ARN of an account's root or of an IAM user. The principal need not exist.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PrincipalArn {
     /// The account itself.

@@ -25,7 +25,7 @@ pub const MAX_TEXT_BYTES: usize = 4300;
 pub const MAX_AAD_BYTES: usize = 8192;
 pub const MAX_METADATA_BYTES: usize = 20;
 pub const IV_LENGTHS: [usize; 2] = [12, 16];
-/// The limit on a body in bytes, which is above the size of any valid message.
+/// The maximum size of an HTTP body. Every valid message is smaller.
 pub const MAX_BODY_BYTES: usize = 64 * 1024;
 
 /// Returns whether a string is a valid external key id.

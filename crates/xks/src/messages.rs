@@ -1,4 +1,4 @@
-//! Requests and responses. They do not implement `Debug`, because they hold plaintext.
+//! The messages of the external key store (XKS) proxy API. No `Debug`, as some hold plaintext.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -36,7 +36,7 @@ pub struct RequestMetadata {
     pub kms_via_service: Option<String>,
 }
 
-/// A request with the fields of its operation. GetKeyMetadata and GetHealthStatus use `()`.
+/// A request. `T` has the fields of the operation, or is `()` if the operation has none.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Request<T> {

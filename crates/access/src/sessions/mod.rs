@@ -27,8 +27,8 @@ pub struct Session {
     pub id: [u8; 16],
     pub account: AccountId,
     pub holder: Holder,
-    /// The access key that signed the original request, even through a chain of sessions. `None` if
-    /// a certificate identified the caller.
+    /// The long-term access key that started this session, or the chain of sessions that led to it.
+    /// `None` if a certificate or an OIDC token identified the caller.
     pub source_access_key: Option<SourceAccessKey>,
     /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued_at: UnixMillis,
@@ -39,7 +39,7 @@ pub struct Session {
     pub chained: bool,
     /// The value of `aws:SourceIdentity`; empty if not set.
     pub source_identity: String,
-    /// The OIDC provider that authenticated the caller, even through a chain of sessions.
+    /// The OIDC provider that authenticated the caller, at the start of any chain of sessions.
     pub oidc_provider: Option<Provider>,
     /// The subject of the OIDC provider's token; empty without a provider.
     pub subject: String,
@@ -47,7 +47,7 @@ pub struct Session {
     pub inline_policy: String,
     pub managed_policies: Vec<PolicyId>,
     pub tags: BTreeMap<String, SessionTag>,
-    /// The service that uses this session on behalf of its holder.
+    /// Set in a forward access session, which a service uses on behalf of the session's holder.
     pub via_service: Option<ViaService>,
 }
 
@@ -76,7 +76,7 @@ pub enum Holder {
         id: RoleId,
         session: SessionName,
     },
-    /// A federated user, whose credentials a user requested.
+    /// A federated user from GetFederationToken. `id` is the IAM user who made that call.
     Federated {
         id: UserId,
         name: SessionName,
@@ -87,7 +87,7 @@ pub enum Holder {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceAccessKey {
     pub id: AccessKeyId,
-    /// The log index at which the secret was set. A new key with the same id has another version.
+    /// The log index at which the secret was set. It tells apart access keys that reuse an id.
     pub version: u64,
 }
 
@@ -119,7 +119,7 @@ impl SessionPolicy {
     }
 }
 
-/// The id of role sessions for client certificates, which have no token.
+/// The id of every role session that a client certificate starts. Such sessions have no token.
 pub(crate) const CERTIFICATE_SESSION_ID: [u8; 16] = [0; 16];
 
 pub(crate) const CERTIFICATE_URI_TAG: &str = "x509SAN/URI";
@@ -180,7 +180,7 @@ impl Session {
             && self.managed_policies.iter().all(|id| view.managed_policy(id).is_some())
     }
 
-    /// Checks that the service has not revoked its forward access sessions since this one began.
+    /// Checks that the account behind `via` is still that service, and has not revoked the session.
     fn service_is_valid(&self, view: &View, via: &ViaService) -> bool {
         let key = view.access_key(&via.access_key.id);
         let account = key.and_then(|key| view.account(key.account));
@@ -225,8 +225,8 @@ impl Session {
         (self.replicated_issue_time >= valid_after).then_some(principal)
     }
 
-    /// Returns the session policies in force in a View; empty if the session has none. A federated
-    /// user without a session policy has no permissions.
+    /// Returns the session policies as they are in `view`; empty if the session has none. A
+    /// federated user without a session policy gets a policy that allows nothing.
     pub fn policies(&self, view: &View) -> Vec<SessionPolicy> {
         if matches!(self.holder, Holder::Federated { .. })
             && self.inline_policy.is_empty()

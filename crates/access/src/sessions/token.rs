@@ -20,8 +20,8 @@ pub const MAX_PACKED_POLICY_BYTES: usize = 4096;
 /// The associated data that distinguishes session tokens from other tokens.
 const AAD: &[u8] = b"session token";
 
-/// The maximum length of a token in characters, without padding. A token holds the policies and
-/// tags, and less than 1,280 other bytes.
+/// The maximum length of a token in base64 characters, without [`PADDING`]. Besides the policies
+/// and tags, a token holds fewer than 1,280 bytes.
 pub const MAX_TOKEN_LEN: usize = (MAX_PACKED_POLICY_BYTES + 1280) * 4 / 3;
 
 /// The temporary credentials of a session.
@@ -48,13 +48,14 @@ pub fn issue_credentials(keyring: &Keyring, session: &Session) -> Result<Credent
     Ok(Credentials { access_key_id: session.access_key_id(), secret, token })
 }
 
-/// The character that may be appended to a token, to test how clients handle long tokens.
+/// Pads a token to the minimum size that a caller asks for, to test its handling of long tokens.
 pub const PADDING: char = '=';
 
-/// Returns the session and secret access key of a token. Does not check expiry or revocation.
+/// Returns the session and secret access key of a token, or `None` if this Region did not issue the
+/// token. Does not check expiry or revocation.
 ///
 /// # Errors
-/// The secret cannot be derived. A token that this Region did not issue gives `Ok(None)`.
+/// The secret access key cannot be derived.
 pub fn decrypt(
     keyring: &Keyring,
     token: &str,
@@ -85,8 +86,8 @@ impl Session {
         id.parse().expect("letters and digits are an access key id")
     }
 
-    /// Returns the size of the policies and tags, which [`MAX_PACKED_POLICY_BYTES`] limits; `None` if they
-    /// do not fit the format.
+    /// Returns the encoded size of the policies and tags, or `None` if they cannot be encoded.
+    /// [`MAX_PACKED_POLICY_BYTES`] is the limit for this size.
     pub fn packed_policy_len(&self) -> Option<usize> {
         encoding::encode_policies_and_tags(self).map(|packed| packed.len())
     }

@@ -1,4 +1,4 @@
-//! The errors of the query protocol: IAM's and STS's codes with their statuses.
+//! The errors of the query protocol: the error codes of IAM and STS, with their HTTP statuses.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -54,7 +54,7 @@ impl fmt::Display for FaultCode {
     }
 }
 
-/// Defines the codes: HTTP status and meaning.
+/// Defines `FaultCode` from entries of the form `Name = HTTP status, "doc comment";`.
 macro_rules! fault_codes {
     ($($name:ident = $http:literal, $doc:literal;)+) => {
         /// An error code of the query protocol. The variant names are AWS's codes.
@@ -79,7 +79,7 @@ macro_rules! fault_codes {
 fault_codes! {
     // Errors in AWS's service model of IAM.
     ConcurrentModification = 409, "Another request changes the same entity.";
-    DeleteConflict = 409, "The entity has something that must go first.";
+    DeleteConflict = 409, "Something attached to the entity must be removed first.";
     EntityAlreadyExists = 409, "The name is taken.";
     EntityTemporarilyUnmodifiable = 409, "The entity cannot be changed at present.";
     InvalidInput = 400, "A value is not acceptable.";
@@ -89,24 +89,24 @@ fault_codes! {
     NoSuchEntity = 404, "There is no such entity.";
     PolicyNotAttachable = 400, "The policy cannot be attached.";
     ServiceFailure = 500, "The service failed.";
-    UnmodifiableEntity = 400, "The entity is the service's own.";
+    UnmodifiableEntity = 400, "Only the service itself may change the entity.";
 
     // Further errors in AWS's service model of STS.
     ExpiredTokenException = 400, "The identity provider's token has expired.";
-    IDPCommunicationError = 400, "The identity provider's keys cannot be had.";
+    IDPCommunicationError = 400, "The identity provider's keys cannot be fetched.";
     IDPRejectedClaim = 403, "The identity provider says that the claim is not valid.";
-    InvalidAuthorizationMessageException = 400, "The encoded message is none.";
+    InvalidAuthorizationMessageException = 400, "The encoded authorisation message is invalid.";
     InvalidIdentityToken = 400, "The identity provider's token is not acceptable.";
     PolicyEvaluation = 500, "The policies could not be simulated.";
     PackedPolicyTooLarge = 400, "Session policies and tags are larger than a session can hold.";
 
     RegionDisabledException = 403, "STS is switched off in the Region.";
 
-    // The error for forwarded requests.
+    // The error of GetForwardAccessToken.
     InvalidForwardedRequest = 400, "The request that a service forwarded is not authentic.";
 
     // Errors that any action may return.
-    AccessDenied = 403, "The caller is not allowed to.";
+    AccessDenied = 403, "The caller lacks permission.";
     ExpiredToken = 403, "The session has expired.";
     IncompleteSignature = 400, "The signature's header is malformed.";
     InternalFailure = 500, "The front end failed.";
@@ -117,14 +117,14 @@ fault_codes! {
     RequestEntityTooLarge = 413, "The request is too large.";
     ServiceUnavailable = 503, "The service is not ready.";
     SignatureDoesNotMatch = 403, "The signature is wrong.";
-    UnsupportedOperation = 400, "AWS has the action, and Keystead has not what it is about.";
+    UnsupportedOperation = 400, "The action needs an AWS feature that Keystead lacks.";
     Throttling = 400, "Too many requests.";
     ValidationError = 400, "The request violates constraints.";
 }
 
 impl From<ErrorCode> for FaultCode {
-    /// Converts a code that all protocols share to the query protocol. Codes that only KMS returns
-    /// should not occur here, and become `InternalFailure`.
+    /// Maps an error code that KMS, IAM and STS share to its query protocol code. Codes that only
+    /// KMS returns should not occur here, and become `InternalFailure`.
     fn from(code: ErrorCode) -> Self {
         match code {
             ErrorCode::AccessDeniedException | ErrorCode::NotAuthorizedException => {

@@ -1,5 +1,5 @@
-//! Deserializes form parameters like JSON, as a tree of their dotted names: `Tags.member.1.Key` is
-//! the member `Key` of the first item of the list `Tags`.
+//! A serde deserializer for form parameters. It reads their dotted names as paths in a tree:
+//! `Tags.member.1.Key` is the field `Key` of the first item of the list `Tags`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +26,7 @@ impl<'a> FormNode<'a> {
         Self { text: None, descendants: params.iter().collect() }
     }
 
-    /// Groups the parameters by the next segment of their names. Unread nodes are never split.
+    /// Groups the parameters by the next segment of their names. Deeper levels are split on demand.
     fn children(self) -> BTreeMap<&'a str, FormNode<'a>> {
         let mut children: BTreeMap<_, FormNode<'a>> = BTreeMap::new();
         for (name, value) in self.descendants {
@@ -77,7 +77,7 @@ fn parse_index(text: &str) -> Option<usize> {
     text.parse().ok().filter(|_| canonical)
 }
 
-/// The parameters do not match the message. Holds the reason, or `None` for a type mismatch.
+/// The form does not fit the request's type. Holds the reason; `None` means "unexpected type".
 #[derive(Debug)]
 pub(super) struct ShapeMismatch(pub(super) Option<&'static str>);
 
@@ -115,7 +115,7 @@ macro_rules! parse_leaves {
 impl<'de> Deserializer<'de> for FormNode<'de> {
     type Error = ShapeMismatch;
 
-    /// Reads a timestamp, the only type that has several formats.
+    /// Expects a timestamp, the only type in a form with two formats: Unix seconds or RFC 3339.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ShapeMismatch> {
         let text = self.leaf()?;
         if let Ok(seconds) = text.parse() {

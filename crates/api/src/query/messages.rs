@@ -96,7 +96,7 @@ pub fn aws_policy_unmodifiable(arn: impl Display) -> Fault {
     Fault::new(FaultCode::UnmodifiableEntity, text)
 }
 
-/// The encoded authorisation message was not issued by this service.
+/// DecodeAuthorizationMessage got a message that this service did not encode.
 pub fn invalid_encoded_message() -> Fault {
     let text = "The message is none that a service here has encoded.";
     Fault::new(FaultCode::InvalidAuthorizationMessageException, text)
@@ -161,7 +161,7 @@ pub fn reserved_tag() -> Fault {
     invalid_input("Tag keys that start with 'aws:' are reserved.")
 }
 
-/// The name in the request member `member` is invalid.
+/// The request parameter called `member`, such as `userName`, holds an invalid name.
 pub fn invalid_name(member: &str) -> Fault {
     Fault::new(
         FaultCode::ValidationError,

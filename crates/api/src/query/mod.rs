@@ -1,4 +1,4 @@
-//! The AWS query protocol of IAM and STS: form requests, and XML or (on request) JSON responses.
+//! The AWS query protocol of IAM and STS. Requests are forms; responses are XML or JSON.
 
 mod document;
 mod fault;

@@ -12,7 +12,7 @@ const MAX_BODY_BYTES: usize = 1024 * 1024;
 /// The maximum number of parameters. A list of 50 tags needs 100.
 const MAX_PARAMS: usize = 1000;
 const MAX_NAME_BYTES: usize = 256;
-/// The maximum number of characters of a name that an error quotes.
+/// An error message quotes at most this many characters of a parameter's name.
 const MAX_QUOTED_CHARS: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -17,7 +17,7 @@ use crate::xml::{Xml, success_response};
 /// `MalformedInput` if a value has the wrong type or a list's items are not numbered from 1.
 /// `ValidationError` with every violated constraint.
 pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
-    // Enumerations are strings in forms, as in JSON.
+    // Use the rules of AWS JSON, because forms also carry enum values as strings.
     let mut violations = Violations::new(Wire::AwsJson);
     let message: M = match read_object(FormNode::root(params), &mut violations) {
         Ok(message) => message,
@@ -29,7 +29,7 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
     check_constraints(&message, violations).map(|()| message)
 }
 
-/// Validates a message that was not read from parameters.
+/// Validates a message that did not come from [`decode`], which validates by itself.
 ///
 /// # Errors
 /// `ValidationError` with every violated constraint.
@@ -45,11 +45,11 @@ fn check_constraints<M: Message>(message: &M, mut violations: Violations) -> Res
     }
 }
 
-/// Empty messages for which AWS still sends an `<ActionResult>`, which its clients expect.
+/// Responses without members that still need an `<{Action}Result>` element: AWS clients expect it.
 pub const EMPTY_RESULT_RESPONSES: [&str; 1] = ["UpdateRoleResponse"];
 
-/// Encodes `<ActionResponse>` with the request id, and with `<ActionResult>` if the message has
-/// members or is in [`EMPTY_RESULT_RESPONSES`]. Members that are not set are left out.
+/// Encodes a response as XML: `<{action}Response>` with the request id and `<{action}Result>`.
+/// Omits unset members. Omits the result if `M` has no members, except [`EMPTY_RESULT_RESPONSES`].
 pub fn encode<M: Message>(action: &str, namespace: &str, request_id: &str, message: &M) -> String {
     let write = |xml: &mut Xml| write_elements(message, xml);
     success_response(action, namespace, request_id, has_result_element::<M>().then_some(write))

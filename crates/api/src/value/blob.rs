@@ -1,4 +1,4 @@
-//! Blobs: base64 with padding in JSON.
+//! Binary values, which JSON and XML carry as padded base64.
 
 use std::fmt;
 

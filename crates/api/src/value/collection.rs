@@ -1,4 +1,4 @@
-//! Lists, and maps from strings to strings.
+//! Implements [`Value`] for lists and for string-to-string maps.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -13,8 +13,8 @@ use crate::query::Xml;
 use crate::shape::{Kind, ValueShape};
 use crate::violations::Violations;
 
-/// The maximum number of list items and map entries, far more than any operation accepts. Larger
-/// collections are rejected while they are decoded, so that they cost little.
+/// Limits on list items and map entries, far above what any operation accepts. Decoding stops as
+/// soon as a collection exceeds its limit, so that an oversized request costs little.
 const MAX_ITEMS: usize = 1000;
 const MAX_PAIRS: usize = 4096;
 
@@ -111,7 +111,7 @@ fn item_shape(shape: &ValueShape) -> &ValueShape {
     }
 }
 
-/// Writes an item with its shape.
+/// Pairs a value with its shape, so that serde can serialise the value.
 pub(super) struct SerializeValue<'a, V>(pub(super) &'a V, pub(super) &'a ValueShape);
 
 impl<V: Value> Serialize for SerializeValue<'_, V> {
@@ -120,7 +120,7 @@ impl<V: Value> Serialize for SerializeValue<'_, V> {
     }
 }
 
-/// Reads one value with its shape.
+/// Deserialises one list item according to `shape`.
 struct ItemSeed<'a, V> {
     shape: &'static ValueShape,
     violations: &'a mut Violations,
@@ -135,7 +135,7 @@ impl<'de, V: Value> DeserializeSeed<'de> for ItemSeed<'_, V> {
     }
 }
 
-/// Reads a list whose items have this shape.
+/// Deserialises a list. `shape` describes the items, not the list.
 struct ListVisitor<'a, V> {
     shape: &'static ValueShape,
     violations: &'a mut Violations,
@@ -168,7 +168,7 @@ impl<'de, V: Value> Visitor<'de> for ListVisitor<'_, V> {
     }
 }
 
-/// A string, or a number or Boolean converted to a string. AWS accepts all three.
+/// A map value. Like AWS, it accepts a string, number or Boolean, and converts it to a string.
 struct Text(String);
 
 impl<'de> Deserialize<'de> for Text {

@@ -22,13 +22,13 @@ pub(crate) use structure::{
 
 /// Generic access to the members of a message. Implemented by the generated messages only.
 pub trait Members: Sized + Default {
-    /// The table of the members.
+    /// Returns the description of the message, which lists its members.
     fn shape() -> &'static MessageShape;
 
     /// Calls the visitor for every member, in order.
     fn visit<V: MemberVisitor>(&self, visit: &mut V) -> Result<(), V::Error>;
 
-    /// Calls the visitor with mutable access to the member at `index` in the table.
+    /// Calls the visitor with mutable access to the member at `index` in [`Self::shape`].
     fn visit_member_mut<A: MemberVisitorMut>(
         &mut self,
         index: usize,
@@ -82,24 +82,24 @@ pub trait Value: Sized {
     /// Records the constraints of `shape` that the value violates.
     fn check(&self, shape: &ValueShape, violations: &mut Violations);
 
-    /// Formats the value for `Debug`, without any hidden part.
+    /// Formats the value for `Debug`, with any secret inside it replaced by `***`.
     fn fmt_debug(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
-    /// Normalises a value decoded from protobuf to match JSON decoding. Returns `false` if the
-    /// value means that the member is absent, as an enum's 0 does.
+    /// Changes a value decoded from protobuf to what decoding JSON would have produced. Returns
+    /// `false` if the value stands for an absent member, as an enum's 0 does.
     fn normalise(&mut self, _shape: &ValueShape) -> bool {
         true
     }
 }
 
-/// A member, which may be absent.
+/// The Rust field that stores a member of a message: an `Option`, a list or a map.
 pub trait Field {
     type Value: Value;
 
     /// The value, if it is set; lists and maps are set if they have items.
     fn get(&self) -> Option<&Self::Value>;
 
-    /// Returns the value of an absent list or map, for members that are written even if empty.
+    /// Returns a list or map even if it is empty, and `None` for any other field.
     fn value_if_absent(&self) -> Option<&Self::Value>;
 
     fn set(&mut self, value: Option<Self::Value>);
@@ -170,7 +170,7 @@ impl Field for BTreeMap<String, String> {
     fn normalise(&mut self, _: &ValueShape) {}
 }
 
-/// Formats a value for `Debug`, or `***` if its shape is hidden.
+/// Formats a value for `Debug`, or writes `***` if its shape marks it as secret.
 struct DebugValue<'a, V>(&'a V, &'a ValueShape);
 
 impl<V: Value> fmt::Debug for DebugValue<'_, V> {

@@ -10,8 +10,8 @@ use crate::query::Xml;
 use crate::shape::{EnumShape, Kind, ValueShape};
 use crate::violations::Violations;
 
-/// The placeholder for an unknown enumeration name. It never leaves the decoder, because such a
-/// name is a violation.
+/// The placeholder for an unknown enumeration name. No handler sees it, because the unknown name
+/// is also recorded as a violation, which fails the request.
 const UNKNOWN_ENUM_NUMBER: i32 = -1;
 
 impl Value for String {

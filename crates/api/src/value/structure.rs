@@ -1,4 +1,4 @@
-//! Generic decoding, encoding, validation and `Debug` output of messages.
+//! Generic decoding, encoding, validation and `Debug` output of messages. A "member" is a field.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -175,7 +175,7 @@ impl MemberVisitorMut for Normaliser {
     }
 }
 
-/// Reads an object member by member.
+/// Reads the members of a JSON object into a message.
 struct ObjectVisitor<'a, M> {
     violations: &'a mut Violations,
     marker: PhantomData<M>,
@@ -207,7 +207,7 @@ impl<'de, M: Members> Visitor<'de> for ObjectVisitor<'_, M> {
     }
 }
 
-/// Reads a member's name as its index. An unknown name gives an index past the end.
+/// Reads a member's name and returns its index in the slice, or the slice's length if unknown.
 struct MemberIndex(&'static [MemberShape]);
 
 impl<'de> DeserializeSeed<'de> for MemberIndex {

@@ -1,5 +1,5 @@
-//! Points in time: seconds of the Unix epoch in JSON, to the millisecond; ISO 8601 in XML, to the
-//! second.
+//! Reads and writes timestamps. JSON uses seconds since the Unix epoch, with millisecond precision.
+//! XML uses ISO 8601, with whole seconds.
 
 use std::fmt;
 
@@ -54,7 +54,7 @@ impl Value for Timestamp {
     }
 }
 
-/// Formats seconds like `2026-11-24T13:00:00Z`, clamped to the range of a timestamp.
+/// Formats Unix seconds like `2026-11-24T13:00:00Z`. Clamps them to the years 1 to 9999.
 fn iso8601(seconds: i64) -> String {
     let utc = OffsetDateTime::from_unix_timestamp(seconds.clamp(MIN_SECONDS, MAX_SECONDS))
         .expect("invariant: every second of these years has a date");

@@ -15,7 +15,7 @@ use super::program::stdout_of;
 
 const MAX_LINES: usize = 1000;
 
-/// The prefix of the line before a panic message.
+/// The start of the line that Rust prints before a panic message.
 const PANIC_PREFIX: &str = "thread '";
 
 /// Prefixes of the non-JSON lines to keep: fatal errors, panics and systemd's messages.
@@ -42,8 +42,8 @@ pub async fn from_journal() -> Result<Value> {
     Ok(last_lines(&text[..])?)
 }
 
-/// Keeps only the node's own log lines, because the file may also hold audit records or the access
-/// key that `cluster init` printed.
+/// Returns the last `MAX_LINES` lines that the node logged. Skips all other lines, because the
+/// input may also hold audit records or the access key that `cluster init` printed.
 fn last_lines(log: impl BufRead) -> io::Result<Value> {
     let (mut last, mut after_panic) = (VecDeque::new(), false);
     for line in log.split(b'\n') {
@@ -67,7 +67,7 @@ fn has_plain_prefix(line: &str) -> bool {
     PLAIN_LINE_PREFIXES.iter().any(|start| line.starts_with(start))
 }
 
-/// Removes the name that Docker Compose and syslog put before each line.
+/// Removes the container or process name that Docker Compose or syslog puts before each line.
 fn strip_source_name(line: &str) -> &str {
     if line.starts_with('{') || has_plain_prefix(line) {
         return line;
@@ -76,7 +76,7 @@ fn strip_source_name(line: &str) -> &str {
     rests.max_by_key(|rest| rest.len()).unwrap_or(line)
 }
 
-/// Redacts long words: an earlier run may have logged a secret that is no longer configured.
+/// Redacts long words, which may be secrets that an earlier run logged and that are unknown now.
 fn redact_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
         word.len() < LONG_WORD_LEN

@@ -31,7 +31,7 @@ pub fn system_info() -> Value {
     })
 }
 
-/// Returns one line for each file that the configuration names or that its directories contain.
+/// Describes the configured files and the contents of the data and backup directories, a line each.
 pub fn describe_files(config: &Config) -> Vec<String> {
     let mut paths = vec![config.audit_file.clone()];
     paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret_file).cloned());

@@ -86,14 +86,14 @@ async fn node_report(config: &Config) -> Value {
     })
 }
 
-/// Runs another `keystead` command and returns its JSON, so that the report uses the same format.
+/// Runs a `keystead` subcommand and returns its JSON output, which the report includes as it is.
 async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
     let mut own = Command::new("/proc/self/exe");
     own.args(command.split(' ')).args(["--output", "json", "--data-dir"]).arg(data_dir);
     Ok(serde_json::from_slice(&stdout_of(&mut own).await?)?)
 }
 
-/// Fetches a page from the operations port, and returns its lines without comments.
+/// Fetches a page from the operations port. Returns the lines that are neither empty nor comments.
 async fn fetch_page(address: SocketAddr, path: &str) -> Result<Value> {
     let endpoint: Uri = format!("http://{address}").parse()?;
     let page = within_timeout(send(&endpoint, Request::get(path).body(Full::default())?)).await??;

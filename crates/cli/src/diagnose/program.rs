@@ -1,4 +1,4 @@
-//! Runs the programs whose output is part of a report.
+//! Runs external programs, with a timeout, for the report of `keystead diagnose`.
 
 use std::time::Duration;
 

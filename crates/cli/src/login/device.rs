@@ -20,12 +20,12 @@ const DEVICE_CODE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_co
 /// The default polling interval (RFC 8628, section 3.2), and the increase after `slow_down`
 /// (section 3.5).
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The longest polling interval, whatever the issuer requests.
+/// Caps the polling interval that the issuer requests.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// The longest time for the sign-in, whatever the issuer allows.
+/// Caps the time that the issuer allows for the sign-in.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-/// An issuer and the endpoints from its discovery document.
+/// An OpenID Connect issuer, with the endpoints from its discovery document.
 pub struct Issuer {
     url: String,
     device_authorization_endpoint: Uri,

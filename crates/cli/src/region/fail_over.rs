@@ -27,11 +27,11 @@ pub struct FailOverArguments {
     #[arg(long)]
     yes: bool,
     /// Output format.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
+    #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
 }
 
-/// Shows what a failover changes and may lose, and performs it after confirmation.
+/// Shows what a failover would change and which data may be lost. Fails over after confirmation.
 pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
     let FailOverArguments { region, lost, keys, yes, output } = arguments;
     let request = proto::FailOverRequest {
@@ -45,7 +45,7 @@ pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
     if plan.keys.is_empty() {
         bail!("no replica key here has its primary key in {lost}; nothing was changed");
     }
-    if output == Output::Table {
+    if output == OutputFormat::Table {
         show_plan(&plan, &lost)?;
     }
     confirm(yes, &format!("Fail over from {lost}? Do so in one Region only."))?;
@@ -53,11 +53,11 @@ pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
     let done = client.api().fail_over(request).await.into_message()?;
     let promoted = done.keys.iter().filter(|key| key.promoted).count();
     match output {
-        Output::Table if promoted == 1 => print_line("1 replica key was promoted to primary key"),
-        Output::Table => {
+        OutputFormat::Table if promoted == 1 => print_line("1 replica key was promoted to primary key"),
+        OutputFormat::Table => {
             print_line(&format!("{promoted} replica keys were promoted to primary keys"))
         }
-        Output::Json => output::print_rows(output, "Keys", &COLUMNS, rows(&done)),
+        OutputFormat::Json => output::print_rows(output, "Keys", &COLUMNS, rows(&done)),
     }
 }
 
@@ -127,7 +127,7 @@ pub(super) async fn report_incidents(arguments: ShowRegionArguments) -> Result<(
 
 fn describe_discarded_changes(given_up: proto::GivenUp, format: OutputFormat) -> Value {
     let proto::GivenUp { key_material_ids, rotation_period_in_days, replicas } = given_up;
-    if format == Output::Json {
+    if format == OutputFormat::Json {
         return json!({
             "KeyMaterialIds": key_material_ids,
             "RotationPeriodInDays": rotation_period_in_days,

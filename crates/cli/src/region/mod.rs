@@ -59,7 +59,7 @@ pub enum PeerCommand {
     },
 }
 
-/// The file format of a Region's connection card.
+/// A connection card: the JSON file that tells another Region how to authenticate this Region.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 struct Card {
@@ -143,7 +143,7 @@ async fn list_peers(ShowRegionArguments { region, output }: ShowRegionArguments)
 
 async fn print_status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let found = fetch_peers(&region).await?;
-    if output == Output::Table && found.leader.as_ref() != Some(&found.node) {
+    if output == OutputFormat::Table && found.leader.as_ref() != Some(&found.node) {
         let leader = found.leader.as_deref().unwrap_or("nobody that it knows");
         print_line(&format!("{} answers; {leader} leads, and carries what waits", found.node))?;
     }

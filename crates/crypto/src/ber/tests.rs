@@ -110,7 +110,7 @@ fn arbitrary_tree() -> impl Strategy<Value = Tree> {
     })
 }
 
-/// Generates the fields of a `PrivateKeyInfo` and, separately, its private key.
+/// Generates the parts of a `PrivateKeyInfo`: all fields except the private key, and the key.
 fn pkcs8_parts() -> impl Strategy<Value = (Vec<Tree>, Tree)> {
     (prop::collection::vec(arbitrary_tree(), 2..4), arbitrary_tree())
 }

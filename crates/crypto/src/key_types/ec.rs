@@ -15,7 +15,7 @@ use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::memory::LockedBytes;
 use crate::public::{PublicKey, import_digest};
 
-/// The private key of a NIST curve or of secp256k1. The secret is PKCS#8 in locked memory.
+/// A private key on a NIST curve or on secp256k1. The secret is PKCS#8 in locked memory.
 pub struct EcKey {
     pkcs8: LockedBytes,
     curve: Curve,
@@ -24,7 +24,7 @@ pub struct EcKey {
     public: PublicKey,
 }
 
-/// The library's algorithms for one curve.
+/// The aws-lc-rs algorithms for one curve.
 struct Curve {
     signing: &'static EcdsaSigningAlgorithm,
     agreement: Option<&'static agreement::Algorithm>,
@@ -54,7 +54,7 @@ impl EcKey {
         Self::from_key_pair(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)
     }
 
-    /// Parses stored PKCS#8 and keeps its bytes, even if the library would encode them differently.
+    /// Parses stored PKCS#8 and keeps its bytes, even if aws-lc-rs would encode them differently.
     pub(crate) fn from_stored(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = parse_pkcs8(&curve, der)?;
@@ -114,7 +114,7 @@ impl EcKey {
             agreement::PrivateKey::from_private_key_der(algorithm, self.pkcs8.expose())
                 .map_err(|_| CryptoError::Library)
         })?;
-        // The library also accepts bare points and explicit curve parameters, so reject them here.
+        // aws-lc-rs also accepts bare points and explicit curve parameters, so reject them here.
         let named = der::parse_sequence(peer)
             .is_some_and(|contents| contents.starts_with(self.curve.identifier));
         if !named {
@@ -128,7 +128,7 @@ impl EcKey {
 }
 
 fn parse_pkcs8(curve: &Curve, der: &[u8]) -> Result<EcdsaKeyPair, MaterialError> {
-    // The library accepts trailing bytes and explicit curve parameters, so reject them here.
+    // aws-lc-rs accepts trailing bytes and explicit curve parameters, so reject them here.
     let named = der::parse_sequence(der)
         .and_then(|contents| contents.strip_prefix(&[0x02, 1, 0]))
         .is_some_and(|contents| contents.starts_with(curve.identifier));

@@ -15,7 +15,7 @@ pub struct HmacKey {
 }
 
 impl HmacKey {
-    /// Generates a random key that is as long as the hash.
+    /// Generates a random key that is as long as the hash output.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let len = key_len(spec).ok_or(MaterialError::Unsupported(spec))?;
         let mut key = LockedBytes::zeroed(len)?;
@@ -23,7 +23,7 @@ impl HmacKey {
         Ok(Self { spec, key })
     }
 
-    /// Copies a key, which must be at least as long as the hash and at most [`MAX_HMAC_KEY_LEN`].
+    /// Copies a key. Its length must be between the hash output length and [`MAX_HMAC_KEY_LEN`].
     pub(crate) fn from_bytes(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         let least = key_len(spec).ok_or(MaterialError::Unsupported(spec))?;
         if !(least..=MAX_HMAC_KEY_LEN).contains(&bytes.len()) {
@@ -44,7 +44,7 @@ impl HmacKey {
         hmac::sign(&self.hmac_key(algorithm), message).as_ref().to_vec()
     }
 
-    /// Verifies a MAC in constant time. A MAC of another length is always invalid.
+    /// Verifies a MAC in constant time. A MAC of the wrong length is always invalid.
     pub(crate) fn verify(
         &self,
         algorithm: MacAlgorithm,

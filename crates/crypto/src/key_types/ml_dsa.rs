@@ -1,4 +1,4 @@
-//! ML-DSA (FIPS 204), without a context.
+//! ML-DSA (FIPS 204) signatures, with an empty context string.
 
 use std::sync::OnceLock;
 
@@ -16,7 +16,7 @@ use crate::secret::Key32;
 pub struct MlDsaKey {
     seed: Key32,
     pair: PqdsaKeyPair,
-    /// The key parsed for signing a message representative (mu).
+    /// The same private key in the form that `ExternalMu` signing needs. Parsed on first use.
     external_mu_key: OnceLock<Pkey>,
     public: PublicKey,
 }

@@ -57,8 +57,8 @@ impl MlKemKey {
         Ok(self.parameters.pkcs8(seed))
     }
 
-    /// Returns the shared secret. Every ciphertext of `len` bytes gives a secret, which is
-    /// pseudorandom if the ciphertext was made for another key.
+    /// Returns the shared secret. `len` is the required ciphertext length. A ciphertext made for
+    /// another key gives a pseudorandom secret, not an error (implicit rejection).
     pub(crate) fn decapsulate(
         &self,
         len: usize,

@@ -1,7 +1,8 @@
-//! The kinds of key material other than symmetric, one file each.
+//! Key material of asymmetric and HMAC keys, with one file for each algorithm.
 //!
-//! Each key holds its secret in locked memory, and caches the library's parsed key so that
-//! operations need not parse it. A parsed key that only one key usage needs is created lazily.
+//! Each type holds its secret in locked memory. It also caches the key as parsed by the crypto
+//! library, so that operations need not parse it. Forms that only one key usage needs are parsed on
+//! first use.
 
 mod ec;
 mod ed25519;
@@ -19,7 +20,7 @@ pub use ml_dsa::MlDsaKey;
 pub use ml_kem::MlKemKey;
 pub use rsa::RsaKey;
 
-/// Gives each secret type a `Debug` that shows its name alone.
+/// Implements `Debug` so that it prints only the type's name, never the secret.
 macro_rules! opaque_debug {
     ($($name:ident)+) => {$(
         impl std::fmt::Debug for $name {

@@ -15,7 +15,7 @@ use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::memory::LockedBytes;
 use crate::public::{PublicKey, import_digest, oaep_algorithm};
 
-/// An RSA private key. The secret is PKCS#8 in locked memory.
+/// An RSA private key. Its PKCS#8 encoding is kept in locked memory.
 pub struct RsaKey {
     pkcs8: LockedBytes,
     key_pair: KeyPair,
@@ -60,7 +60,7 @@ impl RsaKey {
 
     fn new(spec: KeySpec, key_pair: KeyPair, pkcs8: &[u8]) -> Result<Self, MaterialError> {
         let public = key_pair.public_key().as_der().map_err(|_| CryptoError::Library)?;
-        // This checks the bit length: a 2,047-bit modulus has as many bytes as a 2,048-bit one.
+        // `parse` checks the size in bits. Counting bytes would accept 2,047 bits as 2,048.
         let public =
             PublicKey::parse(spec, public.as_ref()).map_err(|_| MaterialError::Malformed)?;
         let pkcs8 = LockedBytes::copy_of(pkcs8)?;
@@ -130,7 +130,7 @@ fn parse(spec: KeySpec, der: &[u8]) -> Result<KeyPair, MaterialError> {
     KeyPair::from_pkcs8(der).map_err(|_| MaterialError::Malformed)
 }
 
-/// Whether the modulus has two different prime factors of half its length (FIPS 186-5, A.1.1).
+/// Whether p and q differ, and each is half as long as the modulus (FIPS 186-5, A.1.1).
 fn has_balanced_primes(pkcs8: &[u8]) -> Option<bool> {
     let (_, info, _) = der::parse_element(pkcs8)?;
     let (_, _version, info) = der::parse_element(info)?;

@@ -20,8 +20,8 @@ pub use crate::key_types::{EcKey, Ed25519Key, HmacKey, MlDsaKey, MlKemKey, RsaKe
 
 const ID_LABEL: &str = "keystead.v1.material-id";
 
-/// The secret of one version of a key, in locked memory. Includes the library's parsed form, so
-/// that operations do not parse the key again.
+/// The secret of one version of a key, in locked memory. Also holds the key as parsed by AWS-LC,
+/// so that operations do not parse it again.
 #[derive(Debug)]
 pub enum KeyMaterial {
     /// The 256 bits of a `SYMMETRIC_DEFAULT` key.
@@ -60,10 +60,10 @@ impl KeyMaterial {
         }
     }
 
-    /// Imports key material in AWS's formats: 32 bytes for a symmetric key; for HMAC, at least the
-    /// length of the hash and at most [`MAX_HMAC_KEY_LEN`](crate::spec::MAX_HMAC_KEY_LEN) bytes; PKCS#8, in
-    /// BER or DER, for RSA and for elliptic curves (RFC 5915 with a named curve). Other specs
-    /// cannot be imported.
+    /// Imports key material in AWS's formats. Only these kinds can be imported:
+    /// - symmetric: 32 bytes;
+    /// - HMAC: from the hash length up to [`MAX_HMAC_KEY_LEN`](crate::spec::MAX_HMAC_KEY_LEN);
+    /// - RSA and elliptic curves (RFC 5915 with a named curve): PKCS#8, in BER or DER.
     pub fn import(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         let kind = kind_of(spec)?;
         match kind {
@@ -74,10 +74,10 @@ impl KeyMaterial {
         }
     }
 
-    /// Imports fixed test key material, for development nodes only. Accepts the formats of
-    /// [`import`](Self::import) and those of emulators: secrets of any length, and SEC 1.
+    /// Imports fixed test key material, for development nodes only. Like [`import`](Self::import),
+    /// but also accepts what KMS emulators do: secrets of any length, and EC keys in SEC 1 format.
     pub fn from_fixture(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
-        /// The smallest block size of the hashes. HMAC itself pads its key with zeros to a block.
+        /// The smallest hash block. HMAC zero-pads keys to a block, so padding here changes no MAC.
         const BLOCK_LEN: usize = 64;
         match kind_of(spec)? {
             _ if bytes.is_empty() => Err(MaterialError::Malformed),
@@ -165,9 +165,9 @@ impl KeyMaterial {
         }
     }
 
-    /// Returns a hash that identifies the key material. An asymmetric key is identified by its
-    /// public key, because a private key has many encodings. An HMAC key is hashed because HMAC
-    /// treats keys that differ only in trailing zeros as equal.
+    /// Returns the hash from which the material id is derived. For an asymmetric key it covers the
+    /// public key, because a private key has many encodings. Without the hash, HMAC keys that
+    /// differ only in trailing zeros would get the same id, because the KDF zero-pads its key.
     fn fingerprint(&self) -> Zeroizing<[u8; 48]> {
         let same = match self.public_key() {
             Some(key) => Zeroizing::new([&[self.kind()], key.der()].concat()),

@@ -1,5 +1,5 @@
-//! The cryptographic operations of all kinds of key material. Each one checks [`spec`] again, so
-//! that a mistake in a caller cannot misuse a key.
+//! The cryptographic operations on key material. Callers validate requests against the [`spec`]
+//! table. Each operation repeats that check, so that a caller's mistake cannot misuse a key.
 
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, MacAlgorithm, MessageType,
@@ -46,7 +46,8 @@ impl KeyMaterial {
     /// AWS's format: DER for ECDSA, raw bytes for all other algorithms.
     ///
     /// # Errors
-    /// [`OperationError::Unsupported`] or [`OperationError::InvalidLength`], as [`spec`] says.
+    /// [`OperationError::Unsupported`] or [`OperationError::InvalidLength`] if the input does not
+    /// fit the key spec.
     pub fn sign(
         &self,
         algorithm: SigningAlgorithm,
@@ -131,8 +132,8 @@ impl KeyMaterial {
         self.public_key().ok_or(OperationError::Unsupported)?.encapsulate(algorithm)
     }
 
-    /// Returns the shared secret of a ciphertext. Every ciphertext of the right length gives a
-    /// secret, which is unpredictable if the ciphertext was made for another key.
+    /// Recovers the shared secret from a ciphertext. A ciphertext for another key is no error if
+    /// its length is right: it yields an unpredictable secret (ML-KEM's implicit rejection).
     ///
     /// # Errors
     /// [`OperationError::InvalidCiphertext`] if the length is wrong;

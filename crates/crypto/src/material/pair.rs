@@ -21,8 +21,8 @@ impl DataKeyPair {
     /// Generates a key pair. RSA takes from tenths of a second to seconds of CPU time.
     ///
     /// # Errors
-    /// [`MaterialError::Unsupported`] if [`spec`] allows no data key pairs of this spec, or
-    /// [`MaterialError::Crypto`].
+    /// [`MaterialError::Unsupported`] if `key_spec` is not allowed for data key pairs;
+    /// [`MaterialError::Crypto`] if generation fails.
     pub fn generate(key_spec: KeySpec) -> Result<Self, MaterialError> {
         let unsupported = MaterialError::Unsupported(key_spec);
         if !spec::lookup(key_spec).allows_data_key_pair {

@@ -14,7 +14,7 @@ use crate::public::PublicKey;
 
 const CLASSICAL_SPEC: KeySpec = KeySpec::EccNistP384;
 const POST_QUANTUM_SPEC: KeySpec = KeySpec::MlDsa65;
-/// The prefix of every signed message. The message's own label and a zero byte follow.
+/// Starts all signed bytes. The label, a zero byte and the statement follow: see `signing_input`.
 const LABEL_PREFIX: &str = "keystead.v1.region.";
 
 /// The private keys of a Region: ECDSA on P-384, and ML-DSA-65.
@@ -24,7 +24,7 @@ pub struct RegionIdentity {
     post_quantum: KeyMaterial,
 }
 
-/// The public keys by which its peers authenticate a Region.
+/// A Region's public keys. Peer Regions verify its signatures with them.
 pub struct RegionPublicKeys {
     classical: PublicKey,
     post_quantum: PublicKey,
@@ -42,7 +42,7 @@ impl RegionIdentity {
     /// Anyone who has these bytes can impersonate the Region.
     ///
     /// # Errors
-    /// [`CryptoError::Library`], which does not happen: the keys are short.
+    /// [`CryptoError::Library`] if a key overflows the length field, which cannot happen.
     pub fn encode(&self) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
         let (classical, post_quantum) = (self.classical.encode(), self.post_quantum.encode());
         join_prefixed(&classical, &post_quantum).map(Zeroizing::new).ok_or(CryptoError::Library)
@@ -57,11 +57,11 @@ impl RegionIdentity {
         })
     }
 
-    /// The public keys, as [`RegionPublicKeys::parse`] reads them: `u16 length ‖ P-384 ‖ ML-DSA-65`, each a
-    /// SubjectPublicKeyInfo in DER.
+    /// Returns `u16 length ‖ P-384 key ‖ ML-DSA-65 key`, the input of [`RegionPublicKeys::parse`].
+    /// Each public key is a SubjectPublicKeyInfo in DER.
     ///
     /// # Errors
-    /// [`CryptoError::Library`], which does not happen: both keys are asymmetric and short.
+    /// [`CryptoError::Library`] if a public key is missing or too long, which cannot happen.
     pub fn encode_public_keys(&self) -> Result<Vec<u8>, CryptoError> {
         join_prefixed(public_key_der(&self.classical)?, public_key_der(&self.post_quantum)?)
             .ok_or(CryptoError::Library)

@@ -1,4 +1,4 @@
-//! Cryptography between Regions: identities and sealed messages.
+//! Cryptography between Regions: each Region's signing keys, and the encryption of messages.
 //!
 //! Regions communicate over TLS but do not rely on it. A load balancer or other party that
 //! terminates the TLS connection can neither read nor change their messages.
@@ -15,7 +15,7 @@ use crate::public::PublicKey;
 pub use identity::{RegionIdentity, RegionPublicKeys};
 pub use sealed_message::{ReceiverKeys, encrypt_message};
 
-/// Splits `bytes` into a part with a `u16` length prefix and the rest.
+/// Splits `u16 length ‖ first ‖ second` into `first`, which has that length, and `second`.
 fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk()?;
     rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))

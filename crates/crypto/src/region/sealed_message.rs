@@ -1,11 +1,14 @@
-//! Sealed messages, which only their receiver can decrypt, and only once.
+//! Encrypts a message to single-use keys, so that only the receiver can decrypt it, and only once.
 //!
-//! The receiver generates ML-KEM-1024 and P-384 keys for one message, and discards them after
-//! reading it. `message = ML-KEM ciphertext (1568) ‖ sender's P-384 key (120) ‖ sealed`, where
-//! `sealed` is the committing encryption of [`envelope`](crate::envelope) with the header `0x52
-//! 0x01 0x00 0x00`, under `KBKDF-CTR-HMAC-SHA-512(Z_kem ‖ Z_ecdh, "keystead.v1.letter-key" ‖ 0x00 ‖
-//! SHA-384(receiver's keys ‖ ML-KEM ciphertext ‖ sender's key) ‖ u32(256))`. The key depends on
-//! both secrets (SP 800-56C rev. 2, section 2), so an attacker must break both algorithms.
+//! The receiver generates ML-KEM-1024 and P-384 keys for one message, and discards them afterwards.
+//! ```text
+//! message = ML-KEM ciphertext (1568) ‖ sender's P-384 key (120) ‖ sealed
+//! sealed  = the plaintext, encrypted by `committing_aead` under `key`, with the header 0x52010000
+//! key     = KBKDF-CTR-HMAC-SHA-512(Z_kem ‖ Z_ecdh, "keystead.v1.letter-key" ‖ 0x00 ‖
+//!           SHA-384(receiver's keys ‖ ML-KEM ciphertext ‖ sender's key) ‖ u32(256))
+//! ```
+//! `key` depends on both shared secrets (SP 800-56C rev. 2, section 2), so an attacker must break
+//! both algorithms.
 
 use std::fmt;
 
@@ -31,7 +34,7 @@ const HEADER: [u8; 4] = [0x52, 0x01, 0, 0];
 const KEY_LABEL: &str = "keystead.v1.letter-key";
 const AEAD_LABEL: &str = "keystead.v1.letter";
 
-/// The single-use keys for receiving one sealed message.
+/// The single-use keys for receiving one encrypted message.
 pub struct ReceiverKeys {
     kem: KeyMaterial,
     ecdh: KeyMaterial,
@@ -52,7 +55,7 @@ impl ReceiverKeys {
         &self.public_keys
     }
 
-    /// Decrypts a message that was sealed with the associated data `aad`.
+    /// Decrypts a message that was encrypted with the associated data `aad`.
     ///
     /// # Errors
     /// [`DecryptError`] for every failure.

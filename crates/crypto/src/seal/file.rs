@@ -1,4 +1,4 @@
-//! The file seal: its key is the 32 bytes of a file that only its owner can read.
+//! The file seal. Its key is stored in a 32-byte file that only the owner can read.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -35,8 +35,8 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     Ok(Seal::new(Kind::File, Vec::new(), key)?)
 }
 
-/// Opens a seal file for first use as a new seal. Rejects a key that does not look random, because
-/// a file of zeros or text would give no protection.
+/// Like [`open`], for a file that is about to be used as a seal for the first time. Also rejects a
+/// key that does not look random, because a file of zeros or text would give no protection.
 pub fn open_for_new_seal(path: &Path) -> Result<Seal, SealError> {
     let seal = open(path)?;
     if looks_random(seal.key.expose()) {
@@ -77,7 +77,7 @@ fn metadata_problem(metadata: &fs::Metadata) -> Option<String> {
 fn write_new(path: &Path, key: &[u8; 32]) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(MODE).open(path)?;
-    // The umask may have taken bits away.
+    // Set the mode again, because the umask may have cleared some of its bits.
     let written = file
         .set_permissions(fs::Permissions::from_mode(MODE))
         .and_then(|()| file.write_all(key))

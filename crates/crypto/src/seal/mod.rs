@@ -1,8 +1,8 @@
 //! Seals, which protect the root key at rest.
 //!
-//! Every seal is a 32-byte key that wraps the root key. The kinds differ in where that key is kept:
-//! in a file, as a passphrase, in shares. The cluster stores its root key only as a [`WrappedRootKey`]
-//! for each seal, and any one seal can open it.
+//! Every seal is a 32-byte key that wraps the root key. [`Kind`] says where the seal's key is kept.
+//! The cluster stores its root key only in wrapped form, as one [`WrappedRootKey`] per seal. Any
+//! single seal is enough to recover the root key.
 
 pub mod file;
 pub mod passphrase;
@@ -22,7 +22,7 @@ use crate::{constant_time_eq, kbkdf};
 const CHECK_LABEL: &str = "keystead.v1.seal-check";
 const CHECK_LEN: usize = 16;
 
-/// Where the key of a seal is kept. The names are part of seal ids.
+/// Where the key of a seal is kept. A seal's id begins with the name of its kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// In a file that only its owner can read.
@@ -33,9 +33,9 @@ pub enum Kind {
     Passphrase,
     /// Split into shares, of which a threshold is needed.
     Shares,
-    /// Encrypted by a key in a PKCS#11 token; the ciphertext is the seal's parameters.
+    /// Encrypted by a key in a PKCS#11 token. The ciphertext is stored in `parameters`.
     Pkcs11,
-    /// Encrypted by a key of another KMS; the ciphertext is the seal's parameters.
+    /// Encrypted by a key of another KMS. The ciphertext is stored in `parameters`.
     Kms,
 }
 
@@ -43,7 +43,6 @@ impl Kind {
     const ALL: [Self; 6] =
         [Self::File, Self::Memory, Self::Passphrase, Self::Shares, Self::Pkcs11, Self::Kms];
 
-    /// Returns the name that seal ids begin with.
     pub fn name(self) -> &'static str {
         match self {
             Self::File => "file",
@@ -55,7 +54,7 @@ impl Kind {
         }
     }
 
-    /// Whether operators must enter the key, so that a node cannot open the seal automatically.
+    /// Whether a node needs input from operators to open the seal.
     pub fn is_manual(self) -> bool {
         matches!(self, Self::Passphrase | Self::Shares)
     }
@@ -85,7 +84,7 @@ pub struct WrappedRootKey {
 }
 
 impl WrappedRootKey {
-    /// Returns the epoch of the root key, which is not authenticated until the key is unwrapped.
+    /// Returns the root key's epoch (its generation number). Only unwrapping authenticates it.
     pub fn epoch(&self) -> Result<u32, DecryptError> {
         envelope::epoch(&self.blob)
     }

@@ -1,6 +1,6 @@
 //! The passphrase seal: its key is Argon2id (RFC 9106) of a passphrase.
 //!
-//! Its parameters, 29 bytes, numbers big-endian:
+//! The seal's parameters are stored in 29 bytes. Numbers are big-endian:
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
@@ -48,7 +48,7 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
     Ok(Seal::new(Kind::Passphrase, parameters, key)?)
 }
 
-/// Derives the seal that wrapped `sealed` from its passphrase. Takes as long as [`create`].
+/// Recreates the seal of a wrapped root key from the passphrase. Takes as long as [`create`].
 pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
     let (cost, salt) = parse_parameters(&sealed.parameters)
         .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;

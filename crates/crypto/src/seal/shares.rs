@@ -1,19 +1,19 @@
-//! The shares seal: its random key is split among people, and a threshold of them can recover it
-//! (Shamir, "How to share a secret", 1979).
+//! A seal whose random key is split into shares, one per person. A threshold number of shares
+//! recovers the key (Shamir, "How to share a secret", 1979).
 //!
 //! Each byte of the key is the value at 0 of a random polynomial over GF(2⁸), modulo x⁸ + x⁴ + x³ +
 //! x + 1 as in AES. The number of coefficients equals the threshold. Share number `x` holds the
 //! values at `x`. Fewer shares than the threshold reveal nothing about the key.
 //!
-//! A share is written as `SEAL-NUMBER-DIGITS`, such as `shares-1f2e3d4c-3-…`: the seal's id, `x`,
-//! and in hexadecimal the 32 values and a four-byte SHA-256 checksum of everything before it. The
-//! seal's parameters are public:
+//! A share is written as `SEAL-NUMBER-DIGITS`, such as `shares-1f2e3d4c-3-…`. `SEAL` is the seal's
+//! id and `NUMBER` is `x`. `DIGITS` is hexadecimal: the 32 values, then a four-byte SHA-256
+//! checksum of the id, the number and the values. The seal's parameters are public:
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | version, `0x01` |
 //! | 1 | 1 | how many shares are needed |
-//! | 2 | 1 | n, how many there are |
+//! | 2 | 1 | n, the number of shares |
 //! | 3 | 16 × n | a check value for each share, in order, to detect a wrong share immediately |
 
 use std::fmt;
@@ -108,7 +108,7 @@ impl Share {
         self.number
     }
 
-    /// Checks that this share was issued for `sealed`.
+    /// Checks that this share was issued for the seal that wraps `sealed`.
     pub fn verify(&self, sealed: &WrappedRootKey) -> Result<(), SealError> {
         let (seal_id, number) = (self.seal_id.clone(), self.number);
         if sealed.seal_id != seal_id {
@@ -153,7 +153,7 @@ impl<'a> ShareScheme<'a> {
     }
 }
 
-/// Creates a seal and `count` shares, any `needed` of which recover its key. No copy is kept.
+/// Creates a seal and `count` shares, any `needed` of which recover its key. Stores no share.
 pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
     if needed < 2 || needed > count {
         return Err(ShareError::InvalidThreshold.into());
@@ -216,8 +216,7 @@ fn evaluate_polynomials(number: u8, coefficients: &[Key32]) -> Result<Key32, Cry
     })
 }
 
-/// Derives the check value of a share. It is useless to an attacker who cannot guess all 32 bytes
-/// of the share.
+/// Derives a share's public check value. Without all 32 bytes of the share, it reveals nothing.
 fn check_value(number: u8, values: &Key32) -> Result<[u8; CHECK_LEN], CryptoError> {
     let mut check = [0; CHECK_LEN];
     kbkdf::derive(values.expose(), CHECK_LABEL, &[&[number]], &mut check)?;
@@ -236,7 +235,7 @@ fn multiply(mut a: u8, mut b: u8) -> u8 {
     product
 }
 
-/// The inverse in GF(2⁸): the 254th power. Zero has none and gives zero.
+/// Returns the inverse in GF(2⁸), computed as a²⁵⁴. Zero has no inverse and returns zero.
 fn invert(a: u8) -> u8 {
     let mut power = a;
     for _ in 0..6 {

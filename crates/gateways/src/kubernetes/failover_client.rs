@@ -1,4 +1,4 @@
-//! Calls that fail over to the next node if one fails or is slow.
+//! A KMS client that tries the next node when a node fails or is slow.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -21,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub struct FailoverClient {
     urls: Vec<Uri>,
     credentials: ClientCredentials,
-    /// The index of the node that answered last, which is tried first.
+    /// The index in `urls` of the node that last succeeded. The next call tries that node first.
     preferred_index: AtomicUsize,
 }
 

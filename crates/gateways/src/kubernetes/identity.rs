@@ -1,7 +1,7 @@
 //! Calls a single node, authenticated by an access key or a client certificate.
 //!
-//! An API server makes only a few calls a minute, so each call reads its files and opens its own
-//! connection. Renewed credentials, new addresses and dead connections thus need no handling.
+//! The Kubernetes API server makes few calls a minute. So each call rereads the credentials and
+//! reconnects. Renewed credentials, new addresses and dead connections thus need no handling.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use tonic_prost::ProstCodec;
 use tonic_types::StatusExt;
 
 pub enum ClientCredentials {
-    /// An access key, found as AWS tools find it. `region` is set if `--key` is an ARN.
+    /// An access key from the usual AWS credential sources. `region` is set if `--key` is an ARN.
     AccessKey { region: Option<Region> },
     /// A client certificate, which nodes accept only with gRPC.
     Certificate { chain: PathBuf, key: PathBuf },
@@ -57,7 +57,7 @@ async fn call_grpc<I: Message, O: Message>(
     let own = tls::load_certified_key(chain, key, &tls::provider())?;
     config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
     config.alpn_protocols = vec![b"h2".to_vec()];
-    // In TLS 1.3, the rejection of a client certificate arrives only after the handshake.
+    // In TLS 1.3, a rejected client certificate appears as a broken connection after the handshake.
     let broken = |error: &(dyn std::error::Error + 'static)| {
         let (cause, chain) = (innermost_message(error), chain.display());
         anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")

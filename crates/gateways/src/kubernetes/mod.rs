@@ -1,6 +1,6 @@
 //! The KMS v2 plugin of a Kubernetes API server.
 //!
-//! It is an ordinary client of the cluster, and keeps neither keys nor state.
+//! The plugin is an ordinary client of a Keystead cluster, and keeps neither keys nor state.
 
 mod failover_client;
 mod identity;

@@ -20,11 +20,11 @@ mod v2 {
 
 /// Kubernetes' limit for a ciphertext and for a key id.
 const MAX_FIELD_BYTES: usize = 1024;
-/// Keeps ciphertexts below `MAX_FIELD_BYTES` for every kind of key. API servers send 32 bytes.
+/// Keeps ciphertexts below `MAX_FIELD_BYTES` for every key spec. Kubernetes sends only 32 bytes.
 const MAX_PLAINTEXT_BYTES: usize = 768;
 /// The size limit of a request, with room for the 32 kB of annotations that Kubernetes allows.
 const MAX_REQUEST_BYTES: usize = 64 * 1024;
-/// The encryption context key that prevents the plugin from decrypting other applications' data.
+/// The encryption context key for `--cluster`. It keeps the plugin from decrypting others' data.
 const CLUSTER_CONTEXT_KEY: &str = "kubernetes-cluster";
 /// Separates the key's ARN from the key material id in a Kubernetes key id.
 const KEY_ID_SEPARATOR: char = '#';
@@ -34,7 +34,7 @@ pub struct Plugin {
     kms_key: String,
     context: BTreeMap<String, String>,
     timeout: Duration,
-    /// The key id of the last probe, if that succeeded.
+    /// The key id that the last probe returned, or `None` if it failed. Used to log only changes.
     healthy_key_id: Mutex<Option<String>>,
 }
 
@@ -50,8 +50,8 @@ impl Plugin {
         )
     }
 
-    /// Tests encryption and decryption, and returns the current key id. An API server that could
-    /// only encrypt would write objects that it cannot read after its next start.
+    /// Encrypts and decrypts a test value, and returns the current key id. Decryption is tested
+    /// too, or an API server might write objects that it cannot read after a restart.
     pub async fn probe(&self) -> Result<String, Status> {
         let deadline = self.deadline();
         let probing = async {
@@ -99,8 +99,8 @@ impl Plugin {
         Ok(v2::EncryptResponse { ciphertext: output.ciphertext_blob().to_vec(), key_id })
     }
 
-    /// Decrypts with the key that the ciphertext names, so that objects stay readable after `--key`
-    /// or its alias has changed.
+    /// Decrypts with the key that the ciphertext names. Objects thus stay readable after `--key` is
+    /// changed, or after the alias in `--key` is pointed at another key.
     async fn unwrap_key(
         &self,
         v2::DecryptRequest { ciphertext, key_id, uid }: v2::DecryptRequest,

@@ -1,4 +1,4 @@
-//! The plugin's Unix socket. Any process that can connect can decrypt the cluster's data keys.
+//! The KMS plugin's Unix socket. Any process that can connect can decrypt Kubernetes' data keys.
 
 use std::fs::{self, Permissions};
 use std::io::ErrorKind;
@@ -15,7 +15,7 @@ use tonic::transport::Server;
 /// The longest socket path on Linux.
 const MAX_PATH_BYTES: usize = 107;
 
-/// Parses a socket path, with or without the `unix://` of the API server's configuration.
+/// Parses a socket path. Accepts the prefix `unix://`, which the Kubernetes configuration uses.
 pub fn parse_path(text: &str) -> Result<PathBuf> {
     let text = text.trim().trim_start_matches("unix://");
     let is_abstract = text.trim_start_matches('/').starts_with('@');
@@ -28,7 +28,7 @@ pub fn parse_path(text: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Listens on a socket that only this user and root can use. Replaces a stale socket.
+/// Listens on a socket that only this user and root can use. Replaces an abandoned socket file.
 pub async fn listen(path: &Path) -> Result<UnixListener> {
     if let Ok(found) = fs::symlink_metadata(path) {
         ensure!(

@@ -1,4 +1,4 @@
-//! The credentials with which AWS signs its requests.
+//! The credentials with which AWS KMS signs its requests to this external key store (XKS) proxy.
 
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
@@ -43,8 +43,8 @@ impl Credentials {
         let Ok(claim) = sigv4::parse(request) else { return false };
         let regions = [claim.region];
         let expect = ExpectedScope::new(&regions, &[keystead_xks::SERVICE]);
-        // Clear the access key id, because its prefix does not indicate a session as it does in
-        // IAM.
+        // Hide the access key id from `verify`, which applies IAM's rule that an id beginning with
+        // `ASIA` needs a session token. The prefix of an XKS id has no meaning.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
         let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
         entries.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
@@ -79,7 +79,7 @@ fn parse(line: &str) -> Result<Credential> {
     );
     let is_base64 =
         secret.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
-    // Secrets of key stores have 43 to 64 characters; those from IAM have 40.
+    // The secret of an external key store has 43 to 64 characters; an IAM secret has 40.
     ensure!(
         is_base64 && (40..=64).contains(&secret.len()),
         "a secret has 40 to 64 characters of base64"

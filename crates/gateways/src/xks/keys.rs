@@ -1,7 +1,8 @@
-//! The four calls of the XKS API.
+//! The four calls of the external key store (XKS) proxy API: health, metadata, encrypt and decrypt.
 //!
-//! XKS allows a ciphertext no longer than its plaintext, plus 20 bytes of metadata: too few for a
-//! wrapped data key. So the metadata is a salt, and each message's AES key is the MAC of that salt.
+//! In XKS, a ciphertext may be no longer than its plaintext, and may carry 20 bytes of metadata. A
+//! wrapped data key does not fit in there. So the metadata holds a random salt, and each message's
+//! AES key is the HMAC of that salt under a KMS key.
 
 use std::collections::BTreeMap;
 
@@ -26,15 +27,15 @@ const FORMAT_VERSION: u8 = 1;
 type XksResult<T> = Result<T, ErrorResponse>;
 
 pub struct XksApi {
-    /// The id or ARN of each key, by its XksKeyId.
+    /// Maps each XksKeyId to the id or ARN of its KMS key.
     pub key_ids: BTreeMap<String, String>,
     pub kms: Kms,
     pub version: &'static str,
 }
 
 impl XksApi {
-    /// Rejects keys of the wrong spec. Ignores failed calls, so that an outage or a revoked key
-    /// does not prevent startup.
+    /// Fails if a configured key is not an HMAC_256 key. Ignores errors from DescribeKey, so that
+    /// an outage or a key that the proxy may no longer use does not prevent startup.
     pub async fn check_key_specs(&self) -> Result<()> {
         for key in self.key_ids.values() {
             match self.describe(key).await {
@@ -56,7 +57,7 @@ impl XksApi {
         Ok(self.key_ids.get(name).ok_or(KeyNotFoundException)?)
     }
 
-    /// Checks health with DescribeKey, which needs a quorum and valid credentials of the proxy.
+    /// Checks health with DescribeKey, which fails without a quorum or valid proxy credentials.
     pub async fn health(&self) -> xks::Health {
         let key = self.key_ids.values().next().map_or("", String::as_str);
         let health_status = match self.describe(key).await.map_err(|error| error.error_name) {
@@ -110,8 +111,8 @@ impl XksApi {
             initialization_vector: Blob(iv),
             authentication_tag: Blob(tag),
         };
-        // Test decryption after computing the integrity value, which vouches that the data
-        // decrypts.
+        // The integrity value promises that the ciphertext decrypts. So compute the value first,
+        // and then check that the ciphertext does decrypt.
         let integrity = integrity.map(|_| Blob(parts.integrity_value(&aad).into()));
         decrypt_parts(&aes, &aad, &parts)
             .filter(|opened| *opened == plaintext)
@@ -144,7 +145,7 @@ impl XksApi {
         Ok(described.map_err(|error| to_xks_error(&error))?["KeyMetadata"].clone())
     }
 
-    /// Derives one message's AES key. It is never cached, so a disabled key stops working at once.
+    /// Derives a message's AES key. Nothing is cached, so disabling the KMS key applies at once.
     async fn derive_aes_key(&self, key: &str, metadata: &[u8]) -> XksResult<Zeroizing<Vec<u8>>> {
         let message = Blob([DERIVATION_LABEL, metadata].concat());
         let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
@@ -174,7 +175,7 @@ fn decrypt_parts(aes: &[u8], aad: &[u8], parts: &xks::Ciphertext) -> Option<Vec<
     gcm::decrypt(aes, &aad, iv, &parts.ciphertext.0, tag.try_into().ok()?).ok()
 }
 
-/// Builds the AAD as the XKS specification prescribes. The caller has checked both lengths.
+/// Builds the AAD as the XKS specification prescribes. The caller ensures that both lengths fit.
 fn gcm_aad(aad: &[u8], metadata: &[u8]) -> Vec<u8> {
     [&(aad.len() as u16).to_be_bytes()[..], aad, &[metadata.len() as u8], metadata].concat()
 }

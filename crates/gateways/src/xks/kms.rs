@@ -1,4 +1,4 @@
-//! The proxy's calls to the cluster, and the mapping of their errors to XKS errors.
+//! Calls Keystead's KMS API for the XKS proxy, and maps KMS errors to XKS errors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use keystead_xks::ErrorName;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-/// Longer than AWS's 250 ms timeout, so that a slow call can finish and the next call can reuse its
-/// connection and credentials.
+/// AWS waits only 250 ms for the proxy. A slower call may still finish, so that the next call can
+/// reuse its connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const STALE_CREDENTIAL_ERRORS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
@@ -29,7 +29,7 @@ impl Kms {
         Ok(Self { endpoint, client, pool: PooledClient::new(tls_config()?, None) })
     }
 
-    /// Calls a read-only operation. If the credentials are stale, reloads them and retries once.
+    /// Calls a read-only operation. If the credentials are rejected, reloads them and retries once.
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
             let client = self.client.lock().await.clone();

@@ -1,7 +1,7 @@
-//! An XKS proxy, so that keys held here protect data in AWS.
+//! An external key store (XKS) proxy, through which AWS KMS encrypts with keys held in Keystead.
 //!
-//! AWS connects to the proxy, so it runs as a separate process and an ordinary client of the
-//! cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
+//! The proxy accepts connections from AWS, so it runs in its own process as an ordinary client of
+//! the cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
 
 mod credentials;
 mod keys;

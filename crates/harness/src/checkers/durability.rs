@@ -1,4 +1,4 @@
-//! The "survival" checker: every node must still have every acknowledged mutation after the run.
+//! Checks that every node has every acknowledged mutation after the run ("survival" in reports).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ pub fn check(history: &[Operation], final_reads: &[Operation], nodes: usize) -> 
     verdict
 }
 
-/// The timing of the last mutations of a key.
+/// When a key was last enabled and disabled. CreateKey counts as enabling it.
 #[derive(Default)]
 struct KeyHistory {
     has_acked_write: bool,
@@ -78,7 +78,7 @@ impl KeyHistory {
             KeyState::Enabled => (&self.last_enables, &self.last_disables, "a DisableKey"),
             KeyState::Disabled => (&self.last_disables, &self.last_enables, "an EnableKey"),
         };
-        // A mutation is lost if all mutations to `state` preceded an acknowledged opposite one.
+        // An acknowledged opposite mutation is lost if it began after all mutations to `state`.
         (this.latest_possible_effect < other.latest_acked_invocation).then_some(what)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::history::{KeyState, ObservedResult, Operation, OperationKind};
 
-/// Returns an operation on the example's only key.
+/// Returns an operation on the one key that all these histories use.
 pub(crate) fn operation(
     kind: OperationKind,
     invoked: u64,

@@ -1,13 +1,13 @@
-//! Uses the log index in each response to check that the request was evaluated against a state that
-//! includes every earlier acknowledged mutation.
+//! Checks that every request saw all mutations that were acknowledged before it began. Each
+//! response reports the log index of the state that the node used.
 
 use std::collections::BTreeMap;
 
 use super::{PrefixMax, Verdict};
 use crate::history::Operation;
 
-/// Checks that each response's log index is at least that of every mutation acknowledged before the
-/// request began, and of every earlier response to the same client.
+/// Checks that no response has a lower log index than a mutation that was acknowledged before the
+/// request began. Also checks that the indexes that one client receives never decrease.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut verdict = Verdict::default();
     let mutations = history.iter().filter(|operation| operation.known_effect().is_some());

@@ -6,8 +6,8 @@
 //! reachable *configurations*: the key's state, and which in-flight operations are already
 //! linearised.
 //!
-//! - A mutation is linearised only when the return of some operation requires it.
-//! - A read is linearised as soon as it matches the state: it changes nothing, so no order is lost.
+//! - The search linearises a mutation as late as possible: when a returning operation needs it.
+//! - It linearises a read as soon as the state matches. That is safe, as a read changes nothing.
 //! - An operation with an unknown outcome never returns: it may be linearised at any later time, or
 //!   never.
 
@@ -81,7 +81,7 @@ fn linearise(operations: &[&Operation]) -> Result<(), String> {
     Ok(())
 }
 
-/// A state that some valid order of the operations so far leads to.
+/// The result of one valid order of the operations so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Configuration {
     state: KeyState,
@@ -144,7 +144,7 @@ impl<'a> Search<'a> {
         Ok(free)
     }
 
-    /// Records an operation's return, keeping only the configurations that linearise the operation.
+    /// Records an operation's return. Keeps only the configurations in which it can be linearised.
     fn record_return(&mut self, slot: usize) -> Result<(), String> {
         let mut todo: Vec<_> = self.configurations.drain().collect();
         let (mut seen, mut remaining) = (HashSet::new(), HashSet::new());
@@ -171,8 +171,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Adds every configuration that linearises one more mutation. Mutations with the same effect
-    /// are interchangeable, so only the one that returns first is tried.
+    /// Adds to `to` every configuration that linearises one more mutation. Mutations with the same
+    /// effect are interchangeable, so only the one that returns first is tried.
     fn push_successors(&self, configuration: Configuration, to: &mut Vec<Configuration>) {
         let does = |operation: &Operation| (operation.kind, operation.possible_effect());
         let mut next = Vec::<(usize, &Operation)>::new();

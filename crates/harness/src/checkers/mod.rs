@@ -1,7 +1,8 @@
 //! Checkers that decide whether a correct service could have produced a history.
 //!
 //! A checker sees only the history and knows nothing of the service. The checkers overlap on
-//! purpose: the simple ones never give up, and [`linearisability`] trusts only the responses.
+//! purpose. [`linearisability`] relies only on the responses, but gives up if its search grows too
+//! large. The simpler checkers always reach a verdict.
 
 pub mod durability;
 pub mod index;

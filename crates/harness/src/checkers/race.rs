@@ -12,7 +12,7 @@ pub struct Race {
     /// When the first attempt to revoke began.
     pub invoked_at: u64,
     pub acknowledged_at: u64,
-    /// The log index in the acknowledgement.
+    /// The log index in the response that acknowledged the revocation.
     pub index: Option<u64>,
     pub uses: Vec<KeyUse>,
 }
@@ -47,13 +47,13 @@ pub enum UseOutcome {
 pub struct Findings {
     /// Descriptions of definite violations.
     pub violations: Vec<String>,
-    /// Mutations that are violations unless they may have been resent to a second leader.
+    /// Mutations that look like violations. A resend after a leader change may explain them.
     pub suspects: Vec<SuspectMutation>,
     pub counts: Counts,
 }
 
-/// An acknowledged mutation whose response index is not below the revocation's. This can be
-/// correct: a mutation resent to a second leader returns its first result with a new index.
+/// A successful mutation whose response has a log index at or after the revocation. This can be
+/// correct: a mutation that is resent to a new leader returns its first result with a new index.
 #[derive(Debug)]
 pub struct SuspectMutation {
     pub invoked_at: u64,
@@ -67,14 +67,13 @@ pub struct SuspectMutation {
 pub struct Counts {
     /// Uses invoked before the revocation was acknowledged.
     pub before_ack: usize,
-    /// Uses in `before` that overlap the revocation, so that either outcome is valid.
+    /// Those of `before_ack` that overlap the revocation in time, and so may succeed or fail.
     pub overlapping: usize,
     pub overlapping_refused: usize,
     /// Uses invoked after the revocation was acknowledged.
     pub after_ack: usize,
     pub refused_after_ack: usize,
     pub succeeded_after_ack: usize,
-    /// Mutations that were acknowledged.
     pub mutations_succeeded: usize,
     pub mutations_refused: usize,
 }
@@ -123,7 +122,7 @@ impl Findings {
         self.counts += other.counts;
     }
 
-    /// Turns unexplained suspects into violations and returns the number of explained ones.
+    /// Turns each suspect that is not `explained` into a violation. Returns how many are explained.
     pub fn resolve_suspects(&mut self, explained: impl Fn(&SuspectMutation) -> bool) -> usize {
         let (open, unexplained): (Vec<_>, Vec<_>) = self.suspects.drain(..).partition(explained);
         self.violations.extend(unexplained.into_iter().map(|suspect| suspect.violation));
@@ -201,7 +200,7 @@ impl AddAssign for Counts {
 mod tests {
     use super::*;
 
-    /// Returns a race of one use with a revocation that lasts from time 10 to 20, at index 100.
+    /// Returns a race with one use. The revocation lasts from time 10 to 20 and has log index 100.
     fn race(invoked: u64, returned: u64, outcome: UseOutcome, index: u64) -> Race {
         let (operation, mutation, node, index) = ("Encrypt", false, 0, Some(index));
         let one = KeyUse {

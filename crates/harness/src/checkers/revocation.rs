@@ -1,5 +1,5 @@
-//! Checks that no disabled key was used: no use may succeed if it was invoked after an acknowledged
-//! DisableKey and returned before the next EnableKey was invoked.
+//! Checks that no disabled key was used. A use must fail if it began after a DisableKey was
+//! acknowledged and ended before the next EnableKey began.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +20,14 @@ pub fn check(history: &[Operation]) -> Verdict {
 }
 
 fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
-    // For each moment, the latest invocation of a DisableKey that had been acknowledged by then.
+    // `disabled.max_before(t)`: the latest start of any DisableKey that was acknowledged before t.
     let disabled = PrefixMax::new(
         operations
             .iter()
             .filter(|operation| operation.known_effect() == Some(KeyState::Disabled))
             .map(|operation| (operation.returned_at, operation.invoked_at)),
     );
-    // For each moment, the latest time at which an EnableKey invoked by then can take effect.
+    // `enabled.max_before(t)`: the latest time that any EnableKey started before t can take effect.
     let enabled = PrefixMax::new(
         operations
             .iter()

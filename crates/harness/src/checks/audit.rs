@@ -1,4 +1,4 @@
-//! Kills a node at random, and checks that each response is audited and no secret is logged.
+//! Kills a node at random times. Checks that each response is audited and no secret is logged.
 
 use std::collections::{HashMap, HashSet};
 use std::io::{BufRead, BufReader};
@@ -190,7 +190,7 @@ impl Worker {
         }
     }
 
-    /// Encrypts a random plaintext. Half are ASCII, so that a leak would appear verbatim in JSON.
+    /// Encrypts a random plaintext. Half of them are ASCII, which would leak into JSON verbatim.
     async fn encrypt(&mut self) -> Result<()> {
         let mut plaintext: Vec<u8> = (0..32).map(|_| self.rng.u8(..)).collect();
         if self.rng.bool() {

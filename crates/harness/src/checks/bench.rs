@@ -97,7 +97,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Measures the cost of a key policy of ten conditional statements against the default policy.
+/// Compares the CPU time of Encrypt under ten conditional statements and under the default policy.
 async fn measure_policy_cost(
     node: &Node,
     plain: &EncryptCall,
@@ -180,7 +180,7 @@ impl EncryptCall {
         Ok(Self { target, key, reply })
     }
 
-    /// Signs a request. A round sends one request to both servers, so the client's work is equal.
+    /// Signs a request. The node and the bare server get the same request, for a fair comparison.
     fn request(&self) -> Result<Request<Full<Bytes>>> {
         let input = json!({ "KeyId": self.key, "Plaintext": base64_plaintext() });
         self.target.signed_kms_request("Encrypt", Bytes::from(serde_json::to_vec(&input)?), &[])

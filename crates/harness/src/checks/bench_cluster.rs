@@ -91,15 +91,15 @@ enum WriteRoute {
 trait Cluster {
     fn processes(&self) -> &[Process];
 
-    /// Returns the number of the leader.
+    /// Returns the index of the node that is the leader.
     async fn leader(&self) -> Result<usize>;
 
-    /// Returns a client that writes to `node`.
+    /// Returns the client for writer `number`, which sends its writes to the node at index `node`.
     fn writer(&self, number: usize, node: usize, rng: Rng) -> LoadClient;
 }
 
-/// The setup that both clusters share: a folder with the nodes' `tls.crt` and `tls.key` and the
-/// client CA, and the client's identity.
+/// What both clusters share. `dir` holds the nodes' `tls.crt` and `tls.key`, and `clients.crt`,
+/// the certificate of the CA that issued `client`.
 struct Fixture {
     dir: TempDir,
     server_ca: TestCa,
@@ -305,7 +305,8 @@ impl Fixture {
     }
 
     fn target(&self, address: SocketAddr) -> Result<Target> {
-        // Use one TLS config per node: sessions are cached by IP, and a node resumes only its own.
+        // One TLS config per node: the session cache is keyed by IP address, which all nodes
+        // share, but a node can resume only its own sessions.
         let tls = ClientTls::new(&self.server_ca, "h2", Some(&self.client))?;
         Ok(Target::new(address, REGION, Some(tls)))
     }

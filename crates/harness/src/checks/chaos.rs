@@ -95,7 +95,7 @@ async fn kill_and_restart_all(cluster: &mut Cluster) -> Result<Duration> {
 struct ChaosRun {
     log: ClientLog,
     nemesis_report: Report,
-    /// How long the nodes took to serve again after the last kill.
+    /// How long the cluster took to serve again after all nodes were killed at the end of the run.
     restart_time: Result<Duration>,
     final_check: FinalCheckResult,
     panics: Vec<String>,
@@ -161,7 +161,7 @@ impl ChaosRun {
         checkers.chain(others).filter(|(_, what)| !what.is_empty()).collect()
     }
 
-    /// Checks that the cluster stayed alive and that the run had enough coverage.
+    /// Checks that the cluster kept serving, and that the run had enough faults and checked cases.
     fn check_liveness_and_coverage(
         &self,
         options: &Options,

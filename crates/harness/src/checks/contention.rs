@@ -1,4 +1,4 @@
-//! Compares the mutation rate on one key for several concurrent callers and for a single one.
+//! Compares how fast several concurrent callers change one key with how fast a single caller does.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ pub struct Options {
     least: f64,
 }
 
-/// Tags one key, alternating between one caller and several.
+/// Tags one key repeatedly. Each round measures the rate of one caller, then that of all callers.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
     let key = Client::new(node.target().clone()).create_key(&json!({})).await?;
@@ -54,7 +54,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Returns the total mutations per second of `callers` clients that each call sequentially.
+/// Returns the total mutations per second of `callers` concurrent clients, one call at a time each.
 async fn mutation_rate(target: &Target, key: &str, callers: usize, lasts: Duration) -> Result<f64> {
     let until = Instant::now() + lasts;
     let caller = |caller: usize| {

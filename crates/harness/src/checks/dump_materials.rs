@@ -1,4 +1,4 @@
-//! Prints the encoded key material of a stopped node, so that tests can search for leaks of it.
+//! Prints a stopped node's key material in clear, so that tests can search for leaks of it.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -42,7 +42,7 @@ pub async fn run(options: &Options) -> Result<()> {
             writeln!(output, "{} {}", key.id, hex::encode(bytes))?;
         }
     }
-    // Stop the node first: the store must not be dropped while the node uses it.
+    // Shut down before `server` is dropped: the store must outlive the node that uses it.
     server.node().shutdown().await?;
     Ok(())
 }

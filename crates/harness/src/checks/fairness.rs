@@ -15,7 +15,7 @@ use super::{CommonArgs, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
-/// The number of connections per account. They share the account's request rate.
+/// The number of connections per account. The account's requests are spread evenly over them.
 const CONNECTIONS: u32 = 16;
 const ROUNDS: usize = 3;
 /// The account that exceeds its quota.
@@ -78,7 +78,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     );
     let mut outcome = Outcome { summary, violations: Vec::new() };
     let rounds = u64::try_from(ROUNDS)?;
-    // Allow a burst of one second's quota, then the refill, plus slack for a busy machine.
+    // Per round, allow the quota for each second, plus 1 s of burst and 2 s for a busy machine.
     let allowed = rounds * u64::from(quota) * u64::from(options.seconds + 3);
     outcome.require(succeeded <= allowed && throttled > 0, || "the quota did not hold".into());
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));

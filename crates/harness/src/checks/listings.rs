@@ -119,7 +119,8 @@ async fn create_key_with_alias_and_grant(client: &mut Client, alias: &str) -> Re
     Ok(key)
 }
 
-/// Creates keys and deletes their aliases and grants. Deleting a key itself would take days.
+/// Until `stop` is set, creates keys with an alias and a grant, then deletes the alias and grant.
+/// The keys remain, because deleting a key takes days. Returns the number of keys created.
 async fn churn(target: Target, stop: Arc<AtomicBool>) -> Result<usize> {
     let (mut client, mut churned) = (Client::new(target), 0);
     while !stop.load(Ordering::Relaxed) {
@@ -134,7 +135,7 @@ async fn churn(target: Target, stop: Arc<AtomicBool>) -> Result<usize> {
     Ok(churned)
 }
 
-/// Returns `member` of every listed item, following the pagination markers.
+/// Reads all pages of a listing. Returns the JSON field `member` of each entry of the list `items`.
 async fn list_all(
     target: &Target,
     operation: &str,
@@ -148,7 +149,7 @@ async fn list_all(
     loop {
         let page = client.call_ok(operation, &input).await?;
         for item in page[items].as_array().context("a page without items")? {
-            // Aliases of AWS services have no key until they are first used.
+            // Skip entries without the field: an `alias/aws/…` alias has no key until first used.
             seen.extend(item[member].as_str().map(str::to_owned));
         }
         match page["NextMarker"].as_str() {

@@ -1,4 +1,4 @@
-//! Measures memory per key as the growth of resident memory from few keys to many.
+//! Measures memory per key: compares a node's resident memory with few keys and with many keys.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +15,7 @@ use crate::node::{Mode, Node};
 const CONNECTIONS: usize = 32;
 /// The number of requests before a measurement, to bring caches and buffers to a steady state.
 const WARM_UP_REQUESTS: usize = 2000;
-/// The number of expired results, kept for retries, that one command removes.
+/// A node stores command results to answer retries. Each command removes this many expired results.
 const RESULTS_EXPIRED_PER_COMMAND: usize = 64;
 
 /// Arguments of `memory`.
@@ -100,7 +100,7 @@ async fn create_keys(target: &Target, count: usize) -> Result<()> {
     run_workers(CONNECTIONS, worker).await.map(drop)
 }
 
-/// Sends enough mutations to remove the expired results that CreateKey kept for retries.
+/// Sends enough mutations to make the node remove the expired results of all CreateKey calls.
 async fn expire_results(target: &Target, keys: usize) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;

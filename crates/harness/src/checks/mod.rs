@@ -53,7 +53,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Keeps the folder if there are violations or `always` is set, and reports where `what` are.
+    /// Keeps the temporary folder if there are violations or `always` is set. Then adds its path to
+    /// the report. `what` names the folder's contents, such as "history and logs".
     fn keep_dir_if_needed(mut self, folder: TempDir, always: bool, what: &str) -> Self {
         let text = || format!("{what} are in {}", folder.keep().display());
         if !self.violations.is_empty() {

@@ -1,5 +1,5 @@
-//! Sends mutated and damaged requests over AWS JSON and gRPC. None may crash the node, cause an
-//! internal error or make its memory grow.
+//! Fuzzes a node over AWS JSON and gRPC, with mutated requests (an invalid body) and damaged ones
+//! (corrupt HTTP bytes). None may crash the node, cause an internal error or make its memory grow.
 
 mod calls;
 mod counts;
@@ -47,9 +47,9 @@ pub struct Options {
 /// Sends mutated and damaged requests, then checks the node, its log and its memory.
 ///
 /// # Errors
-/// The node did not start, or no longer worked at the end.
+/// If the node does not start, or no longer works at the end.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    // Only this mode accepts gRPC tokens without a client certificate.
+    // Only a development node accepts an access key as a gRPC bearer token, without TLS.
     let mut node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let known = create_resources(node.target()).await?;
     let catalogue = OperationCatalogue::new()?;
@@ -65,7 +65,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     }
     let (counts, before) = match flooded {
         Ok(flooded) => flooded,
-        // A panic shows up as a missing response. The node's log was added to the outcome above.
+        // A panic shows up as a missing response. The code above has already reported the panic.
         Err(error) => {
             outcome.add_violation(format!("a request had no reply: {error:#}"));
             outcome.summary = "cut short".into();
@@ -125,7 +125,7 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
     Ok(known)
 }
 
-/// The specs and usages of the additional keys, chosen to cover every key usage.
+/// The specs and usages of the keys to create besides the symmetric ones. They cover every usage.
 const EXTRA_KEY_SPECS: [(&str, &str); 8] = [
     ("RSA_2048", "ENCRYPT_DECRYPT"),
     ("RSA_2048", "SIGN_VERIFY"),

@@ -1,5 +1,5 @@
-//! Measures one account's Encrypt latency while a noisy neighbour, an account with default quotas,
-//! sends each of five heavy loads as fast as its connections allow.
+//! Measures one account's Encrypt latency while a second account, the noisy neighbour, floods the
+//! node. The neighbour has the default quotas, and sends five kinds of heavy load in turn.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -122,9 +122,8 @@ async fn measure(
     Ok((load.name, middle(&alone), middle(&beside), rate))
 }
 
-/// Sends the load on all its connections until `stop` is set. The threads run at the lowest
-/// priority, as if on another machine, so that the measured calls wait for the node and not for
-/// these threads.
+/// Sends the load on all its connections until `stop` is set. The sending threads run at the lowest
+/// priority, so that they take no CPU time from the measured calls, as if on another machine.
 fn flood(
     target: &Target,
     load: &HeavyLoad,
@@ -146,7 +145,7 @@ fn flood(
         .collect();
     thread::spawn(|| {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        // If lowering the priority fails, the measured ratio can only be higher.
+        // Ignore a failure: it can only raise the measured ratio, so it cannot cause a false pass.
         runtime.on_thread_start(|| _ = rustix::process::setpriority_process(None, 19));
         let runtime = runtime.enable_all().build()?;
         let workers: Vec<_> = workers.into_iter().map(|worker| runtime.spawn(worker)).collect();

@@ -16,7 +16,6 @@ use crate::client::{Client, Target};
 /// The number of connections, which limits the number of calls in flight.
 const CONNECTIONS: usize = 64;
 
-/// A load of `Encrypt` calls at a fixed rate.
 pub(super) struct PacedLoad {
     idle_clients_rx: Arc<Mutex<mpsc::Receiver<Client>>>,
     idle_clients_tx: mpsc::Sender<Client>,

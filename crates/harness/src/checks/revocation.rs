@@ -1,6 +1,6 @@
-//! Races uses of a key against the revocation of the right to use it, through all nodes of a
-//! cluster whose leader keeps changing. No use invoked after the revocation is acknowledged may
-//! succeed, and no mutation may be applied after the revocation.
+//! Uses a key on all nodes while the right to use it is revoked and the leader keeps changing.
+//! A use must fail if it starts after the revocation was acknowledged. A mutation that needs the
+//! right must not be applied after the revocation.
 
 mod clock;
 mod iam_fixture;
@@ -32,9 +32,9 @@ use crate::checkers::race::{Counts, SuspectMutation};
 use crate::checks::revocation::keys::OTHER_ACCOUNT;
 use crate::cluster::Cluster;
 
-/// The number of violations of each kind that are shown.
+/// At most this many violations of each kind are shown.
 const MAX_SHOWN_VIOLATIONS: usize = 10;
-/// The longest average time between leader changes. With fewer changes, a run proves little.
+/// The leader must change at least this often on average, or the run proves too little.
 const MAX_SECONDS_PER_LEADER_CHANGE: f64 = 15.0;
 /// How long a node waits for the leader's response before it resends a command, in nanoseconds.
 const RESEND_AFTER_NS: u64 = 2_000_000_000;
@@ -84,7 +84,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome.keep_dir_if_needed(folder, options.keep, "the nodes' folders"))
 }
 
-/// Waits for all lanes, then signals `over`.
+/// Waits for all lanes (tasks that each run a sequence of races), then sets `over` to true.
 async fn join_lanes(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> Result<Results> {
     let mut results = Results::default();
     let mut failure = None;
@@ -98,7 +98,6 @@ async fn join_lanes(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) 
     failure.map_or(Ok(results), |error| Err(error.into()))
 }
 
-/// Everything that a revocation run recorded.
 struct RevocationRun {
     results: Results,
     leader_changes: LeaderChanges,
@@ -145,7 +144,7 @@ impl RevocationRun {
         outcome
     }
 
-    /// Checks that the run had enough races, overlaps and leader changes to prove something.
+    /// Requires enough races, uses during a revocation, and leader changes for a meaningful run.
     fn check_coverage(&self, races: usize, outcome: &mut Outcome) {
         let Counts {
             overlapping,

@@ -12,7 +12,8 @@ use clap::Args;
 use super::Outcome;
 use crate::sim::{self, Report};
 
-/// The events that a run of many seeds must include; otherwise it proves nothing.
+/// Each of these events must occur in some seed, or the run has tested too little. A "guest" is a
+/// temporary member, a "storm" makes the network slow and lossy, and a "cut" blocks a link.
 const REQUIRED_EVENTS: [&str; 18] = [
     "clocks attacked",
     "commands acknowledged",
@@ -34,7 +35,7 @@ const REQUIRED_EVENTS: [&str; 18] = [
     "storms",
 ];
 
-/// The minimum number of seeds for which all `REQUIRED_EVENTS` must occur.
+/// Runs with fewer seeds than this are not checked for `REQUIRED_EVENTS`.
 const MIN_SEEDS_FOR_COVERAGE: u64 = 20;
 
 /// Arguments of `sim`.

@@ -1,4 +1,4 @@
-//! Measures Encrypt latency while keys that are slow to generate are created continuously.
+//! Measures how much continuous creation of slow keys, such as RSA 4096, delays Encrypt.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

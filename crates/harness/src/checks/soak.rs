@@ -1,4 +1,4 @@
-//! Checks that three nodes' memory levels off under a long mixed load that adds no lasting state.
+//! Checks that memory use levels off on each node under a long load that does not grow the state.
 
 use std::time::Duration;
 
@@ -15,9 +15,10 @@ use crate::cluster::{Cluster, NODES};
 use crate::node::ACCOUNT;
 
 const CALLER_COUNT: u32 = 12;
-/// The number of periods. Memory varies with flushes and snapshots, so their peaks are compared.
+/// The run is split into this many periods. Memory use varies with flushes and snapshots, so the
+/// check compares the peaks of the periods.
 const PERIOD_COUNT: usize = 6;
-/// The number of rounds after which a caller opens a new connection.
+/// A caller opens a new connection after this many calls of `run_round`.
 const ROUNDS_PER_CONNECTION: usize = 10;
 
 /// Arguments of `soak`.
@@ -79,7 +80,7 @@ fn growth_ratio(peaks: &[u64; PERIOD_COUNT]) -> f64 {
     peak(last) / peak(before)
 }
 
-/// Uses and changes one key; returns the number of calls.
+/// Creates a key, then uses and changes it until `end`. Returns the number of calls.
 async fn call_until(end: Instant, target: Target, ticker: Interval) -> Result<u64> {
     let mut caller = PacedClient { client: Client::new(target.clone()), ticker, calls: 0 };
     let created = caller.call("CreateKey", json!({})).await?;
@@ -100,7 +101,7 @@ struct PacedClient {
 }
 
 impl PacedClient {
-    /// Runs one round. Names and contexts never repeat, so that an unbounded cache keeps growing.
+    /// Aliases and encryption contexts are new in each round, to expose any unbounded cache.
     async fn run_round(&mut self, key: &str) -> Result<()> {
         let name = format!("{key}-{}", self.calls);
         let (alias, context) = (format!("alias/{name}"), json!({ "round": name }));

@@ -3,10 +3,10 @@
 //!
 //! Each input line and each output line is one JSON object. All bytes are in hex.
 //!
-//! | member | what it is |
+//! | request field | what it is |
 //! |---|---|
 //! | `spec` | the key spec |
-//! | `imported` or `public` | the key: in the form in which it is imported, or its public half |
+//! | `imported` or `public` | the key material as for ImportKeyMaterial, or only a public key |
 //! | `do` | `mac`, `verify_mac`, `sign`, `verify` or `public_key` |
 //! | `algorithm`, `message`, `message_type` | as in the API |
 //! | `proof` | the MAC or the signature that is verified |
@@ -29,7 +29,7 @@ const MAX_CACHED_KEYS: usize = 8;
 /// Answers requests from standard input until it ends.
 ///
 /// # Errors
-/// A line is malformed. An error from the crypto crate is returned as a `refused` response.
+/// A line is malformed. A failed cryptographic operation is no error: it gives `refused`.
 pub fn run() -> Result<()> {
     let mut output = io::stdout().lock();
     let mut keys = KeyCache::default();

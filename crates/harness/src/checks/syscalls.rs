@@ -15,7 +15,7 @@ use crate::strace::{self, Syscall};
 
 const TRACE_FILE: &str = "trace";
 const TRACED_SYSCALLS: &str = "trace=write,writev,pwrite64,fsync,fdatasync,sendto,sendmsg";
-/// The bytes traced per system call: enough for a whole log record, or a response's headers.
+/// How much data `strace` prints per call: enough for a whole log record or a response's headers.
 const MAX_TRACED_BYTES: &str = "8192";
 
 /// Arguments of `syscalls`.
@@ -164,7 +164,7 @@ fn check_order(
     if recorded.is_none_or(|call| call.end_line >= reply.start_line) {
         return Err(OrderViolation::Other("its audit line was not written before its reply"));
     }
-    // The key of a log entry's row: one length byte, then the index in eight bytes.
+    // Find the log entry by its row key: a length byte (8), then the index in eight bytes.
     let row = [&[8][..], &mutation.log_index.to_be_bytes()].concat();
     let written = calls
         .iter()

@@ -1,4 +1,4 @@
-//! Changes a key policy on the disk of one stopped member, as a bug in `apply` would.
+//! Makes a stopped member diverge, as a bug in `apply` would: changes a key policy on its disk.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Checks that the time taken to reject a ciphertext does not reveal which part was wrong.
 //!
 //! Uses Welch's t-test on interleaved samples, as in Reparaz, Balasch and Verbauwhede, "Dude, is my
-//! code constant time?" (2017). The slowest tenth of each class is dropped, because it reflects
-//! noise from the machine rather than the code.
+//! code constant time?" (2017). For each kind of corruption, the slowest tenth of the samples is
+//! dropped, because it reflects noise from the machine rather than the code.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -48,7 +48,7 @@ enum Corruption {
 
 const CORRUPTIONS: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corruption::Context];
 
-/// Times rejections of the three kinds, in random order.
+/// Measures how long decryption takes to fail for each kind of [`Corruption`], in random order.
 pub fn run(options: &Options) -> Result<Outcome> {
     let mut rng = Rng::with_seed(options.seed);
     let subject = Fixture::new()?;
@@ -121,7 +121,7 @@ impl Fixture {
     }
 }
 
-/// The statistics of one class's times, without the slowest tenth.
+/// The statistics of the times for one kind of corruption, without the slowest tenth.
 struct SampleStats {
     mean: f64,
     variance: f64,

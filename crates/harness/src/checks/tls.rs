@@ -32,7 +32,7 @@ pub struct Options {
     authority: PathBuf,
 }
 
-/// Connects with rustls's default groups and checks the negotiated one.
+/// Offers rustls's default key exchange groups, and checks that the node picks `EXPECTED_GROUP`.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let connector = TlsConnector::from(Arc::new(client_config(options)?));
     let name = ServerName::try_from(options.name.clone())?;

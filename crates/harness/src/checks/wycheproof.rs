@@ -24,9 +24,9 @@ use super::{CommonArgs, Outcome};
 use crate::client::{Client, Reply, Target};
 use crate::node::{Mode, Node};
 
-/// The number of callers. Two keep the node busy while the other two wait for wrapping keys.
+/// The number of concurrent clients. Two keep the node busy while two wait for RSA wrapping keys.
 const CALLERS: usize = 4;
-/// `--keys` samples from the keys that have fewer vectors than this.
+/// Keys with at least this many vectors are always tested. `--keys` samples only the others.
 const MIN_VECTORS: usize = 5;
 const WRAPPING_KEY_SPEC: KeySpec = KeySpec::Rsa2048;
 
@@ -79,7 +79,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Runs jobs from the shared queue until it is empty.
+/// Takes keys from the shared queue until it is empty. Imports each key and runs its vectors.
 async fn run_jobs(
     target: Target,
     jobs: Arc<Mutex<std::vec::IntoIter<KeyVectors>>>,
@@ -134,7 +134,7 @@ async fn import(client: &mut Client, key: &str, material: &[u8]) -> Result<Reply
     client.call("ImportKeyMaterial", &input).await
 }
 
-/// Runs a vector's calls and returns whether they accept it. The calls must agree.
+/// Runs a vector's calls and returns whether all accept it. Records a violation if they disagree.
 async fn run_vector(
     client: &mut Client,
     key: &str,
@@ -158,7 +158,7 @@ async fn run_vector(
     Ok(all)
 }
 
-/// Returns whether a response accepts the vector, or an error if the response is itself wrong.
+/// Returns whether a response accepts the vector. Fails on an unexpected error or wrong output.
 fn is_accepted(call: &Call, reply: &Reply) -> Result<bool, String> {
     let code = reply.code();
     if code != "OK" {

@@ -58,7 +58,7 @@ struct ClientCredentials {
 /// The leader and the term that all nodes agree on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// The number of the leader.
+    /// The index of the leading node, in `0..NODES`.
     pub leader: usize,
     /// The Raft term: the number of elections so far, including failed ones.
     pub term: u64,
@@ -162,7 +162,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Flips a bit in, or truncates, a random database file of a stopped node.
+    /// Picks a random database file of a stopped node, and either flips a bit or truncates it.
     pub fn damage_database(&self, number: usize, rng: &mut Rng) -> Result<()> {
         let folder = self.nodes[number].data_dir.join("db");
         let files = fs::read_dir(&folder)?.map(|entry| Ok(entry?.path()));
@@ -180,7 +180,7 @@ impl Cluster {
         Ok(fs::write(file, bytes)?)
     }
 
-    /// Pauses a node with SIGSTOP, which the node cannot detect, until [`Cluster::heal`].
+    /// Pauses a node until [`Cluster::heal`]. Uses SIGSTOP, which the node cannot detect.
     pub fn pause(&mut self, number: usize) -> Result<()> {
         self.nodes[number].paused = true;
         self.nodes[number].process.signal("STOP")
@@ -318,7 +318,7 @@ impl Node {
 }
 
 impl ClientCredentials {
-    /// Creates the server and client certificates, and writes the nodes' files to `folder`.
+    /// Creates the server and client certificates. Writes the nodes' TLS files to `folder`.
     fn prepare(folder: &Path) -> Result<Self> {
         let servers = TestCa::new("chaos servers")?;
         let callers = TestCa::new("chaos clients")?;

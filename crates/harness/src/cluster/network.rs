@@ -14,11 +14,11 @@ use anyhow::{Context, Result, ensure};
 const BRIDGE: &str = "keystead0";
 const INTERFACE: &str = "eth0";
 const HARNESS_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 254);
-/// An unused MAC address. Packets to a neighbour that is mapped to it are dropped silently, in that
-/// direction only.
+/// An unused MAC address. If node A's neighbour table maps node B to this address, packets from A
+/// to B are dropped silently. Packets from B to A still arrive.
 const BLACKHOLE_MAC: &str = "02:00:00:00:00:00";
 
-/// The networks of all nodes.
+/// The bridge that connects all nodes, and the faults that are currently injected.
 pub struct Network {
     node_count: usize,
     /// The blocked directions, as `(from, to)` pairs.
@@ -31,7 +31,7 @@ impl Network {
     /// everything it creates disappears when it exits.
     ///
     /// # Errors
-    /// The harness can see the machine's network interfaces, or may not create any.
+    /// Fails if the harness is not in its own network namespace, or may not create interfaces.
     pub fn new(node_count: usize) -> Result<Self> {
         ensure!(
             run_ip(&["-oneline", "link"])?.lines().count() == 1,

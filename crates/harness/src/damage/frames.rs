@@ -25,7 +25,7 @@ const GOAWAY: u8 = 7;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
-/// The `:status` values of the HPACK static table, from index 8.
+/// The `:status` values at indexes 8 to 14 of the HPACK static table.
 const HPACK_STATUSES: &[&str] = &["200", "204", "206", "304", "400", "404", "500"];
 
 /// The error codes of RFC 9113, section 7.
@@ -44,7 +44,7 @@ const ERROR_NAMES: &[&str] = &[
     "ENHANCE_YOUR_CALM",
 ];
 
-/// Returns the bytes of a connection that makes one call, damaged in a random way.
+/// Returns all bytes that a client sends on a connection with one call, randomly damaged.
 pub fn damaged_call(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<u8> {
     let mut frames = encode_request(request, body);
     match rng.u8(..8) {
@@ -110,7 +110,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
     .await
 }
 
-/// Describes a server's frames by their HTTP status or, if there is none, their final error.
+/// Summarises a server's response: its HTTP status, or else its RST_STREAM or GOAWAY error.
 pub fn classify(answer: &[u8]) -> Option<String> {
     let mut said = None;
     for (kind, _, payload) in split_frames(answer) {
@@ -179,7 +179,6 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&start[..], &stream.to_be_bytes(), payload].concat()
 }
 
-/// Corrupts the header of a random frame.
 fn corrupt_header(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     let at = rng.usize(1..frames.len());
     let Some(header) = frames[at].get_mut(..FRAME_HEADER_LEN) else { return };

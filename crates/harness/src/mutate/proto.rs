@@ -11,7 +11,7 @@ const VARINT: u8 = 0;
 const FIXED64: u8 = 1;
 const LENGTH_DELIMITED: u8 = 2;
 const START_GROUP: u8 = 3;
-/// Numbers that no enum value and no field of the API uses.
+/// Numbers that the API uses neither as an enum value nor as a field number.
 const UNKNOWN_NUMBERS: &[u64] = &[0, 99, 18_999, 19_500, 536_870_911, 536_870_912, u64::MAX >> 3];
 
 /// Lengths that no field can have.
@@ -22,8 +22,8 @@ const HUGE_LENGTHS: &[u64] =
 const OVERSIZED_LEN: usize = 1_200_000;
 const MAX_DEPTH: usize = 50_000;
 
-/// Builds a mutated gRPC body: changes one to three values of `input`, sometimes the message's
-/// bytes, and rarely the frame. `other` is a second message to splice parts from.
+/// Builds a mutated gRPC body. Always changes one to three values of `input`. Sometimes also
+/// corrupts the message's bytes, and rarely its frame. `other` is a message to splice parts from.
 pub fn mutated_body(
     rng: &mut Rng,
     shape: &MessageShape,
@@ -52,8 +52,8 @@ pub fn frame(message: &[u8]) -> Vec<u8> {
     [&[0][..], &length.to_be_bytes(), message].concat()
 }
 
-/// Encodes a JSON input as protobuf. A value whose type does not match its member gets the wire
-/// type that suits the value. Unknown members are left out.
+/// Encodes a JSON input as protobuf. If a value has the wrong type for its field, the JSON type
+/// decides the wire type. Fields that `shape` lacks are left out.
 pub fn encode(shape: &MessageShape, input: &Value) -> Vec<u8> {
     let mut message = Vec::new();
     for member in shape.members {

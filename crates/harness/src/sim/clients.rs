@@ -44,7 +44,7 @@ async fn run_writer(world: Arc<World>, first: u64, mut rng: Rng) {
     }
 }
 
-/// Proposes a command through random nodes, with retries. Returns whether it was acknowledged.
+/// Creates account `number` through random nodes, with retries. Returns true if acknowledged.
 async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool {
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
@@ -60,7 +60,7 @@ async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool
     false
 }
 
-/// Proposes a command once through this node. Returns whether it was acknowledged.
+/// Proposes the creation of account `number` once. Returns whether it was acknowledged.
 pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
     let proposed_at = world.has_only_clock_faults().then(|| world.true_time());
     let proposed = running.unless_crashed(running.node.propose(create_account(number))).await;

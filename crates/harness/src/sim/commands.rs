@@ -1,4 +1,5 @@
-//! The simulated Region, and commands whose log index can be read back from the state.
+//! The settings, keys and commands of the simulated Region. Each test command creates an account,
+//! so the state shows whether the command was applied, and at which log index.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, SealedRo
 use keystead_state::{Command, View};
 use keystead_types::{AccessKeyId, AccountId, ClusterId, Region};
 
-/// Returns the production timings, except that snapshots are small and frequent.
+/// Returns the production timings, but with frequent snapshots and a short log.
 pub(super) fn timings() -> Timings {
     Timings {
         snapshot_threshold: 40,

@@ -12,7 +12,7 @@ use super::network::HostId;
 use super::plan::{Fault, Step, TEMPORARY_HOST, Target};
 use super::world::World;
 
-/// How long to wait after a clock skew: slightly longer than the other nodes remember the skew.
+/// The wait after a skewed clock is reset, so that the other nodes' reports of that clock expire.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
@@ -90,7 +90,7 @@ async fn lose_disk(world: &World, target: Target, duration: Duration) {
     replace_node(world, host, duration).await;
 }
 
-/// Returns the host that a fault hits, unless it is the temporary member, which is never replaced.
+/// Resolves `target` to a host. Returns `None` for the temporary member, which is never replaced.
 fn replaceable_host(world: &World, target: Target) -> Option<HostId> {
     world.resolve(target).filter(|host| *host != TEMPORARY_HOST)
 }
@@ -109,7 +109,8 @@ async fn replace_node(world: &World, host: HostId, after: Duration) -> bool {
     true
 }
 
-/// Drops synced writes. The node may keep its disk if it had acknowledged none of those writes.
+/// Makes a disk lose synced writes, and restarts its node. Replaces the node if it cannot start.
+/// The node may keep its disk if it had acknowledged none of the lost writes.
 async fn damage_disk(world: &World, target: Target, duration: Duration) {
     let Ok(_turn) = world.disk_loss_lock.try_lock() else { return };
     let Some(host) = replaceable_host(world, target) else { return };
@@ -230,7 +231,7 @@ async fn change_membership(
             {
                 return;
             }
-            // A leader does not remove itself.
+            // A leader does not remove itself, so move the leadership off the temporary member.
             if world.leader() == Some(TEMPORARY_HOST) {
                 transfer_leader(world, None).await;
             }

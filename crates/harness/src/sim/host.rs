@@ -176,8 +176,8 @@ impl Host {
         true
     }
 
-    /// Makes the disk's next sync fail, which must stop the node. Returns `false` and does nothing
-    /// if no node is running, because the failure would hit the next node much later.
+    /// Makes the disk's next sync fail. The node is then expected to stop itself. Does nothing and
+    /// returns `false` if no node is running: the failure would hit the next node, much later.
     pub(super) fn fail_next_sync(&self) -> bool {
         let mut state = self.lock();
         if state.running.is_none() {

@@ -10,10 +10,11 @@ use keystead_types::{NodeId, UnixMillis};
 use super::commands::creation_index;
 use super::network::{BootId, HostId};
 
-/// The interval between state digests, in log entries. Short, so that hosts digest equal indexes.
+/// A View is hashed if its index is a multiple of this. The value is small, so that two hosts are
+/// often hashed at the same index and can be compared.
 const DIGEST_INTERVAL: u64 = 32;
-/// The number of recent acknowledgements that each read is checked against. [`Ledger::check_all_acks`]
-/// periodically checks all of them.
+/// Each read is checked against this many of the latest acknowledgements.
+/// [`Ledger::check_all_acks`] periodically checks all of them.
 const RECENT_ACKS: usize = 20;
 /// How far the replicated clock may differ from the true time.
 const MAX_CLOCK_SKEW_MS: u64 = 2000;
@@ -28,7 +29,7 @@ pub(super) struct Ledger {
     creation_indexes: BTreeMap<u64, u64>,
     digests: BTreeMap<u64, Digest>,
     snapshot_digests: BTreeMap<u64, [u8; 32]>,
-    // The indexes at which a host compared its state with that of another.
+    // Each host and index at which the nodes' own divergence check compared several states.
     comparisons: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
     last_votes: BTreeMap<HostId, (BootId, Vote)>,
@@ -36,8 +37,8 @@ pub(super) struct Ledger {
     violations: Vec<String>,
 }
 
-/// A leader, by its term and its id. Openraft orders votes by both: in one term a node with a
-/// greater id may be elected after another.
+/// A leader's term and node id, compared in that order as Openraft does. Unlike in standard Raft,
+/// one term can have several leaders: a node with a greater id may replace the first.
 pub(super) type Vote = (u64, NodeId);
 
 #[derive(Clone, Copy)]
@@ -58,7 +59,7 @@ struct Observation {
     clock: UnixMillis,
 }
 
-/// The acknowledged commands and the log index that a read must include, fixed when it begins.
+/// The least that a read must see: what was acknowledged or observed before the read began.
 #[derive(Clone, Copy)]
 pub(super) struct ReadFloor {
     ack_count: usize,
@@ -88,8 +89,8 @@ impl Ledger {
         self.acks.len()
     }
 
-    /// Records that a node with this View acknowledged a command. If `proposed_at` is set, also
-    /// checks that the replicated clock has caught up with that true time.
+    /// Records that the command creating `account` was acknowledged, and checks that `view` has it.
+    /// With `proposed_at` (true time), also checks that the replicated clock is not behind it.
     pub(super) fn record_ack(
         &mut self,
         account: u64,
@@ -111,7 +112,6 @@ impl Ledger {
         }
     }
 
-    /// Returns the state that a read which begins now must include.
     pub(super) fn read_floor(&self) -> ReadFloor {
         ReadFloor { ack_count: self.acks.len(), highest_index: self.highest_index }
     }
@@ -197,7 +197,7 @@ impl Ledger {
     }
 
     /// Checks that the command is in the View, at the same index as in every other View. That index
-    /// must equal the acknowledged one, or be lower if a retry was acknowledged.
+    /// may be below the acknowledged one, if the acknowledgement was for a retry, but not above.
     fn check_ack(&mut self, acknowledged: Ack, view: &View, whose: &str) {
         let Ack { account, index } = acknowledged;
         let Some(at) = creation_index(view, account) else {
@@ -216,7 +216,7 @@ impl Ledger {
         }
     }
 
-    /// Checks that a node never follows a lower vote than before, unless it has restarted.
+    /// Checks that the [`Vote`] of a node's leader never decreases, unless the node has restarted.
     fn check_leader(&mut self, host: HostId, boot_id: BootId, status: &Status) {
         let Some(leader) = status.leader else { return };
         let vote = (status.term, leader);

@@ -1,5 +1,5 @@
-//! Simulates a whole Region in one thread: real `keystead-raft` nodes with a simulated network,
-//! disks and clocks, plus clients and faults that derive from a seed.
+//! Simulates a whole Region in one thread. Real `keystead-raft` nodes run on a simulated network,
+//! disks and clocks. A random seed determines what the clients do and which faults occur.
 //!
 //! ```text
 //! plan (seed) ─► faults ─► hosts (disk, clock, node) ◄─► network ◄─► clients
@@ -7,10 +7,10 @@
 //!                                     └──────────► ledger ◄─────────────┘
 //! ```
 //!
-//! The simulation uses tokio's paused clock, so time passes only when all tasks are idle. The seed
-//! determines everything except the order in which tasks that wait on the same `tokio::sync::watch`
-//! run: tokio shuffles them, and seeding that needs a global compiler flag. The simulation is
-//! written not to depend on that order, and nearly every seed gives the same trace each time.
+//! The simulation uses tokio's paused clock, so time passes only when all tasks are idle. Only one
+//! thing does not follow from the seed: tokio wakes the waiters of a `tokio::sync::watch` in random
+//! order, and seeding that order needs a global compiler flag. The simulation is written not to
+//! depend on that order, and nearly every seed gives the same trace each time.
 
 mod clients;
 mod clock;

@@ -28,7 +28,7 @@ pub(super) struct Network {
 struct State {
     boot_ids: BTreeMap<HostId, BootId>,
     inboxes: BTreeMap<HostId, Inbox>,
-    // The number of active faults that cut each direction.
+    // For each (sender, receiver), the number of active faults that drop its messages.
     cuts: BTreeMap<(HostId, HostId), u32>,
     active_degradations: u32,
     sent_counts: BTreeMap<(HostId, HostId, ConnectionPurpose), u64>,
@@ -112,8 +112,8 @@ impl Network {
 
     /// Decides the delay and the loss of the next message on a link.
     ///
-    /// The random choice depends only on the message's number on its link, so that the order of
-    /// tasks that run at the same instant does not affect other links.
+    /// The random choice depends only on the seed, the link, and how many messages the link has
+    /// carried. So the order in which simultaneous tasks run does not affect other links.
     pub(super) fn next_delivery(
         &self,
         from: HostId,
@@ -148,7 +148,7 @@ impl Network {
         state.boot_ids.get(&from.0) == Some(&from.1) && !cut
     }
 
-    /// Returns the inbox and boot id of the node on `host`. A given `id` must be its node id.
+    /// Returns the inbox and boot id of the node on `host`, unless `id` names a different node.
     pub(super) fn inbox(&self, host: HostId, id: Option<NodeId>) -> Option<(Inbox, BootId)> {
         let state = self.lock();
         let inbox = state.inboxes.get(&host)?;

@@ -11,8 +11,8 @@ use super::world::World;
 /// The time limit for the election: the same as after a leader crash.
 const ELECTION_LIMIT: Duration = Duration::from_millis(1200);
 
-/// One of five nodes is down, and the leader reaches only one of the other three. Those three form
-/// a majority only with the node that still hears the old leader.
+/// One of five nodes is down, and the leader reaches only one of the three live followers. A new
+/// leader needs all three votes, so the follower that still hears the old leader must vote too.
 #[test]
 fn leader_that_reaches_only_one_follower_is_replaced() {
     assert_leader_is_replaced(5, async |world, old, others| {

@@ -30,7 +30,7 @@ pub(super) enum Fault {
     PowerFailure,
     /// A disk fails to sync, so the node stops. The node is restarted later.
     FailDisk(Target),
-    /// A disk loses recently synced writes. If that is detected, a new node replaces the old one.
+    /// A disk loses recently synced writes. If the cluster detects the loss, the node is replaced.
     DamageDisk(Target),
     /// A disk is lost for good. A new node replaces the old one.
     LoseDisk(Target),
@@ -46,8 +46,9 @@ pub(super) enum Fault {
     DegradeNetwork,
     /// A clock is skewed by this many milliseconds.
     SkewClock(Target, i64),
+    /// Leadership moves to this host or, with `None`, to the voter with the longest log.
     TransferLeader(Option<HostId>),
-    /// A node takes a snapshot and purges the log behind it.
+    /// A node takes a snapshot and purges the log entries that the snapshot covers.
     Snapshot(Target),
     /// A fourth node joins, becomes a voter, and is removed.
     AddAndRemoveMember,

@@ -20,9 +20,9 @@ use super::{clients, derive_seed, faults};
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the fault tasks may take to finish after the last one has started.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a clock stays skewed while there are no other faults.
+/// How long each clock stays skewed in `skew_clocks`.
 const SKEW_DURATION: Duration = Duration::from_secs(2);
-/// How long an earlier clock skew may still have an effect.
+/// How long `skew_clocks` first waits, so that the effects of earlier clock faults have ended.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -130,7 +130,7 @@ async fn check_liveness(world: &World, round: u64) {
     }
 }
 
-/// Returns the members that the leader lists, if all of them run and follow that leader.
+/// Returns the leader's members, if all of them are running and follow it in the same term.
 fn agreed_members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
     let leader = world.hosts[world.leader()?].running_node()?.node.status();
     let member = |id| {
@@ -143,7 +143,8 @@ fn agreed_members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
     leader.members.iter().map(|known| member(known.id)).collect()
 }
 
-/// Describes each host's status. Includes the leader's member list, or all lists if none leads.
+/// Describes each host's status. Shows the members that the leader knows or, if there is no leader,
+/// those that each host knows.
 fn describe_hosts(world: &World) -> String {
     let is_led = world.leader().is_some();
     let said = world.hosts.iter().map(|host| {

@@ -35,7 +35,7 @@ pub(super) fn address(host: HostId) -> String {
     format!("host-{host}")
 }
 
-/// The transport of one boot of a node.
+/// The transport of one node, for one boot (from a start until the next crash or stop).
 #[derive(Debug)]
 pub(super) struct SimTransport {
     pub(super) network: Arc<Network>,
@@ -86,7 +86,7 @@ impl Route {
         self.network.inbox(self.to, self.node_id).ok_or(DeliveryError::Refused)
     }
 
-    /// Delivers the response from the receiver's boot `boot_id`.
+    /// Delivers a response. Fails if the responding node has restarted since `boot_id`.
     async fn deliver_response(&self, boot_id: BootId) -> Result<(), DeliveryError> {
         let delivery = self.network.next_delivery(self.to, self.from.0, self.purpose);
         sleep(delivery.delay).await;
@@ -97,8 +97,8 @@ impl Route {
         if passes { Ok(()) } else { Err(DeliveryError::Dropped) }
     }
 
-    /// Delivers one message of a stream, in either direction, if its receiver has not restarted. A
-    /// stream has no gaps: a lost message is resent, and a failure breaks the stream.
+    /// Delivers one message of a stream, in either direction. A lost message is only delayed, as in
+    /// TCP. Returns false if the stream is broken: the receiver is unreachable or has restarted.
     async fn deliver_stream_message(&self, boot_id: BootId, outbound: bool) -> bool {
         let ends = (self.from, (self.to, boot_id));
         let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
@@ -295,7 +295,7 @@ impl Peer for SimPeer {
     ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer> {
         let caller = self.caller;
         let call = move |inbox: Inbox| async move {
-            // A caller that is a member has already looked for the leader itself.
+            // A member has already forwarded the change to the leader, so do not forward it again.
             let is_member = inbox.membership_status(caller) != MembershipStatus::Absent;
             Ok(inbox.change_membership(change, is_member).await)
         };

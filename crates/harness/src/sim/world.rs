@@ -22,29 +22,29 @@ use super::transport::address;
 
 /// The interval at which all nodes are observed.
 const TICK_INTERVAL: Duration = Duration::from_millis(10);
-/// The number of ticks between checks of all acknowledged commands against every View.
+/// Every this many ticks, each node's View is checked against all acknowledged commands.
 const FULL_CHECK_TICKS: u32 = 100;
 /// The pause between two enrolment steps of a joining node.
 const ENROL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the Region may take to form.
+/// The time limit for initialising the cluster and adding all members.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct World {
     pub(super) seed: u64,
     pub(super) network: Arc<Network>,
     pub(super) hosts: Vec<Host>,
-    /// Held until a lost disk's node is replaced, so that only one disk is lost at a time.
+    /// Held from a disk's loss until its node is replaced, so that only one disk is lost at a time.
     pub(super) disk_loss_lock: tokio::sync::Mutex<()>,
     /// Held while a clock is skewed, so that only one clock is wrong at a time.
     pub(super) clock_skew_lock: tokio::sync::Mutex<()>,
-    /// Held while the temporary member exists, even if its host is down, so there is only one.
+    /// Held while a temporary member is added and removed, so that there is at most one.
     pub(super) temp_member_lock: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
     sim_start: Instant,
     ledger: Mutex<Ledger>,
     trace: Mutex<Trace>,
     stopped: AtomicBool,
-    // Set when no fault but clock skew is active, so the replicated clock must be up to date.
+    // Set while clock skew is the only fault. The replicated clock must then be up to date.
     only_clock_faults: AtomicBool,
 }
 
@@ -135,8 +135,9 @@ impl World {
         self.trace_event(format!("host {host} crashes"));
     }
 
-    /// Adds a host's node to the cluster, retrying without limit. A temporary member that rejoins
-    /// may still be a voter if its removal failed; if it was removed, its disk is erased first.
+    /// Adds a host's node to the cluster, retrying until it has the status `until` or is a voter.
+    /// A temporary member is still a voter if its last removal failed. If the cluster has removed
+    /// the node, this erases the host's disk and enrols a new node.
     pub(super) async fn enrol(&self, host: HostId, until: MembershipStatus) {
         let seeds: Vec<String> = (0..MEMBER_COUNT).filter(|id| *id != host).map(address).collect();
         while !self.is_stopped() {
@@ -154,7 +155,7 @@ impl World {
         }
     }
 
-    /// Returns whether the cluster removed this host's node, even if no response confirmed it.
+    /// Returns whether any other running node knows that this host's node was removed.
     fn was_removed(&self, host: HostId) -> bool {
         let id = self.hosts[host].node_id();
         let others = self.hosts.iter().filter(|other| other.id != host);
@@ -206,7 +207,7 @@ impl World {
         rng.choice(running)
     }
 
-    /// Returns the leader's host. If several nodes claim to lead, the highest vote wins.
+    /// Returns the leader's host. If several nodes claim to lead, picks the highest [`Vote`].
     pub(super) fn leader(&self) -> Option<HostId> {
         let leading = self.hosts.iter().filter_map(|host| {
             let status = host.running_node().filter(RunningNode::is_leader)?.node.status();

@@ -1,5 +1,5 @@
-//! Checks of a plan: an administrator must remain in the account, and policies should name existing
-//! actions.
+//! Checks a plan: whether an account keeps an administrator, and whether policies name actions that
+//! do not exist.
 
 use std::collections::BTreeSet;
 

@@ -22,7 +22,7 @@ fn normalise(value: Value) -> Value {
     }
 }
 
-/// Sorts only lists of strings. Statements keep their order, because explanations refer to it.
+/// Sorts a list of strings, but not of statements: explanations identify statements by position.
 fn normalise_list(mut items: Vec<Value>) -> Value {
     if items.iter().all(Value::is_string) {
         items.sort_by(|a, b| a.as_str().cmp(&b.as_str()));

@@ -8,9 +8,9 @@ use keystead_state::{View, apply};
 
 use super::step::{Action, Step};
 
-/// Orders the steps so that the state machine accepts all of them, and returns the resulting View
-/// too. A rejected step is retried after the others, because it may need an entity that they create
-/// or quota that they free. If no remaining step succeeds, returns the error of the first.
+/// Returns the steps in an order that the state machine accepts, and the resulting View. A rejected
+/// step is retried after the others, which may create an entity or free quota that it needs. If all
+/// remaining steps are rejected, returns the error of the first of them.
 pub(super) fn order_steps(
     region: &RegionServer,
     view: &View,

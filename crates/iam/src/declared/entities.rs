@@ -248,7 +248,8 @@ impl AccountPlanner<'_, '_, '_> {
                     .with_new_value(shown((desired.description.as_str(), max_seconds))),
             );
         }
-        // Use current names: a deleted and recreated principal is not the one in the policy.
+        // Compare with the principals' current ARNs. A deleted principal then appears as its id, so
+        // the policy is updated if a new principal has taken its name.
         let old = document::canonicalise(&policy_text::policy_with_current_names(
             self.view,
             &found.trust_policy,
@@ -291,7 +292,7 @@ fn with_path_change(step: Step, from: &IamPath, to: &IamPath) -> Step {
     step.with_detail("path").with_old_value(from.as_str()).with_new_value(to.as_str())
 }
 
-/// Returns a boundary step as (first, last): last if it removes the boundary, otherwise first.
+/// Returns the step as (run first, run last). It runs last only if it removes the boundary.
 fn order_boundary_step(step: Option<Step>, desired: &str) -> (Option<Step>, Option<Step>) {
     if desired.is_empty() { (None, step) } else { (step, None) }
 }

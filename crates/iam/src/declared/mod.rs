@@ -1,11 +1,11 @@
-//! Declared state: plans and applies the steps that make accounts and IAM match a declaration.
+//! Implements `keystead apply`: makes accounts and IAM match the state that an operator declares.
 //!
 //! ```text
 //! DeclaredState ─ planner ─► what differs ─ dry run on a copy of the View ─► Plan ─ run ─► commands
 //! ```
 //!
-//! Each step is one IAM request or the creation of an account. Before a plan is shown, a dry run
-//! applies it to a copy of the View, so a plan that the state machine would reject changes nothing.
+//! Each step is one IAM request or the creation of an account. A dry run first applies the steps
+//! to a copy of the View. If the state machine rejects a step there, nothing is changed.
 //! Each kind of entity has a planning function in `entities` or `providers`. `requests` builds the
 //! requests, and `prune` finds the undeclared entities.
 
@@ -51,7 +51,7 @@ pub use keystead_admin_api::proto::DeclaredRole;
 pub use keystead_admin_api::proto::DeclaredState;
 pub use keystead_admin_api::proto::DeclaredUser;
 
-/// The maximum number of problems in one error, so that the error fits in a header.
+/// The most problems that one error lists. The limit keeps the message within a gRPC header.
 const MAX_REPORTED_PROBLEMS: usize = 20;
 
 const MAX_PROBLEM_CHARS: usize = 300;
@@ -120,7 +120,8 @@ impl Plan {
         Ok(Self { steps, index: view.applied_index(), entity_count: entities, warnings })
     }
 
-    /// Converts the plan to its admin API message, with a fingerprint.
+    /// Converts the plan to its admin API message. The fingerprint is a hash of that message. It
+    /// lets the server refuse to apply a plan that differs from the one the operator saw.
     pub fn to_proto(&self) -> proto::PlanDeclaredResponse {
         let steps = self.steps.iter().map(Step::to_proto).collect();
         let mut shown = proto::PlanDeclaredResponse {
@@ -172,8 +173,8 @@ async fn plan_on_latest_view(
     Ok(Plan::new(region, &view, desired, false)?)
 }
 
-/// Applies declared state while a Region starts, with this process as the operator and without
-/// showing the plan. Returns the root access keys of the accounts that it created.
+/// Applies declared state at startup, without showing the plan. The audit trail names this process
+/// as the operator. Returns the accounts that were created, with their root access keys.
 pub fn apply_at_start<'a>(
     region: &'a Arc<RegionServer>,
     audit: &'a Arc<AuditTrail>,

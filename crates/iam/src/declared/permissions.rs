@@ -11,7 +11,7 @@ use super::step::{Entity, EntityKind, Step};
 use super::{document, requests};
 use crate::iam::documents;
 
-/// Returns the name by which declarations refer to a policy: its ARN if AWS manages it.
+/// Returns how declared state refers to a policy: by ARN if AWS manages it, otherwise by name.
 fn declared_name(policy: &ManagedPolicy) -> String {
     match policy.account {
         AccountId::AWS => policy.arn().to_string(),
@@ -94,7 +94,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// Attaches the missing policies. Returns the names of all policies declared as attached.
+    /// Plans to attach the missing policies. Returns all names in `desired.attached`.
     fn plan_attachments<'w>(
         &mut self,
         entity: &Entity,

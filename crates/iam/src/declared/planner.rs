@@ -16,7 +16,7 @@ use crate::iam::OperatorRequest;
 /// Collects steps and problems, one account after the other.
 pub(super) struct Planner<'v> {
     pub(super) view: &'v View,
-    /// Whether to delete the undeclared entities of declared accounts.
+    /// Whether to delete entities that exist in a declared account but are not declared themselves.
     pub(super) prune: bool,
     steps: Vec<Step>,
     problems: Vec<String>,
@@ -161,12 +161,12 @@ impl AccountPlanner<'_, '_, '_> {
         Step::new(StepKind::Change, self.account, entity, request)
     }
 
-    /// Returns a step that deletes an entity, or something that blocks its deletion.
+    /// Returns a step that deletes an entity, or that removes something which blocks the deletion.
     pub(super) fn delete_step(&self, entity: &Entity, request: Box<dyn OperatorRequest>) -> Step {
         Step::new(StepKind::Delete, self.account, entity, request)
     }
 
-    /// Returns a managed policy's ARN. The policy must be declared, or exist and not be pruned.
+    /// Returns a managed policy's ARN. Records a problem if the policy will not exist afterwards.
     pub(super) fn policy_arn(&mut self, entity: &Entity, name: &str) -> Option<String> {
         if name.parse::<IamArn>().is_ok_and(|arn| arn.account == AccountId::AWS) {
             let found = name.parse().ok().and_then(|arn| self.view.managed_policy_by_arn(&arn));
@@ -195,7 +195,8 @@ impl AccountPlanner<'_, '_, '_> {
         arn.map(|arn| arn.to_string())
     }
 
-    /// Records a problem if an undeclared entity that `entity` uses is missing or to be pruned.
+    /// Checks a reference from `entity` to the undeclared entity `name`. Records a problem if
+    /// `name` does not exist or would be pruned.
     pub(super) fn check_reference(
         &mut self,
         entity: &Entity,
@@ -214,7 +215,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// Plans the changes to an entity's tags. `arn` identifies a managed policy or a provider.
+    /// Plans the changes to an entity's tags. `arn` is set for managed policies and OIDC providers.
     pub(super) fn plan_tags(
         &mut self,
         entity: &Entity,

@@ -1,4 +1,4 @@
-//! OIDC providers: entities without permissions, named by the URL of their issuer.
+//! Plans the steps that make an account's OIDC providers match the declared ones, by issuer URL.
 
 use std::collections::BTreeSet;
 

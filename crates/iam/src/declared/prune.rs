@@ -1,4 +1,4 @@
-//! Plans the deletion of undeclared entities in a declared account.
+//! Plans the deletion of an account's IAM entities that the declared state does not list.
 
 use keystead_api::iam;
 use keystead_state::{Permissions, User};
@@ -9,8 +9,8 @@ use super::requests;
 use super::step::{Entity, EntityKind};
 
 impl AccountPlanner<'_, '_, '_> {
-    /// Deletes every undeclared entity. Its policies, memberships and access keys are removed
-    /// first, because they block the deletion.
+    /// Adds steps that delete each undeclared entity. Earlier steps remove the entity's policies,
+    /// group memberships and access keys, because these block the deletion.
     pub(super) fn prune(&mut self) {
         let (view, account, desired) = (self.view, self.account, self.desired);
         for user in view.users_of(account, None) {

@@ -1,4 +1,4 @@
-//! Builds the IAM request of a step for each kind of entity.
+//! Builds the IAM requests that bring users, groups, roles and policies to their declared state.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ pub(super) fn delete_boundary(of: &Entity) -> Request {
     user_or_role_request!(of; DeleteUserPermissionsBoundaryRequest DeleteRolePermissionsBoundaryRequest {})
 }
 
-/// Builds the request that tags a user, a role or, by ARN, a managed policy or a provider.
+/// Builds the request that sets tags. `arn` is given only for a managed policy or an OIDC provider.
 pub(super) fn tag(entity: &Entity, arn: Option<String>, set: &BTreeMap<String, String>) -> Request {
     let tags = to_iam_tags(set);
     match arn {
@@ -82,7 +82,7 @@ pub(super) fn tag(entity: &Entity, arn: Option<String>, set: &BTreeMap<String, S
     }
 }
 
-/// Builds the request that removes tags. `arn` identifies a managed policy or a provider.
+/// Builds the request that removes tags. `arn` is as in [`tag`].
 pub(super) fn untag(entity: &Entity, arn: Option<String>, tag_keys: Vec<String>) -> Request {
     match arn {
         Some(_) if entity.kind == EntityKind::OidcProvider => {

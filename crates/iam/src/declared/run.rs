@@ -1,4 +1,4 @@
-//! Applies a plan step by step.
+//! Applies a plan, the list of steps that bring IAM to a declared state, one step at a time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use crate::iam::OperatorRequest;
 pub enum StepError {
     #[error("{0}: not done: the audit trail cannot be written")]
     AuditFailed(String),
-    /// An entity of the step has changed since the plan was made.
+    /// An entity that the step changes or depends on was changed after the plan was made.
     #[error("{0}: not done: it has changed meanwhile; apply again to go on")]
     EntityChanged(String),
-    /// The step could not be built or was rejected, although it passed the dry run. Also covers
-    /// every failure to create an account.
+    /// The step passed the dry run, but its command could not be built or was rejected. Every
+    /// failure to create an account is also reported as this error.
     #[error("{0}: not done: {1}; apply again to go on")]
     Refused(String, String),
     /// The outcome is unknown: the step may still be applied.
@@ -46,7 +46,7 @@ pub struct PlanRun {
     operator: Operator,
     plan: Plan,
     next_step: usize,
-    /// The log index at which a step of this plan last changed each entity.
+    /// For each entity, the log index of the last step of this plan that changed or depended on it.
     changed_at: HashMap<(AccountId, Entity), u64>,
 }
 
@@ -77,7 +77,7 @@ impl PlanRun {
         Ok(Some(AppliedStep { number, created_account: created }))
     }
 
-    /// Audits a step before it is applied, like every other call of an operator.
+    /// Writes the step's audit record. As for all operator calls, this precedes the change.
     fn audit_step(&self, step: &Step) -> Result<(), StepError> {
         let (account, parameters) = (step.account, step.audit_parameters());
         let event =
@@ -124,8 +124,8 @@ impl PlanRun {
         }
     }
 
-    /// Returns the log index after which a change to the step's entities makes the step stale: the
-    /// index that the plan was computed at, or that of the plan's own last change to them.
+    /// Returns the log index after which a change to the step's entities makes the step stale.
+    /// This is `plan.index`, or the index of the last applied step that involved those entities.
     fn staleness_index(&self, step: &Step) -> u64 {
         let entities = std::iter::once(&step.entity).chain(&step.dependency);
         let changed_at =

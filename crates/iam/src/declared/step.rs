@@ -1,4 +1,4 @@
-//! One step of a plan.
+//! One step of a plan for declared state: an IAM request or the creation of an account.
 
 use std::fmt;
 
@@ -56,7 +56,7 @@ pub(super) enum Action {
     Request(Box<dyn OperatorRequest>),
 }
 
-/// One step of a plan: its action and the description that operators see.
+/// What a step does (`action`), and how the plan describes the step to operators.
 pub(super) struct Step {
     kind: StepKind,
     pub(super) account: AccountId,

@@ -1,4 +1,4 @@
-//! Tests of plans that conflict with concurrent changes.
+//! Tests `keystead apply` when IAM is changed between making a plan and running it.
 
 use std::sync::Arc;
 

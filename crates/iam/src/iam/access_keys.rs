@@ -39,7 +39,7 @@ impl Change for iam::CreateAccessKeyRequest {
         .into())
     }
 
-    /// Reads the key from the state, so a repeated request gets the key that the first one created.
+    /// Reads the access key from the state, so that a retry gets the key of the first attempt.
     fn respond(&self, call: Call<'_>, outcome: &outcome::Result) -> Result<Self::Output, Fault> {
         let outcome::Result::AccessKeyCreated(created) = outcome else {
             return Err(messages::internal());

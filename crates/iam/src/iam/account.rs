@@ -88,9 +88,10 @@ enum ListedEntity<'v> {
     Policy(&'v Arc<ManagedPolicy>),
 }
 
-/// A page's last entity: its kind and its name. Kinds are listed in the order of `KIND_ORDER`.
+/// The kind and name of the last entity on a page. The kind is a letter from `KIND_ORDER`.
 struct PageCursor(char, String);
 
+/// The order in which entities are listed: users, groups, roles, policies.
 const KIND_ORDER: [char; 4] = ['u', 'g', 'r', 'p'];
 
 impl FromStr for PageCursor {
@@ -103,7 +104,8 @@ impl FromStr for PageCursor {
 }
 
 impl PageCursor {
-    /// Returns the name after which to list `kind`: `Some(None)` to list all, `None` to skip it.
+    /// Returns where the entities of `kind` resume: `Some(Some(name))` after that name,
+    /// `Some(None)` at the first entity, or `None` if earlier pages have listed them all.
     fn resume_at<T: FromStr>(after: Option<&Self>, kind: char) -> Option<Option<T>> {
         let place = |of: char| KIND_ORDER.iter().position(|known| *known == of);
         match after {
@@ -119,7 +121,7 @@ impl PageCursor {
 const MAX_INLINE_BYTES: usize = 4 * 1024 * 1024;
 
 impl ListedEntity<'_> {
-    /// Rejects an entity whose inline policies are too large, because it cannot span pages.
+    /// Rejects an entity whose inline policies are too large, as an entity must fit on one page.
     fn check_size(&self) -> Result<(), Fault> {
         let (arn, permissions) = match self {
             Self::User(user) => (user.arn().to_string(), &user.permissions),

@@ -1,4 +1,4 @@
-//! Resolves the names in a request to entities, to references for commands, and to resources.
+//! Turns a request's names into stored entities, `EntityRef`s and resources to authorise.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) struct Call<'a> {
     pub(super) principal: &'a Principal,
 }
 
-/// Lookups of entities, and references to entities for commands.
+/// Looks up entities, and builds the `EntityRef`s by which commands name them.
 impl<'a> Call<'a> {
     pub(super) fn account(&self) -> AccountId {
         self.principal.account()
@@ -49,7 +49,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Returns the name of the access keys' owner: the named user or the caller. Empty for a root.
+    /// Returns whose access keys a request means: the named user, else the caller. Root gives "".
     pub(super) fn access_key_owner_name(&self, name: Option<&str>) -> Result<String, Fault> {
         match name {
             Some(name) => validate_user_name(name),
@@ -100,14 +100,15 @@ impl<'a> Call<'a> {
         self.find_policy(arn).ok_or_else(|| messages::policy_not_found(arn))
     }
 
-    /// Returns a managed policy's name for a command, or `None` if `arn` cannot be in this account.
+    /// Returns the name by which commands identify the policy `arn`. Returns `None` unless `arn` is
+    /// a policy ARN of the caller's account.
     pub(super) fn policy_name(&self, arn: &str) -> Option<String> {
         let parsed: IamArn = arn.parse().ok()?;
         let IamResource::Policy(name) = &parsed.resource else { return None };
         if parsed.account != self.account() {
             return None;
         }
-        // Check the path here, as commands carry none. The state machine reports missing policies.
+        // Commands have no path, so compare it here. A missing policy passes: `apply` rejects it.
         let named = self.view.managed_policy_named(parsed.account, name);
         named.is_none_or(|policy| policy.path == parsed.path).then(|| name.to_string())
     }
@@ -120,7 +121,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Returns the reference for a command that changes a policy. Rejects AWS managed policies.
+    /// Returns the `EntityRef` of a policy that is to be changed. Rejects AWS managed policies.
     pub(super) fn policy_ref(&self, arn: &str) -> Result<EntityRef, Fault> {
         if self.find_policy(arn).is_some_and(|policy| policy.account == AccountId::AWS) {
             return Err(messages::aws_policy_unmodifiable(arn));
@@ -151,7 +152,7 @@ impl<'a> Call<'a> {
         Ok(self.entity_ref(EntityKind::OidcProvider, parsed.issuer.to_string()))
     }
 
-    /// Returns the name of a policy for a command that makes it a permissions boundary.
+    /// Returns the name or ARN by which a command sets the policy `arn` as a permissions boundary.
     pub(super) fn boundary_name(&self, arn: &str) -> Result<String, Fault> {
         self.policy_resource(arn)?;
         self.attachable_policy_name(arn).ok_or_else(|| messages::policy_not_attachable(arn))
@@ -162,7 +163,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The resources that actions are authorised on. The entities need not exist.
+/// Builds the resources on which actions are authorised. The entities need not exist.
 impl<'a> Call<'a> {
     pub(super) fn user_resource(&self, name: &str) -> Resource<'a> {
         let user = self.find_user(name);
@@ -267,7 +268,8 @@ impl<'a> Call<'a> {
         Ok(Resource { owner: Some(parsed.account), ..resource })
     }
 
-    /// Returns the resource for an entity to be created or, with an empty name, for a path prefix.
+    /// Returns the resource for an entity that is to be created. With an empty `name`, the resource
+    /// is the path prefix.
     pub(super) fn resource_at_path(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
         self.resource(self.arn(kind, path, name), None, Vec::new())
     }
@@ -297,7 +299,8 @@ impl<'a> Call<'a> {
         format!("arn:{PARTITION}:iam::{}:{kind}{path}{name}", self.account())
     }
 
-    /// Builds a resource. Access denied errors quote only `shown`, so they leak no stored data.
+    /// Builds a resource. Policies match the stored `arn`, or `shown` if there is none. Denials
+    /// quote only `shown`, so they leak no stored data.
     fn resource(
         &self,
         shown: String,
@@ -317,7 +320,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Adds a request's condition keys to the resource that it is authorised on.
+/// Adds a request's condition keys to a resource before the resource is authorised.
 pub(super) trait ResourceExt<'a>: Sized {
     /// Adds a value for a condition key. An empty value is ignored.
     fn with_condition_key(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
@@ -355,7 +358,7 @@ fn validate_user_name(name: &str) -> Result<String, Fault> {
     Ok(parsed.to_string())
 }
 
-/// Returns the account of a policy ARN: `Some(None)` if AWS manages it, `None` for other ARNs.
+/// Returns a policy ARN's account, or `Some(None)` for AWS. `None` means it is not a policy ARN.
 fn policy_owner(arn: &str) -> Option<Option<AccountId>> {
     if let Some(name) = arn.strip_prefix("arn:aws:iam::aws:policy/") {
         return (!name.is_empty()).then_some(None);

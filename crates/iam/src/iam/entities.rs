@@ -1,4 +1,4 @@
-//! Converts entities to their form in responses.
+//! Converts stored users, roles, groups and policies to the types of the IAM API's responses.
 
 use keystead_api::query::encode_document;
 use keystead_api::{Timestamp, iam};
@@ -95,7 +95,7 @@ pub(super) fn group_summary(group: &Group) -> iam::Group {
     }
 }
 
-/// Converts a managed policy for a list response. Usage is counted in the caller's account.
+/// Converts a managed policy for a list response. Counts only its uses in the caller's account.
 pub(super) fn policy_summary(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
     let (boundaries, attachments): (Vec<_>, Vec<_>) = call
         .view

@@ -18,7 +18,8 @@ pub(super) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// Creates a listing. Its markers are valid only for `operation` and `entity` (an id, or "").
+    /// Creates a listing whose markers are valid only for `operation` and `entity`. `entity` is
+    /// the id of the entity whose items are listed, or "" if there is none.
     pub(super) fn new(
         call: Call<'a>,
         operation: &str,
@@ -44,7 +45,8 @@ impl<'a> Listing<'a> {
         self.paginator.decode_marker(self.marker).map_err(|_| messages::invalid_marker())
     }
 
-    /// Builds a page, within the size limit, from `items`, which must start after the marker.
+    /// Builds a page from `items`, which must start after the marker. `show` converts an item for
+    /// the response. The page ends early if it grows too large in bytes.
     pub(super) fn page<S, T: Serialize>(
         &self,
         items: impl Iterator<Item = S>,
@@ -54,7 +56,7 @@ impl<'a> Listing<'a> {
         self.paginator.size_limited_page(self.limit, items, id, show).map_err(Fault::from)
     }
 
-    /// Builds a page of items that may be large. `show` also returns whether the page is full.
+    /// Builds a page that `show` can end early: it converts an item, and returns true to stop.
     pub(super) fn page_until_full<S, T>(
         &self,
         items: impl Iterator<Item = S>,
@@ -82,7 +84,7 @@ impl<'a> Listing<'a> {
     }
 }
 
-/// Builds a list response from a page, with the items in `$member`.
+/// Builds a list response from a page. `$member` is the response's field for the items.
 macro_rules! paged {
     ($page:expr, $member:ident) => {{
         let page = $page;

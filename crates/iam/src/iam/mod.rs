@@ -1,6 +1,6 @@
 //! The IAM operations.
 //!
-//! Each request message implements its operation. A [`Query`] only reads the request's View. A
+//! Each operation is a trait implementation on its request type. A [`Query`] only reads a View. A
 //! [`Change`] proposes a command, which the state machine accepts or rejects.
 
 mod access_keys;
@@ -76,8 +76,8 @@ trait Change: Operation {
     }
 }
 
-/// Implements [`Operation`]: the name, the messages and the resources to authorise. Operations
-/// that authorise the same resource can be listed together.
+/// Implements [`Operation`] for a request type. The closure returns the resource to authorise, and
+/// `also` adds a second resource. Several operations can share one closure.
 macro_rules! operation {
     ($name:ident: $input:ident => $output:ident, |$this:ident, $call:ident| $target:expr
         $(, also |$also_this:ident, $also_call:ident| $also:expr)?) => {

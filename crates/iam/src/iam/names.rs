@@ -7,7 +7,7 @@ use keystead_api::query::{Fault, messages};
 use keystead_state::proto::{EntityRef, UpdateEntity};
 use keystead_types::IamPath;
 
-/// Validates the request member `member` as a name of type `T`.
+/// Checks that `name` parses as a `T`. `member` is the request field that the error names.
 pub(super) fn validate_name<T: FromStr + Display>(
     name: &str,
     member: &str,
@@ -24,7 +24,7 @@ pub(super) fn parse_path(path: Option<&str>) -> Result<IamPath, Fault> {
     )
 }
 
-/// Builds the command that changes an entity's name (of type `T`) and its path.
+/// Builds the command that changes an entity's name and path. `new_name` must parse as a `T`.
 pub(super) fn rename_command<T: FromStr + Display>(
     entity: EntityRef,
     new_name: Option<&str>,

@@ -1,4 +1,4 @@
-//! IAM changes made by operators. They use the same requests as any other caller.
+//! Lets operators change IAM entities with the same request types as API callers.
 
 use keystead_api::query as wire;
 use keystead_api::query::Fault;
@@ -11,7 +11,7 @@ use keystead_types::{AccountId, Principal};
 use super::call::Call;
 use super::{Change, rejections};
 
-/// An IAM request that changes the state.
+/// An IAM request that changes the state. An operator runs it as the account's root.
 pub trait OperatorRequest: Send + Sync {
     fn operation_name(&self) -> &'static str;
 

@@ -113,7 +113,7 @@ enum PolicyCursor {
 
 const AWS_MARKER_PREFIX: &str = "aws:";
 
-/// Returns a policy's key in markers. The prefix is unambiguous, because names have no colon.
+/// Returns the text that names a policy in a paging marker. No policy name contains the prefix.
 pub(super) fn marker_key(policy: &ManagedPolicy) -> String {
     let prefix = if policy.account == AccountId::AWS { AWS_MARKER_PREFIX } else { "" };
     format!("{prefix}{}", policy.name)

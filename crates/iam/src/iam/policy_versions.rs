@@ -65,7 +65,7 @@ impl Query for iam::ListPolicyVersionsRequest {
         let policy = call.policy(self.policy_arn())?;
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
-        // This key sorts the newest version first.
+        // Invert the number, so that the newest version sorts first.
         let sort_key = |version: &&PolicyVersion| format!("{:010}", u32::MAX - version.number);
         let show = |version: &PolicyVersion| entities::version_summary(policy, version);
         Ok(paged!(listing.sorted_page(policy.versions.iter(), sort_key, show)?, versions))

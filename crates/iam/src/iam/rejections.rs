@@ -6,11 +6,11 @@ use keystead_state::proto::Reason;
 use serde::Serialize;
 use serde_json::Value;
 
-/// A request as JSON, from which error messages take the entity names.
+/// A request as JSON. It supplies the entity names that error messages quote.
 struct RequestNames(Value);
 
 impl RequestNames {
-    /// Returns the value of the first of `members` that the request has.
+    /// Tries the request fields `members` in order, and returns the first value found, or "".
     fn get(&self, members: &[&str]) -> &str {
         let found = members.iter().find_map(|member| self.0.get(member)?.as_str());
         found.unwrap_or_default()

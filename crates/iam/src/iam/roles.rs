@@ -168,7 +168,7 @@ impl Change for iam::DeleteRolePermissionsBoundaryRequest {
     }
 }
 
-/// Converts a session duration that request validation has already checked.
+/// Converts a session duration to `u32`. Request validation has already checked its range.
 fn session_seconds(given: Option<i32>) -> Option<u32> {
     given.and_then(|seconds| u32::try_from(seconds).ok())
 }

@@ -97,8 +97,8 @@ pub fn authorise(
     Ok(())
 }
 
-/// Authorises an action on the user or role in the request's parameters, or else on `*`. Fails if
-/// that user or role does not exist.
+/// Authorises `action` on the request's `UserName` or `RoleName`, or on `*` if it has neither. Then
+/// fails if the named user or role does not exist.
 pub fn authorise_by_parameters(
     request: &QueryCall<'_>,
     action: &'static str,

@@ -1,4 +1,4 @@
-//! Policy simulation, for the policies of a user, a group or a role, or those in the request.
+//! IAM policy simulation. The policies come from a user, a group or a role, or from the request.
 
 use std::collections::BTreeSet;
 
@@ -97,7 +97,7 @@ impl Query for iam::GetContextKeysForCustomPolicyRequest {
     }
 }
 
-/// A user, a group or a role, with its policies.
+/// The user, group or role that `PolicySourceArn` names, with its policies.
 struct SourceEntity {
     caller: Caller,
     principal_policies: PrincipalPolicies,
@@ -272,7 +272,7 @@ fn matched_statement(statement: &StatementRef<'_>) -> iam::Statement {
     }
 }
 
-/// Returns the condition keys that the policies use, spelled as in the documentation.
+/// Returns the condition keys that the policies use. Known keys get AWS's capitalisation.
 fn condition_keys<'d>(documents: impl Iterator<Item = &'d Document>) -> Vec<String> {
     let asked: BTreeSet<String> = documents.flat_map(Document::context_keys).collect();
     let named = |key: String| match condition_key(&key) {

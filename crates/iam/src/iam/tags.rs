@@ -116,8 +116,8 @@ impl_tag_operations!(
     ListOpenIdConnectProviderTagsRequest
 );
 
-/// Returns the form of a tag key that is sorted and stored in a marker. An IAM marker has at most
-/// 320 characters and a key up to 512 bytes, so a digest replaces the end of a long key.
+/// Returns the string by which a tag is sorted, and which the pagination marker stores. A marker
+/// holds 320 characters but a tag key up to 512 bytes, so a digest replaces the end of a long key.
 fn sort_key(key: &str) -> String {
     const MAX_PREFIX_LEN: usize = 64;
     if key.len() <= MAX_PREFIX_LEN {
@@ -127,12 +127,11 @@ fn sort_key(key: &str) -> String {
     format!("{}{digest}", &key[..key.floor_char_boundary(MAX_PREFIX_LEN)])
 }
 
-/// Whether an entity's tag keys are case-sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CaseSensitivity {
-    /// Case-insensitive, for users and roles.
+    /// For the tag keys of users and roles.
     Insensitive,
-    /// Case-sensitive, for policies and OIDC providers.
+    /// For the tag keys of policies and OIDC providers.
     Sensitive,
 }
 

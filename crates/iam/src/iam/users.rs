@@ -95,7 +95,7 @@ impl Query for iam::GetUserRequest {
     }
 }
 
-/// Describes the account's root as a user, as AWS does.
+/// Returns the account root in the form of an IAM user, as GetUser does in AWS.
 fn root_as_user(call: Call<'_>) -> iam::User {
     let account = call.view.account(call.account());
     iam::User {

@@ -78,7 +78,7 @@ impl Operation for sts::AssumeRoleRequest {
     }
 }
 
-/// A request, with the new session's tags and source identity, which may be inherited.
+/// A request, and the new session's tags and source identity, including what the caller passes on.
 struct AssumeRoleCall<'a> {
     call: &'a QueryCall<'a>,
     request: &'a sts::AssumeRoleRequest,
@@ -87,8 +87,8 @@ struct AssumeRoleCall<'a> {
 }
 
 impl AssumeRoleCall<'_> {
-    /// Returns the role if the caller may assume it as requested. A missing role gets the same
-    /// denial as an existing one.
+    /// Returns the role if the caller may assume it as requested. The denial does not reveal
+    /// whether the role exists.
     fn authorise(&self, arn: &IamArn, event: &mut Event) -> Result<Arc<Role>, Fault> {
         let Caller { principal, session, .. } = &self.call.caller;
         let view = &self.call.view;
@@ -134,7 +134,7 @@ impl AssumeRoleCall<'_> {
             account: role.account,
             chained: self.call.caller.principal.role_id().is_some(),
             source_identity: self.source_identity.clone(),
-            // Inherit the provider and subject, so that revoking the caller revokes this session.
+            // Inherit the OIDC identity, so that deleting its provider revokes this session too.
             oidc_provider: from.and_then(|session| session.oidc_provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
             inline_policy: inline_policy(self.request)?,
@@ -154,7 +154,7 @@ impl AssumeRoleCall<'_> {
     }
 }
 
-/// Returns the new session's source identity, empty for none. Once set, it cannot change.
+/// Returns the new session's source identity, or "". A request cannot change an inherited value.
 fn source_identity(
     request: &sts::AssumeRoleRequest,
     call: &QueryCall<'_>,

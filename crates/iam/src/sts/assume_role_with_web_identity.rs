@@ -53,7 +53,7 @@ fn respond(
         &identity.audience,
         &identity.claims.subject,
     );
-    // Throttle only here, because the account to charge is unknown until the token is verified.
+    // Throttling cannot come earlier: the account to charge is unknown until the token is verified.
     call.region.throttle.charge_quota(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     let (session, principal) = identity.assume_role(&at, input, &arn, |why| {

@@ -1,10 +1,10 @@
 //! GetForwardAccessToken: credentials with which a service uses keys on behalf of a user who sent
 //! it a signed request.
 //!
-//! Only the user's signature authorises this. The credentials expire 15 minutes after the signing
-//! time, and a request older than the allowed clock skew is rejected. The service may forward one
-//! signature twice, because two requests in the same second can have the same signature. But each
-//! call of the service is accepted only once, so an eavesdropper cannot replay it.
+//! Only the user's signature authorises this. The credentials expire 15 minutes after the user
+//! signed, and a user's request older than the allowed clock skew is rejected. A service may
+//! forward the same user signature again, because two requests in one second can have the same
+//! signature. But the service's own signed call is accepted only once, so nobody can replay it.
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -36,7 +36,7 @@ const OPERATION: &str = "GetForwardAccessToken";
 /// The query parameters that are credentials in a presigned URL (Signature Versions 4 and 2).
 const SECRET_PARAMETERS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token", "Signature"];
 
-/// No policy is checked here: the user's rights are checked when the service uses a key.
+/// Handles the call without checking policies. The user's rights are checked when a key is used.
 pub(super) fn handle<'a>(
     call: &'a QueryCall<'a>,
     event: &'a mut Event,
@@ -94,8 +94,8 @@ fn respond(
     })
 }
 
-/// Records the call in the state, so that no node accepts it again. The command has no request id,
-/// because a request id would make a replay return the first result.
+/// Records the service's signature in the state, so that no node accepts the call again. The
+/// command has no request id: with one, a replay would count as a retry and succeed.
 async fn prevent_replay(call: &QueryCall<'_>, event: &mut Event) -> Result<(), Failure<Fault>> {
     let unsigned = |_| messages::internal();
     let (signature, at) = authenticate::signature_and_time(call.request).map_err(unsigned)?;
@@ -191,7 +191,7 @@ fn forwarded_session(
     Ok(Session { expires_at: session.expires_at.min(expires), via_service: via, ..session })
 }
 
-/// Returns the session holder for a caller without a session, and its `sessions_valid_after`.
+/// For a user without a session, returns the new session's holder and its `sessions_valid_after`.
 fn session_holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
     let known = || match &user.principal {
         Principal::Root(account) => {

@@ -17,7 +17,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
         Parameters::from_message(self)
     }
 
-    /// Reveals a key's account only to callers in that account.
+    /// Reveals the account of an access key only to callers in that account.
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         authorise_by_parameters(call, "sts:GetAccessKeyInfo", event)?;
         let id = self.access_key_id();

@@ -23,7 +23,7 @@ use keystead_types::{AccountId, UnixMillis};
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedHandler};
 use crate::unsupported;
 
-/// The handlers of operations with signed requests, by name.
+/// The handlers of the operations that require a signature, by operation name.
 pub const OPERATIONS: &[(&str, Handler)] = &[
     ("AssumeRole", handle::<sts::AssumeRoleRequest>),
     ("DecodeAuthorizationMessage", handle::<sts::DecodeAuthorizationMessageRequest>),
@@ -34,7 +34,7 @@ pub const OPERATIONS: &[(&str, Handler)] = &[
     ("GetSessionToken", handle::<sts::GetSessionTokenRequest>),
 ];
 
-/// The handlers of operations with unsigned requests, by name.
+/// The handlers of the operations that require no signature, by operation name.
 pub const UNSIGNED_OPERATIONS: &[(&str, UnsignedHandler)] = &[
     (assume_role_with_web_identity::OPERATION, assume_role_with_web_identity::handle),
     (SAML_OPERATION, unsupported::assume_role_with_saml),
@@ -42,11 +42,10 @@ pub const UNSIGNED_OPERATIONS: &[(&str, UnsignedHandler)] = &[
 
 const SAML_OPERATION: &str = "AssumeRoleWithSAML";
 
-/// An STS operation, implemented by its request message.
+/// An STS operation. The operation's request type implements this trait.
 trait Operation: Message {
     type Output: Message;
 
-    /// The operation's name in the API.
     const OPERATION: &'static str;
 
     fn audit_parameters(&self) -> Parameters;
@@ -87,7 +86,7 @@ impl Operation for sts::GetCallerIdentityRequest {
     }
 }
 
-/// A session's credentials, with the size and utilisation of the session token.
+/// A session's credentials, with the token's size in bytes and as a percentage of the maximum.
 struct IssuedCredentials {
     credentials: sts::Credentials,
     token_size: Option<i32>,
@@ -124,7 +123,7 @@ fn issue_credentials(
     Ok(IssuedCredentials { credentials, token_size, utilization })
 }
 
-/// Whether nodes of release 0.1.0 would reject the session, or treat its policy as deny-all.
+/// Whether release 0.1.0 (cluster version 8) rejects the session or treats its policy as deny-all.
 fn is_unsupported_by_version8(session: &Session, view: &View) -> bool {
     let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
     matches!(session.holder, Holder::Federated { .. })
@@ -158,7 +157,7 @@ fn begin_session<'a>(call: &'a QueryCall<'_>) -> SessionBuilder<'a> {
     begin_session_for(call, &call.caller)
 }
 
-/// Begins a session for the principal `by`, which need not be the caller.
+/// Begins a session for `by`. When a service acts for a user, `by` is the user, not the caller.
 fn begin_session_for<'a>(call: &'a QueryCall<'_>, by: &Caller) -> SessionBuilder<'a> {
     let now = call.request.now(&call.view);
     let (account, issuer) = (by.principal.account(), source_access_key(by, &call.view));

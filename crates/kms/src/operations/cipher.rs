@@ -51,7 +51,7 @@ impl Cipher {
         Self { algorithm: EncryptionAlgorithm::SymmetricDefault, context: context.map(Some) }
     }
 
-    /// Returns the algorithm as the enum value of a response.
+    /// Returns the algorithm as a protobuf enum number, for use in a response.
     pub(super) fn response_algorithm(&self) -> Option<i32> {
         convert::enum_number(kms::EncryptionAlgorithmSpec::from_text(self.algorithm.as_str()))
     }
@@ -80,7 +80,7 @@ impl Cipher {
             Err(_) if key.spec == KeySpec::SymmetricDefault => {
                 Err(Error::without_message(ErrorCode::InvalidCiphertextException))
             }
-            // The key is not symmetric: a later check reports the more useful algorithm error.
+            // The key is not symmetric. A later check reports the wrong algorithm, a clearer error.
             Err(_) => Ok(()),
         }
     }
@@ -121,7 +121,7 @@ impl Cipher {
     /// Decrypts a ciphertext. Also returns the key material id if the ciphertext names one.
     ///
     /// # Errors
-    /// `InvalidCiphertextException`, which gives no reason.
+    /// `InvalidCiphertextException`, without revealing why decryption failed.
     pub(super) async fn decrypt(
         &self,
         call: &Call<'_>,

@@ -1,4 +1,4 @@
-//! ConnectCustomKeyStore: starts to connect a store. The leader completes the connection.
+//! ConnectCustomKeyStore: marks a key store as connecting. The leader connects it afterwards.
 
 use keystead_api::kms;
 use keystead_state::proto::Connection::{Connected, Connecting, Disconnected};

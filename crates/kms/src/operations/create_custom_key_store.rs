@@ -11,7 +11,7 @@ use super::{
 use crate::propose;
 
 pub struct CreateCustomKeyStore {
-    /// The settings, as changes to an empty store.
+    /// The requested settings, as an update that `execute` applies to an empty store.
     changes: kms::UpdateCustomKeyStoreRequest,
 }
 

@@ -92,7 +92,7 @@ impl Operation for CreateGrant {
     fn replay_response(call: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
         let Outcome::GrantCreated(created) = first else { return None };
         let id = GrantId::new(created.grant_id.as_slice().try_into().ok()?);
-        // The grant need not exist any more, because a token only holds its id.
+        // The grant may have been deleted since. That is fine: a token needs only the grant's id.
         let token = grant_token::create(call.region, call.key(0).ok()?.id, id).ok()?;
         Some(kms::CreateGrantResponse { grant_token: Some(token), grant_id: Some(id.to_string()) })
     }
@@ -149,6 +149,7 @@ impl CreateGrant {
     }
 }
 
+/// The grantee, and the retiring principal if there is one.
 type GrantPrincipals = (String, Option<String>);
 
 fn parse_principals(input: &kms::CreateGrantRequest) -> Result<GrantPrincipals, Error> {
@@ -196,7 +197,8 @@ fn is_grantable(key: &Key, operation: GrantOperation) -> bool {
     }
 }
 
-/// Rejects a new grant that allows more than the caller's own, for calls that only a grant allows.
+/// Rejects a new grant that allows more than the caller's own grant. This applies only if the
+/// caller was authorised by a grant and not by a policy.
 fn check_no_escalation(call: &Call<'_>, new: proto::GrantRecord) -> Result<(), Error> {
     let child = Grant::from_record(new).ok_or_else(messages::internal)?;
     let child = PreparedGrant::new(&child);

@@ -192,8 +192,8 @@ impl CreateKey {
     }
 }
 
-/// Returns true only if the key was certainly not created. A command without an outcome may still
-/// be applied.
+/// Whether the key `id` was certainly not created. After an error such as a timeout this is false,
+/// because the command may still be applied.
 fn is_certainly_not_created(result: &Result<Outcome, Failure>, id: KeyId) -> bool {
     match result {
         Ok(Outcome::KeyCreated(created)) => created.key != Some(id.into()),

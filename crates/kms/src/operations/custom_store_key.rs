@@ -1,4 +1,4 @@
-//! Keys in custom key stores. They encrypt twice: with local key material, then in the store.
+//! KMS keys in custom key stores. Data is encrypted with local key material, then by the store.
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::context::CanonicalContext;
@@ -56,7 +56,7 @@ pub(super) fn check_create_key(
     key_store::require_state(store, &[Connection::Connected])
 }
 
-/// Checks the external key for a new KMS key, or creates a key for it in the HSM.
+/// Creates a new KMS key's backing key in the HSM, or checks it in the external key store.
 pub(super) async fn prepare_backing_key(
     call: &Call<'_>,
     input: &kms::CreateKeyRequest,
@@ -71,10 +71,10 @@ pub(super) async fn prepare_backing_key(
     Ok(Some(StoredKey { store_id, name }))
 }
 
-/// Tries to undo [`prepare_backing_key`].
+/// Tries to destroy the HSM key that [`prepare_backing_key`] created. An external key is kept.
 pub(super) async fn release_backing_key(call: &Call<'_>, stored: &StoredKey) {
     if let Ok(link) = key_store::client(call, &stored.store_id) {
-        // `destroy_hsm_key` logs its failure. A leftover HSM key is harmless: it never encrypted data.
+        // `destroy_hsm_key` logs its failure. A leftover key is harmless: it never encrypted data.
         let _ = link.destroy_hsm_key(&stored.name).await;
     }
 }

@@ -1,5 +1,5 @@
-//! Decapsulate: recovers an encapsulated shared secret. A ciphertext for another key yields a
-//! different secret instead of an error (FIPS 203, implicit rejection).
+//! Decapsulate: recovers an encapsulated shared secret. A ciphertext that was made for another key
+//! yields a wrong secret instead of an error (FIPS 203, implicit rejection).
 
 use bytes::Bytes;
 use keystead_api::kms;

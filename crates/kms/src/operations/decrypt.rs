@@ -71,8 +71,8 @@ impl Operation for Decrypt {
     }
 }
 
-/// Returns the ciphertext of Decrypt or ReEncrypt if it can name the key. Validates
-/// `DryRunModifiers`, with which a dry run ignores the ciphertext.
+/// Returns the ciphertext of Decrypt or ReEncrypt if the key id should be read from it, or `None`.
+/// `is_ignored` means that `DryRunModifiers` is set, which is an error without `dry_run`.
 pub(super) fn blob_with_key_id<'a>(
     cipher: &Cipher,
     blob: Option<&'a [u8]>,

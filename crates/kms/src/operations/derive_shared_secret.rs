@@ -1,4 +1,4 @@
-//! DeriveSharedSecret: performs a key agreement between a KMS key and a peer's public key.
+//! DeriveSharedSecret: performs a key agreement between a KMS key and another party's public key.
 
 use keystead_api::kms;
 use keystead_crypto::spec::Spec;

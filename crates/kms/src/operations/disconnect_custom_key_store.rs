@@ -28,8 +28,8 @@ impl Operation for DisconnectCustomKeyStore {
         propose::commit(call, key_store::connection_command(store, Disconnecting)).await?;
         let view = call.region.view();
         call.kms.key_stores.close_outdated(&view);
-        // Complete the disconnection here, because scripts update or delete the store next. If this
-        // fails, the leader completes it.
+        // Set `Disconnected` before responding, because scripts update or delete the store next. If
+        // this proposal fails, the leader sets it later.
         if let Some(store) = view.key_stores().get(&store.id)
             && store.connection == Disconnecting
         {

@@ -1,4 +1,4 @@
-//! Encapsulate: generates a shared secret and returns it as plaintext and encapsulated for a key.
+//! Encapsulate: generates a shared secret. Returns it with a ciphertext that the key decapsulates.
 
 use bytes::Bytes;
 use keystead_api::{Error, kms};

@@ -1,4 +1,4 @@
-//! LocalStack's tags, with which a test suite chooses the id and key material of a new key.
+//! Two CreateKey tags, as in LocalStack, that set a key's id and key material. Only in dev mode.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +19,15 @@ pub(super) struct FixedKey {
 }
 
 impl FixedKey {
-    /// Reads the id tag and the key material tag, and removes the latter from `tags`.
+    /// Reads both tags. Removes the key material tag from `tags`, so that it is never stored.
     pub(super) fn take_from_tags(
         tags: &mut BTreeMap<String, String>,
         spec: KeySpec,
         origin: Origin,
         multi_region: bool,
     ) -> Result<Self, Error> {
-        // The id labels the HSM key, so cleanup after a duplicate would destroy the original key.
+        // The HSM labels a key with its id. If CreateKey failed because the id is taken, its
+        // cleanup would destroy the HSM key of the existing KMS key.
         if origin == Origin::AwsCloudHsm && tags.contains_key(ID_TAG) {
             return Err(tag_error(format!(
                 "The tag {ID_TAG} does not work with the origin {origin}."

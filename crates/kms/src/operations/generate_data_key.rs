@@ -83,7 +83,7 @@ pub(super) fn data_key_length(
     }
 }
 
-/// Generates a data key of `key_len` bytes. Returns it as plaintext and encrypted under the KMS key.
+/// Generates a data key. Returns its plaintext, and its ciphertext under the KMS key.
 pub(super) async fn new_data_key(
     call: &Call<'_>,
     cipher: &Cipher,

@@ -1,4 +1,4 @@
-//! GenerateDataKeyPair: returns a new key pair, with the private key as plaintext and encrypted.
+//! GenerateDataKeyPair: returns a new key pair. The private key comes both in clear and encrypted.
 
 use keystead_api::{Error, kms, messages};
 use keystead_crypto::material::DataKeyPair;

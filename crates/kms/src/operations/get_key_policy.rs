@@ -1,4 +1,4 @@
-//! GetKeyPolicy: returns the key policy as it was submitted, with current principal names.
+//! GetKeyPolicy: returns the submitted policy text, in which renamed users have their new names.
 
 use keystead_api::{Error, ErrorCode, kms};
 use keystead_region::policy_text;

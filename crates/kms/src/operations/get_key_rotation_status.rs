@@ -41,7 +41,7 @@ impl Operation for GetKeyRotationStatus {
     }
 }
 
-/// Returns the start of an on-demand rotation whose key material has not reached all replicas.
+/// Returns when an on-demand rotation began, if its key material has not reached all replicas yet.
 fn on_demand_rotation_start(key: &Key) -> Option<UnixMillis> {
     let mut spreading = key.materials.iter().filter(|one| one.state == MaterialState::Propagating);
     let rotation = spreading.find_map(|material| material.rotation)?;

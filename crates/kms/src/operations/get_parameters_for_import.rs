@@ -12,7 +12,7 @@ use crate::import_token::{self, ImportToken};
 
 pub struct GetParametersForImport;
 
-/// If the replicated clock lags by more than this, it is advanced before a token is issued.
+/// How far the replicated clock may lag behind this node's clock before a `Tick` is proposed.
 const MAX_CLOCK_LAG_MS: u64 = 5000;
 
 impl Operation for GetParametersForImport {
@@ -54,8 +54,8 @@ impl Operation for GetParametersForImport {
     }
 }
 
-/// Returns the replicated time, after advancing it if it lags. The node's clock is not used,
-/// because a fast clock would issue tokens that stay valid for too long.
+/// Returns the time of the replicated clock. If that clock lags, first tries to advance it. With
+/// its own clock, a node that runs fast would issue tokens that stay valid for too long.
 async fn replicated_time(call: &Call<'_>) -> UnixMillis {
     let clock = call.view.clock();
     if call.now() <= clock.plus(MAX_CLOCK_LAG_MS) {

@@ -10,12 +10,11 @@ use keystead_types::{AccountId, KeyArn, Principal};
 
 use super::Call;
 
-/// Limits of a constraint: the number of pairs, and the characters in a value.
+/// The maximum number of encryption context pairs in a grant constraint.
 const MAX_CONSTRAINT_PAIRS: usize = 8;
-
 const MAX_VALUE_CHARS: usize = 384;
 
-/// Looks up a grant on the key of the request.
+/// Finds the grant with this id. It must belong to the key that the request names.
 pub(super) fn find_on_key<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c Grant, Error> {
     let key = call.key(0)?.id;
     let grant = id.parse().ok().and_then(|id| call.view.grant(&id));
@@ -78,7 +77,7 @@ fn constraints_to_response(constraints: &GrantConstraints) -> Option<kms::GrantC
     })
 }
 
-/// Returns the value of two mutually exclusive parameters. Fails if both are set.
+/// Returns whichever of two mutually exclusive parameters is set. Fails if both are set.
 pub(super) fn at_most_one_of<'a>(
     one: Option<&'a str>,
     other: Option<&'a str>,

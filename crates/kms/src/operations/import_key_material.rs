@@ -128,7 +128,7 @@ impl Operation for ImportKeyMaterial {
     }
 }
 
-/// Parses `ValidTo`, which must be set exactly if the key material expires.
+/// Parses `ValidTo`. It is required if the key material expires, and forbidden otherwise.
 fn parse_expiry(
     model: ExpirationModelType,
     at: Option<Timestamp>,

@@ -17,7 +17,7 @@ pub(super) fn parse_enum<T: FromStr>(name: &str) -> Result<T, Error> {
     name.parse().map_err(|_| messages::internal())
 }
 
-/// Returns the requested algorithm, if `find` finds it in the spec of the key.
+/// Returns `algorithm` if the key's spec supports it. `find` looks the algorithm up in a spec.
 pub(super) fn supported_algorithm<A: Copy + Display, T>(
     key: &Key,
     algorithm: &DeferredResult<A>,
@@ -35,7 +35,7 @@ pub(super) fn current_material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMate
     call.region.unwrapped_material(&call.view, key, record)
 }
 
-/// Calls `work` with the key material. Slow key specs run on a separate thread pool.
+/// Calls `work` with the key's current material, on a separate thread pool if the key spec is slow.
 pub(super) async fn with_material<T: Send + 'static>(
     call: &Call<'_>,
     key: &Key,
@@ -50,7 +50,8 @@ pub(super) async fn with_material<T: Send + 'static>(
     result.map_err(to_api_error)
 }
 
-/// Converts a cryptographic error. Unsupported uses are internal errors: checks reject them first.
+/// Converts a cryptographic error. Earlier checks reject unsupported algorithms and wrong lengths,
+/// so here those are internal errors.
 pub(super) fn to_api_error(error: OperationError) -> Error {
     match error {
         OperationError::InvalidSignature => {

@@ -4,13 +4,13 @@
 use keystead_api::{Error, messages};
 use keystead_types::{KeyArn, KeyState, Origin};
 
-/// The key states that a group of operations accepts. Their rows in AWS's table are identical.
+/// The key states that an operation accepts. Each variant stands for equal rows of AWS's table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateRule {
     Any,
     /// For using a key, which must be enabled.
     Usable,
-    /// Like `Usable`, but the key's custom key store may be disconnected.
+    /// Like `Usable`, but also accepts a key whose custom key store is disconnected.
     UsableOrUnavailable,
     /// Accepts every state except pending deletion and pending replica deletion.
     NotPendingDeletion,

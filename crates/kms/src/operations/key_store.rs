@@ -44,7 +44,7 @@ pub(super) fn connection_command(store: &KeyStore, connection: Connection) -> pr
     proto::SetConnection { id, revision, connection: connection.into(), error_code: String::new() }
 }
 
-/// Returns this node's connection to a store, which may belong to any account.
+/// Returns this node's client for a store. Does not check which account owns the store.
 pub(super) fn client(call: &Call<'_>, id: &str) -> Result<Arc<KeyStoreClient>, Fault> {
     let store = call.view.key_stores().get(id).ok_or(Fault::Internal)?;
     call.kms.key_stores.client_for(store, call.region.keyring())

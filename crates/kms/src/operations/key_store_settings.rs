@@ -1,4 +1,5 @@
-//! The settings of a custom key store. Creating a store applies settings to an empty store.
+//! Validates, applies and tests the settings of a custom key store. CreateCustomKeyStore shares
+//! this code with UpdateCustomKeyStore: it applies its settings as changes to an empty store.
 
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
@@ -113,7 +114,7 @@ pub(super) fn require_params(kind: &str, members: &[ParameterPresence]) -> Resul
     })
 }
 
-/// Tests new settings against the proxy or HSM. As in AWS, a password is only tested on connect.
+/// Tests new settings against the proxy or HSM. As in AWS, only connecting tests an HSM password.
 pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.kms.key_stores;
     let _trial = links.acquire_test_permit(store.account).map_err(Fault::into_settings_error)?;

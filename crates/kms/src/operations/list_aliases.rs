@@ -83,7 +83,7 @@ fn to_list_entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEnt
     }
 }
 
-/// Resolves a key in the caller's account. The key policy does not control who lists aliases.
+/// Resolves a key of the caller's account. Checks no key policy: ListAliases does not depend on it.
 fn resolve_key_id(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     let (view, region, account, now) = (&call.view, call.region, call.account(), call.now());
     let resolver = Resolver { view, region, account, via_service: false, now };

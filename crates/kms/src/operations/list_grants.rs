@@ -55,7 +55,7 @@ impl Operation for ListGrants {
     }
 }
 
-/// Returns whether a grant matches the request's filters. Users match by their current names.
+/// Whether a grant matches the request's filters. A renamed grantee matches by its current ARN.
 fn matches_filters(call: &Call<'_>, grant: &Grant, input: &kms::ListGrantsRequest) -> bool {
     let id = input.grant_id.as_ref().is_none_or(|id| *id == grant.id.to_string());
     let wanted = [(&input.grantee_principal, false), (&input.grantee_service_principal, true)];

@@ -20,7 +20,7 @@ impl Operation for ListKeyPolicies {
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        // There is never a second page, so no marker is valid.
+        // Decode the marker only to reject it: there is no second page, so none was ever issued.
         let list = call.paginator(Self::NAME, &[Some(&call.key(0)?.id.to_string())]);
         list.decode_marker::<String>(input.marker.as_deref())?;
         Ok(kms::ListKeyPoliciesResponse {

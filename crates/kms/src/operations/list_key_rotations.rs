@@ -25,7 +25,7 @@ impl Operation for ListKeyRotations {
         let include = input.include_key_material.map(|_| input.include_key_material().as_text());
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string()), include]);
         let start = page_start(key, list.decode_marker(input.marker.as_deref())?)?;
-        // A key in a custom key store gets an empty list, not an error.
+        // Skip the check for a key in a custom key store, which gets an empty list, not an error.
         if key.backing_key.is_none() {
             rotation::check_rotatable(call, Self::NAME)?;
         }

@@ -43,7 +43,7 @@ impl Operation for ListKeys {
     }
 }
 
-/// Returns whether the request includes the account's own keys. Keys of others are never listed.
+/// Whether the owner filter selects the account's own keys. No other keys are ever listed.
 fn includes_own_keys(input: &kms::ListKeysRequest) -> bool {
     let owners = &input.resource_owners;
     owners.is_empty() || owners.contains(&kms::ResourceOwnerType::Self_.into())

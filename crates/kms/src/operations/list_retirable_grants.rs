@@ -39,7 +39,8 @@ impl Operation for ListRetirableGrants {
             paging::page_limit(input.limit, 50, 100),
             call.view
                 .grants_retirable_by(id.as_deref().unwrap_or(&retiring), after)
-                // Only a service itself sees all its grants; others see those their account issued.
+                // If the request names a service principal, only that service sees all grants.
+                // Other callers see only the grants that their own account issued.
                 .filter(|grant| all || grant.issuing_account == account),
             |grant| grant.id.to_string(),
             |grant| grants::to_list_entry(call, grant),

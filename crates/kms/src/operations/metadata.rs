@@ -1,4 +1,4 @@
-//! Builds `KeyMetadata` for CreateKey and DescribeKey, and the parts that GetPublicKey shares.
+//! Builds `KeyMetadata` for CreateKey and DescribeKey. GetPublicKey uses some of the helpers too.
 
 use keystead_api::kms;
 use keystead_crypto::spec;
@@ -70,7 +70,7 @@ fn pending_window_days(key: &Key) -> Option<i32> {
     waits.then(|| i32::try_from(key.pending_window_days).ok()).flatten()
 }
 
-/// Returns the deprecated form of the key spec, which does not exist for newer specs.
+/// Returns the key spec as the deprecated `CustomerMasterKeySpec`; `None` for newer specs.
 pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
     convert::enum_number(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
 }
@@ -84,7 +84,8 @@ fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
     })
 }
 
-/// Returns the earliest expiry of the permanent key materials; `None` while any is missing.
+/// Returns the earliest expiry among the key materials that ciphertexts may depend on. Returns
+/// `None` while one of them is missing.
 fn earliest_expiry(key: &Key) -> Option<UnixMillis> {
     let needed = key.materials.iter().filter(|material| material.is_permanent());
     needed.filter_map(|material| material.expires).min().filter(|_| key.has_all_material())
@@ -101,7 +102,7 @@ pub(super) fn algorithm_names(key: &Key) -> Vec<&'static str> {
     spec::lookup(key.spec).usage(key.usage).map(spec::Usage::algorithm_names).unwrap_or_default()
 }
 
-/// Returns the algorithms that are values of one enum. Each key usage has an enum of its own.
+/// Converts algorithm names to the numbers of the API enum `E`. Skips names that `E` lacks.
 pub(super) fn enum_values<E: Into<i32>>(names: &[&str], value: fn(&str) -> Option<E>) -> Vec<i32> {
     names.iter().filter_map(|name| value(name)).map(Into::into).collect()
 }

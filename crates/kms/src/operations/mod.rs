@@ -98,11 +98,12 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const READ_ONLY: bool;
     /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
-    /// The rules for the callers and the keys of every request.
+    /// What the operation requires of its caller and its keys, such as the key state and usage.
     const RULES: Rules = Rules::ANY_STATE;
 
-    /// Parses the request. This cannot fail, because an invalid request is audited too. An error
-    /// that precedes authorisation goes into the plan, and a later one into a [`DeferredResult`] field.
+    /// Parses the request. Never fails, because an invalid request must be audited too. An error to
+    /// report before authorisation goes into the plan. An error to report after authorisation goes
+    /// into a [`DeferredResult`] field of `Self`.
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>);
 
     /// Validates the request. Runs after authorisation and before the key state check.
@@ -123,8 +124,8 @@ pub trait Operation: Send + Sync + Sized + 'static {
         input: &Self::Input,
     ) -> impl Future<Output = Result<Self::Output, Failure>> + Send;
 
-    /// Rebuilds the response for a retry from the outcome of the original request. The keys may no
-    /// longer be in a state that allows the operation.
+    /// Answers a retried request from the stored outcome of its first attempt. No key checks run
+    /// before this, because the keys may no longer be in a state that allows the operation.
     fn replay_response(_: &Call<'_>, _: &Self::Input, _first: &Outcome) -> Option<Self::Output> {
         None
     }
@@ -132,14 +133,13 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// The audit record's `requestParameters`: never plaintext, ciphertext or tokens.
     fn audit_parameters(&self, input: &Self::Input) -> Parameters;
 
-    /// Adds a success to the audit record: `responseElements`, a created key, or a warning.
+    /// On success, adds details to the audit record: `responseElements`, a new key, or a warning.
     fn audit_response(_call: &Call<'_>, _output: &Self::Output, _record: &mut Event) {}
 }
 
-/// A parsed value, or its error. AWS reports most invalid values only to authorised callers.
+/// A parse result whose error is reported after authorisation, as AWS does for most invalid values.
 type DeferredResult<T> = Result<T, Error>;
 
-/// Returns a parsed value, or reports its error.
 fn require_valid<T>(value: &DeferredResult<T>) -> Result<&T, Error> {
     value.as_ref().map_err(Error::clone)
 }

@@ -1,22 +1,21 @@
-//! The parts of a request that the steps around an operation need.
+//! What the steps shared by all operations, such as authorisation, need to know about a request.
 
 use keystead_access::target::Target;
 use keystead_api::{Error, kms};
 use keystead_types::KeySpec;
 
-/// The targets and the options of one request.
 pub struct Plan<'a> {
-    /// The resources, each with the action to authorise; or why the request names none.
+    /// The resources, each with the action to authorise. An error if they cannot be determined.
     pub(crate) targets: Result<Vec<Target<'a>>, Error>,
-    /// Grants take effect at once in Keystead, so tokens are only checked for validity.
+    /// These are only validated. They are never needed, as grants take effect at once in Keystead.
     pub(crate) grant_tokens: &'a [String],
     pub(crate) recipient: Option<&'a kms::RecipientInfo>,
     /// The spec of the data key pair to generate. Throttling depends on it.
     pub(crate) key_pair_spec: Option<KeySpec>,
-    /// A dry run always returns an error.
+    /// The request's `DryRun` flag. A dry run ends in an error, even if all checks pass.
     pub(crate) dry_run: bool,
-    /// Whether a dry run calls `execute` and discards the result. This is for operations that
-    /// change nothing and can only be validated by executing them.
+    /// Whether a dry run calls `execute` and discards the result. This is for operations such as
+    /// Verify, which change nothing and can only be validated by executing them.
     pub(crate) executes_in_dry_run: bool,
 }
 

@@ -70,7 +70,7 @@ pub(super) fn check_key_policy(call: &Call<'_>, text: &str) -> Result<(), Error>
     }
 }
 
-/// Returns the key policy that a request gives for a new key, or else the default one.
+/// Returns the policy for a new key: the one in the request, or else the default key policy.
 pub(super) fn policy_or_default(given: &Option<String>, owner: AccountId) -> String {
     given.clone().unwrap_or_else(|| keystead_policy::default_key_policy(owner))
 }

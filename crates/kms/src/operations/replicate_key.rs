@@ -35,8 +35,8 @@ impl Operation for ReplicateKey {
         .changes_shared_properties()
         .cross_resource_conditions(add_replica_conditions);
 
-    /// Also requires `kms:CreateKey` for the replica. This Region checks that action with its own
-    /// policies, as if the request were sent to the replica's Region.
+    /// The caller also needs `kms:CreateKey` for the replica. This Region checks that against its
+    /// own policies, with `aws:RequestedRegion` set to the replica's Region.
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let described = |action| {
             let bypass = input.bypass_policy_lockout_safety_check;
@@ -172,7 +172,7 @@ fn build_response(
     })
 }
 
-/// Describes the future replica in the condition keys of `kms:CreateKey` and `kms:TagResource`.
+/// Adds the replica's properties as condition keys for `kms:CreateKey` and `kms:TagResource`.
 fn add_replica_conditions(resources: &mut [Resource<'_>]) {
     let Some(key) = resources.iter().find_map(Resource::key).cloned() else { return };
     for resource in resources.iter_mut().filter(|resource| resource.key().is_none()) {

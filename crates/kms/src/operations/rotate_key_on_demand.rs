@@ -23,8 +23,8 @@ impl Operation for RotateKeyOnDemand {
         (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:RotateKeyOnDemand")]))
     }
 
-    /// Leaves the checks of the rotation limit and the pending key material to the state machine,
-    /// so that a retry gets the response of the original request instead of failing them.
+    /// The state machine checks the rotation limit and the pending key material. If they were
+    /// checked here, a retry could fail instead of getting the original request's response.
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         if key.spec != KeySpec::SymmetricDefault {

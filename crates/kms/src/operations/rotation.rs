@@ -1,4 +1,4 @@
-//! Checks that the key rotation operations share.
+//! Precondition checks shared by the key rotation operations.
 
 use keystead_api::{Error, messages};
 use keystead_types::{KeySpec, Origin};

@@ -6,17 +6,17 @@ use keystead_types::KeyUsage;
 use super::StateRule;
 use crate::publishing::JwksEffect;
 
-/// The rules of an operation for its callers and its keys.
+/// Who may call an operation, which keys it accepts, and which extra checks it needs.
 pub struct Rules {
     /// The key states that the operation accepts.
     pub(crate) state_rule: StateRule,
     pub(crate) required_usage: Option<KeyUsage>,
-    /// Whether a service may call this on behalf of a user. True for operations that use or
-    /// describe a key; others could change permissions or exceed the user's request.
+    /// Whether a service may call the operation on behalf of a user. True only if it uses or
+    /// describes a key. Other operations could change permissions or do more than the user asked.
     pub(crate) allowed_via_service: bool,
     /// Whether the operation changes properties that related multi-Region keys share.
     pub(crate) changes_shared_properties: bool,
-    /// Whether the operation publishes or withdraws a key when used on a JWKS alias.
+    /// Whether the operation adds a key to the JWK Set or removes one, if it acts on a JWKS alias.
     pub(crate) jwks_effect: JwksEffect,
     /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
     pub(crate) add_cross_resource_conditions: fn(&mut [Resource<'_>]),

@@ -14,7 +14,7 @@ const WINDOW_DAYS_RANGE: std::ops::RangeInclusive<i32> = 7..=30;
 
 const DEFAULT_WINDOW_DAYS: i32 = 30;
 
-/// Scheduling the deletion of a key that was used within this time adds an audit warning.
+/// The audit event gets a warning if the key was last used less than this long ago.
 const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY_MS;
 
 impl Operation for ScheduleKeyDeletion {

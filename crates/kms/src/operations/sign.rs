@@ -1,4 +1,4 @@
-//! Sign: signs a message, a digest, or an ML-DSA message representative.
+//! Sign: signs a message, a digest, or the precomputed mu of ML-DSA (`EXTERNAL_MU`).
 
 use keystead_api::{Error, kms};
 use keystead_crypto::material::KeyMaterial;

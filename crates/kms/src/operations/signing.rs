@@ -8,7 +8,6 @@ use keystead_types::{MessageType, SigningAlgorithm};
 use super::key_material::parse_enum;
 use super::{DeferredResult, Parameters, Target, require_valid};
 
-/// A signing algorithm and a message type.
 pub(super) struct SigningScheme {
     pub(super) algorithm: DeferredResult<SigningAlgorithm>,
     pub(super) message_type: MessageType,
@@ -25,7 +24,7 @@ impl SigningScheme {
         Self { algorithm: parse_enum(algorithm.as_text()), message_type }
     }
 
-    /// Targets a key, with the condition keys of the scheme.
+    /// Returns the key to authorise, with the algorithm and message type as condition keys.
     pub(super) fn target<'a>(&self, key_id: &'a str, action: &'static str) -> Target<'a> {
         Target::key_or_alias(key_id, action)
             .with_condition("kms:SigningAlgorithm", self.algorithm_name())

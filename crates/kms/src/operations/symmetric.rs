@@ -39,7 +39,7 @@ pub(super) async fn encrypt(
 /// Decrypts a ciphertext with the key material that its header names.
 ///
 /// # Errors
-/// `InvalidCiphertextException`, which gives no reason.
+/// `InvalidCiphertextException`, without a message that would reveal why decryption failed.
 pub(super) async fn decrypt(
     call: &Call<'_>,
     key: &Key,

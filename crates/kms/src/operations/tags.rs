@@ -41,7 +41,7 @@ pub(super) fn reject_reserved_tag_key(name: &str) -> Result<(), Error> {
     if reserved { Err(messages::reserved_tag()) } else { Ok(()) }
 }
 
-/// Converts tags for the audit record, hiding the tag that holds key material.
+/// Converts tags for the audit record. Hides the value of `MATERIAL_TAG`, which is key material.
 pub(super) fn audit_parameters(tags: &[kms::Tag]) -> Vec<Value> {
     let recorded = |tag: &kms::Tag| {
         let value =

@@ -52,7 +52,8 @@ impl Operation for UpdateCustomKeyStore {
     }
 }
 
-/// Returns whether the proxy endpoint is unchanged. Path and credential may change while connected.
+/// Whether both stores use the same XKS proxy endpoint. If so, the URI path and the credential may
+/// change while the store is connected.
 fn is_same_proxy(old: &KeyStore, new: &KeyStore) -> bool {
     let (Backend::Proxy(old), Backend::Proxy(new)) = (&old.backend, &new.backend) else {
         return false;

@@ -1,4 +1,4 @@
-//! UpdatePrimaryRegion: a replica becomes the primary, and the primary a replica.
+//! UpdatePrimaryRegion: the primary key and one of its replicas swap roles.
 
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ impl Operation for UpdatePrimaryRegion {
         (Self, Plan::new([target]))
     }
 
-    /// The other Region becomes the primary shortly afterwards. Until then the key stays usable,
-    /// but its shared properties cannot change.
+    /// Only starts the handover: the replica becomes the primary shortly after this returns. Until
+    /// then the key stays usable, but its shared properties cannot change.
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         key.as_primary().ok_or_else(|| messages::not_primary(call.key_arn(key)))?;
@@ -55,8 +55,8 @@ impl Operation for UpdatePrimaryRegion {
     }
 }
 
-/// Returns whether `region` has a fully created replica that is not already the next primary. The
-/// state machine validates all other cases when it applies the command.
+/// Whether `region` has a fully created replica, and no handover to that replica has begun. In all
+/// other cases, the state machine alone validates the request.
 fn needs_replica_check(key: &Key, region: &Region) -> bool {
     key.as_primary().is_some_and(|primary| {
         let replica = primary.replica(region);
@@ -70,7 +70,7 @@ async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Resul
     let Some(peer) = call.view.region_peer(region) else { return Ok(()) };
     let details = match call.kms.peers.describe_replica(&call.view, peer, key.id).await {
         Ok(Some(details)) => details,
-        // The peer is too old for this query, so only the state machine validates the request.
+        // The peer's release predates this query, so only the state machine validates the request.
         Ok(None) => return Ok(()),
         Err(error) => {
             tracing::warn!(%error, peer = %region, key = %key.id, "a peer was not asked about a key");

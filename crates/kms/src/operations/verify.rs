@@ -1,4 +1,4 @@
-//! Verify: verifies a signature. An invalid signature is an error, not a negative response.
+//! Verify: checks a signature. An invalid signature gives an error, not `SignatureValid: false`.
 
 use keystead_api::kms;
 use keystead_types::KeyUsage;

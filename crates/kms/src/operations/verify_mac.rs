@@ -1,4 +1,4 @@
-//! VerifyMac: verifies a MAC. An invalid MAC is an error, not a negative response.
+//! VerifyMac: verifies a MAC. An invalid MAC gives an error, never `MacValid: false`.
 
 use keystead_api::kms;
 use keystead_crypto::spec::Spec;

@@ -20,7 +20,7 @@ pub struct S3Location {
     pub bucket: String,
     /// The prefix of object names. It is empty or ends with `/`.
     pub prefix: String,
-    /// The Region of the bucket. If `None`, it comes from the environment.
+    /// The Region of the bucket. If `None`, the Region comes from the environment.
     pub region: Option<String>,
     /// The endpoint of the storage; `None` for AWS S3.
     pub endpoint: Option<String>,
@@ -31,7 +31,7 @@ pub struct S3Location {
 pub struct CopyListing {
     /// The backups that this cluster wrote, oldest first.
     pub owned: Vec<String>,
-    /// Backups that may contain this cluster's keys, but that are not proven to be its own.
+    /// Backups that this cluster may have written, but whose writer cannot be verified.
     pub possibly_owned: Vec<String>,
 }
 
@@ -94,7 +94,8 @@ impl CopyDestination {
         }
     }
 
-    /// Returns the paths of copies made before `time`, or the destination's if it was never listed.
+    /// Returns the paths of the copies made before `time`. If the destination was never listed, it
+    /// may hold such copies, so its own location is returned instead.
     pub fn backups_before(&self, time: SystemTime) -> Vec<String> {
         let last_listing = self.lock();
         let Some(names) = &last_listing.names else { return vec![self.location.clone()] };

@@ -5,7 +5,7 @@
 //! | magic | `KSTDBKUP` |
 //! | version, `1` | u32 |
 //! | header: length, then `keystead.backup.v1.Header` | u32, n |
-//! | records, sealed piece by piece | see [`keystead_crypto::chunked`] |
+//! | records, encrypted in chunks | see [`keystead_crypto::chunked`] |
 //!
 //! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, sorted by row key. The SHA-256 of
 //! the magic, version and header is authenticated with the encrypted chunks, so a header cannot be
@@ -137,7 +137,7 @@ impl BackupInfo {
     }
 }
 
-/// Writes a backup of `view`. Any seal recorded in `view` can later unwrap its root key.
+/// Writes a backup of `view`. Any seal recorded in `view` can later open the backup.
 ///
 /// # Errors
 /// The Region is not initialised, or the output failed.
@@ -159,7 +159,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
 
     let mut output = BufWriter::with_capacity(1 << 20, output);
     output.write_all(&head)?;
-    // Encrypt under the root key of `view`: the keyring may have been rotated since.
+    // Encrypt under the root key that `view` stores. A rotation may have added a newer one since.
     let keyring = keyring.copy_up_to_epoch(seal::newest_epoch(view.wrapped_root_keys()));
     let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, aad: &binding };
     let mut records = EncryptingWriter::new(whole, output);
@@ -174,7 +174,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
     records.finish()?.flush()
 }
 
-/// An iterator over the records of a backup. It stops at the first error and stores it.
+/// An iterator over the records of a backup. It ends at the first error, which `failure` keeps.
 struct Records<R> {
     reader: R,
     failure: Option<io::Error>,

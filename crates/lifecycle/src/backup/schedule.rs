@@ -1,4 +1,4 @@
-//! The schedule of a node's backups, and their test restore.
+//! The settings of a node's scheduled backups, and the test restore that verifies each backup.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,8 @@ use arc_swap::ArcSwapOption;
 
 use super::destination::CopyDestination;
 
+/// The extension of the file with check values for a backup's keys. A successful test restore
+/// deletes the file, so a backup that still has one is unverified.
 pub const SAMPLES_EXTENSION: &str = "samples";
 
 #[derive(Debug, Clone)]

@@ -1,4 +1,4 @@
-//! Backup copies in a directory, such as one mounted from another machine.
+//! Copies backups to a directory, which may be mounted from another machine.
 //!
 //! The directory is never created, so that an unmounted disk is noticed.
 

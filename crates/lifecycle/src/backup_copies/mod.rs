@@ -1,7 +1,7 @@
 //! Copies scheduled backups to other destinations, so that they survive the loss of the machine.
 //!
-//! Only backups that passed their test restore are copied. Destinations are served concurrently, so
-//! a destination that hangs does not delay the others.
+//! Only backups that passed their test restore are copied. Each destination has its own copy loop,
+//! so a destination that hangs does not delay the others.
 
 mod folder;
 #[cfg_attr(not(feature = "s3"), path = "no_s3.rs")]

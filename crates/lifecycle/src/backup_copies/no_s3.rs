@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::backup::S3Location;
 
-/// An S3 destination. Uninhabited, because this build cannot call S3.
+/// An S3 destination. The enum is empty, so no `Bucket` can exist in this build.
 pub(super) enum Bucket {}
 
 impl Bucket {

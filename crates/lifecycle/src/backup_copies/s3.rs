@@ -19,7 +19,7 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest object that S3 accepts in a single upload.
 const MAX_OBJECT_BYTES: u64 = 5 << 30;
 
-/// A bucket and a key prefix in it.
+/// A client for the objects under one prefix of an S3 bucket.
 pub(super) struct Bucket {
     client: Client,
     bucket: String,
@@ -30,7 +30,7 @@ impl Bucket {
     /// Creates a client that uses the default credential chain of the AWS SDKs.
     ///
     /// # Errors
-    /// Never fails. The `Result` matches the stub in builds without the feature `s3`.
+    /// Never fails. It returns a `Result` because its stub in builds without the feature `s3` does.
     pub(super) async fn open(place: &S3Location) -> io::Result<Self> {
         let timeouts = TimeoutConfig::builder()
             .connect_timeout(CONNECT_TIMEOUT)
@@ -45,7 +45,7 @@ impl Bucket {
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .response_checksum_validation(ResponseChecksumValidation::WhenRequired);
         if let Some(endpoint) = &place.endpoint {
-            // Not every S3-compatible store has a host name for each bucket.
+            // Use path-style URLs, as not every S3-compatible store has a host name per bucket.
             config = config.endpoint_url(endpoint).force_path_style(true);
         }
         let (bucket, prefix) = (place.bucket.clone(), place.prefix.clone());

@@ -15,7 +15,8 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use time::{Duration, OffsetDateTime};
 use zeroize::Zeroizing;
 
-/// The associated data (AAD) of the sealed private key. It equals no access key id.
+/// The associated data (AAD) of the CA's encrypted private key. Secret access keys are encrypted
+/// under the same key with their id as AAD, so this value must not be a valid access key id.
 const CA_KEY_AAD: &[u8] = b"cluster authority";
 const CA_VALIDITY: Duration = Duration::days(20 * 365);
 /// How long a node's certificate is valid. Members renew theirs after half of this time.
@@ -41,7 +42,6 @@ pub enum CaError {
     Crypto(#[from] CryptoError),
 }
 
-/// A CA with its private key.
 pub struct ClusterCa {
     cluster_identity: ClusterIdentity,
     key: KeyPair,
@@ -104,8 +104,8 @@ pub(super) fn parse_private_key(key: &[u8]) -> Result<KeyPair, CaError> {
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ECDSA_P256_SHA256)?)
 }
 
-/// Returns the CA certificate's parameters. As an issuer, the CA is identified by name and key
-/// only.
+/// Returns the CA certificate's parameters. They also describe the issuer of a node's certificate.
+/// Only the name and the key matter there, so the validity may differ from the stored one.
 fn ca_parameters(cluster: ClusterId) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     let name = format!("Keystead cluster {cluster}");

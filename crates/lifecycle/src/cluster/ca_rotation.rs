@@ -1,7 +1,7 @@
 //! Replaces a CA whose key may be compromised, while the cluster keeps serving.
 //!
 //! ```text
-//! step 1: all members trust both ─► step 2: the new one signs ─► step 3: none trusts the old one
+//! 1: all members trust the old and the new CA ─► 2: the new CA signs ─► 3: the old CA is dropped
 //! ```
 //!
 //! Each step starts only after every member has completed the previous one, because a member that

@@ -1,5 +1,5 @@
-//! Formats an empty data directory: joins a cluster, or creates one once the configured number of
-//! new nodes is present.
+//! Finds the cluster for a new node, that is, a node with an empty data directory. The node joins
+//! an existing cluster, or creates one as soon as the configured number of new nodes is present.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -156,13 +156,13 @@ impl ClusterDiscovery<'_> {
     }
 }
 
-/// Returns a seed that is a member of a cluster, whether or not `ticket` is valid for it.
+/// Returns a seed that belongs to a cluster. A seed that rejects our secret counts as a member.
 pub fn find_member_seed<'a>(
     seeds: &'a [String],
     ticket: Option<&'a JoinCredential>,
 ) -> BoxFuture<'a, Option<String>> {
     Box::pin(async move {
-        // Without a ticket, send a dummy secret. A member reveals itself by rejecting it.
+        // Without a join credential, send a dummy secret: a rejection reveals a member too.
         let other = Secret::from_token(Vec::new(), &[0; 32]);
         let secret = ticket.map_or(&other, |ticket| &ticket.secret);
         let seeds = resolve_addresses(seeds).await;
@@ -178,7 +178,7 @@ pub fn find_member_seed<'a>(
     })
 }
 
-/// Joins the cluster through one of `seeds`, and formats the empty data directory as a member's.
+/// Joins the cluster through one of `seeds`, and sets up the empty data directory for a member.
 ///
 /// # Errors
 /// See [`DiscoveryError`]. Either everything was written, or nothing.
@@ -240,7 +240,7 @@ async fn join_through(
     let root = receiver.decrypt(&root_key_aad(cluster, node_id), &admission.encrypted_root_key);
     let root = root.and_then(|root| RootKey::decode(&root));
     let root = root.map_err(|_| JoinRequestError::NoAnswer("its letter cannot be read".into()))?;
-    // The node may share no seal with the other members, so add its own seals to the cluster.
+    // This node may be unable to open any seal of the cluster, so add this node's own seals.
     let own =
         seals.open_or_create(&admission.wrapped_root_keys, true).collect::<Result<Vec<_>, _>>();
     for seal in own.map_err(RegionError::from)? {
@@ -273,8 +273,8 @@ fn format_as_member(
         wrapped_root_keys: admission.wrapped_root_keys,
         incarnation: admission.cluster_identity.incarnation,
     };
-    // Check the automatic seals, because the node could not start if they do not unwrap the root
-    // key. A node without automatic seals waits for manual unsealing instead.
+    // Fail now if the node has automatic seals but none unwraps the root key: it could not start.
+    // A node without automatic seals can start, and waits for an operator to unseal it.
     if !seals.is_empty() {
         let (opened, failures) = seals.open(&format.wrapped_root_keys);
         let root = seal::unseal(&opened, &format.wrapped_root_keys, format.cluster_id);
@@ -283,14 +283,14 @@ fn format_as_member(
     }
     std::fs::create_dir_all(data_dir).map_err(RegionError::from)?;
     credentials.store(data_dir, &admission.certificate, &[&admission.ca_certificate])?;
-    // Write the format last, because it marks the directory as a member's.
+    // Write the node metadata last, because its presence means that the node has joined.
     let store = RocksStore::open(&data_dir.join(DATABASE_DIR)).map_err(RegionError::from)?;
     format.write(&store).map_err(RegionError::from)?;
     tracing::info!(%node, cluster = %format.cluster_id, "joined a cluster");
     Ok(())
 }
 
-/// An admission that a member issued in advance, for a node that cannot request one directly.
+/// A reply to a join request, issued in advance for a node that cannot send the request itself.
 pub struct IssuedAdmission {
     pub node: NodeId,
     /// The private key of the new node, PKCS#8.
@@ -299,7 +299,7 @@ pub struct IssuedAdmission {
     pub admission: Admission,
 }
 
-/// Formats an empty data directory as a new member's, using an admission issued in advance.
+/// Like [`join`], but uses an admission that was issued in advance and contacts no seed.
 pub fn join_with_admission(
     region: &Region,
     data_dir: &Path,

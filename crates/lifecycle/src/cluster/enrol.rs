@@ -31,8 +31,8 @@ impl Enrolment {
         Self { learner, ..Self::default() }
     }
 
-    /// Returns whether the node has reached its intended role, voter or learner. A node that is
-    /// still catching up serves requests, but no other node may be taken down in the meantime.
+    /// Returns whether the node has reached its intended role, voter or learner. Until then it
+    /// serves requests but reports "not ready", so that no other node is taken down meanwhile.
     pub fn has_intended_role(&self, region: &RegionServer) -> bool {
         match region.node().membership_status() {
             MembershipStatus::Voter => true,
@@ -65,10 +65,10 @@ pub fn enrol_until_removed<'a>(
     })
 }
 
-/// Checks with the seeds that a sole voter's disk is not a copy from before other members joined.
+/// On a sole voter, asks the seeds if its disk was rolled back to before other members joined.
 ///
 /// # Errors
-/// The disk was rolled back to such a copy. The node has stopped permanently.
+/// The disk was rolled back. The node has stopped permanently.
 pub fn check_for_rollback<'a>(
     region: &'a RegionServer,
     identity: &'a NodeTlsIdentity,

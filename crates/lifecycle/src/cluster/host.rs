@@ -24,7 +24,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct MemberJoinHost {
     region: Arc<RegionServer>,
     name: String,
-    /// The audit trail that records each unsealing of another member. `None` disables the feature.
+    /// Records each unsealing of another member. If `None`, this member refuses to unseal others.
     unseal_audit: Option<Arc<AuditTrail>>,
 }
 
@@ -46,7 +46,7 @@ impl MemberJoinHost {
         done.map_err(|error| error.to_string())
     }
 
-    /// Encrypts the root key for `node`, to the public `keys` that the node generated.
+    /// Encrypts the root key so that only `node` can decrypt it. `keys` are its public keys.
     fn encrypt_root_key(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
         let bound = root_key_aad(self.region.node().status().cluster_identity.cluster, node);
         let letter = self.region.keyring().encrypt_root_key_for(keys, &bound);
@@ -57,7 +57,7 @@ impl MemberJoinHost {
 #[tonic::async_trait]
 impl JoinHandler for MemberJoinHost {
     fn greeting(&self) -> Greeting {
-        // A node is a member even while its cluster has no leader.
+        // Report membership even without a leader: the cluster exists all the same.
         Greeting { name: self.name.clone(), is_member: true, instance_id: 0 }
     }
 

@@ -30,12 +30,12 @@ const RENEW_AFTER_MS: u64 = UnixMillis::DAY_MS / 2;
 /// How often to check whether a renewal is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Why a node has no certificate.
+/// Why a node's certificate cannot be loaded, created or renewed.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityFileError {
     #[error("cannot use {path}: {cause}")]
     Io { path: PathBuf, cause: io::Error },
-    /// The files are damaged, or contain something else.
+    /// The files are damaged, or belong to another node or cluster.
     #[error("{cause}; move the folder {dir} away to have this node make new files")]
     InvalidFiles { dir: PathBuf, cause: IdentityError },
     #[error(transparent)]
@@ -109,8 +109,8 @@ pub fn has_identity(data_dir: &Path) -> bool {
     data_dir.join(IDENTITY_DIR).join(CERT_FILE).exists()
 }
 
-/// Loads a member's identity from its files. If they are missing, creates them with a certificate
-/// from the CA in the state. A cluster that has no CA yet gets one.
+/// Loads this node's key and certificates. If the files are missing, generates a key and has the
+/// cluster's CA issue a certificate for it. Creates that CA first if the state has none.
 pub fn ensure_identity<'a>(
     region: &'a RegionServer,
     data_dir: &'a Path,
@@ -135,8 +135,8 @@ pub fn ensure_identity<'a>(
     })
 }
 
-/// Renews a member's certificate at start, at half of its validity, and at each step of a CA
-/// rotation.
+/// Renews this node's certificate at startup, when half of its validity has passed, and at each
+/// step of a CA rotation.
 pub fn run_renewals<'a>(
     region: &'a RegionServer,
     identity: &'a NodeTlsIdentity,
@@ -179,7 +179,8 @@ pub(super) fn renew_certificate(
     let before = fs::read_to_string(&path);
     let before = before.map_err(|cause| IdentityFileError::Io { path, cause })?;
     if !stored.trusted_cas().iter().any(|one| before.contains(&certificate_to_pem(one))) {
-        // The operator uses an external CA and renews its certificates.
+        // The CA file has none of the cluster's CAs: the operator uses an external CA and renews
+        // the certificates. Report the highest step, so that no CA rotation waits for this node.
         region.node().set_ca_rotation_step(u64::MAX);
         return Ok(());
     }

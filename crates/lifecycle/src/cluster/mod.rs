@@ -1,7 +1,7 @@
 //! Cluster membership: the certificate authority (CA), this node's certificate, and joining.
 //!
 //! ```text
-//! no data yet ─► discovery: ask the seeds ─► join a cluster, or create one if none is found
+//! no data yet ─► discovery: ask the configured seeds ─► join a cluster, or else create one
 //!             ─► initialised, with a member certificate ─► start ─► enrol: learner ─► voter
 //! ```
 

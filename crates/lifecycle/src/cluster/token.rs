@@ -23,7 +23,7 @@ use crate::join_credential::TOKEN_PREFIX;
 
 const ID_LEN: usize = 8;
 
-/// Issues a token that admits a new node or, if `sealed` is set, unseals that member.
+/// Issues a token that admits a new node. If `sealed` names a member, the token unseals it instead.
 pub fn issue(
     region: &RegionServer,
     expires: UnixMillis,
@@ -42,7 +42,8 @@ pub(super) fn derive_secret(region: &RegionServer, header: &[u8]) -> Result<Secr
     Ok(Secret::from_token(header.to_vec(), &*region.keyring().join_secret(header)?))
 }
 
-/// Returns the record of a token's use, or `None` if the token is for another purpose or node.
+/// Builds the record that marks a token as used. Returns `None` unless the token is of the expected
+/// kind: one that unseals `node` if `is_sealed` is set, and otherwise one that admits a new node.
 pub(super) fn used_token_record(
     header: &[u8],
     node: NodeId,
@@ -58,7 +59,7 @@ pub(super) fn used_token_record(
     Some(proto::UsedJoinToken { id: id.to_vec(), expires_ms, node_id: node.0 })
 }
 
-/// Whether a token was issued for this CA certificate. A join secret names no CA, so it matches all.
+/// Whether a token was issued for this CA certificate. Always true for the cluster's join secret.
 pub(super) fn matches_ca(ticket: &JoinCredential, authority: &[u8]) -> bool {
     ticket.ca_fingerprint.is_none_or(|meant| sha256(authority) == meant)
 }

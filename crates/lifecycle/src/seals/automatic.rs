@@ -1,4 +1,4 @@
-//! Automatic seals: seal files, and seals whose key is encrypted by a PKCS#11 token or another KMS.
+//! Seals that open without an operator: seal files, a PKCS#11 token or another KMS.
 
 use std::path::PathBuf;
 
@@ -28,7 +28,7 @@ impl AutomaticSeals {
         self.files.is_empty() && self.providers().next().is_none()
     }
 
-    /// Whether a key provider is configured for this kind of seal. It may be temporarily down.
+    /// Whether a key provider is configured for this kind of seal, even if the provider is down.
     pub(super) fn has_provider_for(&self, kind: Kind) -> bool {
         self.providers().any(|provider| provider.kind() == kind)
     }
@@ -48,7 +48,7 @@ impl AutomaticSeals {
         files.chain(self.providers().flat_map(|provider| provider.open_each(roots)))
     }
 
-    /// Counts the seal files that match one of `roots`.
+    /// Counts the seal files that can unwrap one of `roots`.
     pub(super) fn count_usable_files(&self, roots: &[WrappedRootKey]) -> usize {
         let seals = self.files.iter().filter_map(|path| file::open(path).ok());
         seals.filter(|seal| roots.iter().any(|root| seal.matches(root))).count()
@@ -66,7 +66,7 @@ impl AutomaticSeals {
         (seals, failures)
     }
 
-    /// Returns the seals that open.
+    /// Returns all seals that open, and ignores the failures of the others.
     ///
     /// # Errors
     /// At least one seal failed, and none opened.
@@ -142,7 +142,7 @@ impl KeyProvider<'_> {
         Ok(seal.with_parameters(parameters))
     }
 
-    /// Lazily opens the seals of this provider's kind.
+    /// Lazily opens a seal for each of `roots` that was wrapped by a seal of this provider's kind.
     fn open_each(self, roots: &[WrappedRootKey]) -> impl Iterator<Item = Result<Seal, SealError>> {
         let own =
             roots.iter().filter(move |root| Kind::from_seal_id(&root.seal_id) == Some(self.kind()));

@@ -17,9 +17,9 @@ pub enum NewSeal {
     /// A seal file on this node.
     File(PathBuf),
     Passphrase(Zeroizing<String>),
-    /// Shares: the threshold and the total number.
+    /// Secret shares: how many are needed to unseal, and how many are created.
     Shares(u8, u8),
-    /// The PKCS#11 token or the other KMS in this node's configuration.
+    /// A PKCS#11 token or another KMS, as set in this node's configuration.
     External(Kind),
 }
 
@@ -33,13 +33,13 @@ pub struct CreatedSeal {
 
 pub struct SealStatus {
     pub id: String,
-    /// The threshold and the total number of shares.
+    /// For a share-based seal: how many shares are needed to unseal, and how many exist.
     pub shares: Option<(u8, u8)>,
     pub opens_automatically: bool,
 }
 
-/// Wraps the root key with an additional seal. With `prepared`, a share-based seal takes effect only
-/// after [`confirm_seal`], because the shares may be lost before they reach their holders.
+/// Wraps the root key with an additional seal. If `prepared` is given, a share-based seal waits
+/// there until [`confirm_seal`], because the shares may be lost before they reach their holders.
 pub async fn add_seal(
     server: &RegionServer,
     new: NewSeal,
@@ -65,8 +65,8 @@ pub async fn add_seal(
     Ok(CreatedSeal { id, shares, needs_confirmation: false })
 }
 
-/// Adds the seal that was prepared on this node, after checking that `shares` open it. An empty
-/// `shares` skips the check: the caller asserts that the holders have received their shares.
+/// Activates the seal that [`add_seal`] left in `prepared`, after checking that `shares` open it.
+/// Empty `shares` skip the check: the caller asserts that the holders have received their shares.
 ///
 /// # Errors
 /// [`SealChangeError`]. Nothing has changed in that case.
@@ -95,7 +95,7 @@ pub async fn confirm_seal(
     Ok(())
 }
 
-/// Stores the root key, already wrapped by another seal, in the state.
+/// Adds a seal to the replicated state. `root` is the root key, already wrapped by that seal.
 ///
 /// # Errors
 /// [`SealChangeError`]. Nothing has changed in that case.
@@ -107,8 +107,8 @@ pub async fn add_wrapped_root_key(
     Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
 }
 
-/// Returns the seals that would remain after removing `remove`, but only if this node has opened
-/// none of them, so that there is no proof that any of them works.
+/// Checks whether removing the seals in `remove` would leave only seals that may not work. Returns
+/// the remaining seals if this node has opened none of them, and `None` otherwise.
 pub fn unverified_remaining_seals(
     server: &RegionServer,
     remove: &[String],
@@ -120,7 +120,7 @@ pub fn unverified_remaining_seals(
     (!left.is_empty() && !left.iter().any(is_open)).then_some(left)
 }
 
-/// Removes seals. One of the remaining seals must be open on this node, or be a manual seal.
+/// Removes seals. At least one remaining seal must be open on this node, a passphrase or shares.
 ///
 /// # Errors
 /// [`SealChangeError`]. Nothing has changed in that case.
@@ -135,7 +135,7 @@ pub async fn remove_seals(
     Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
 }
 
-/// Describes the seals of `roots`, and whether the node's automatic seals open each of them.
+/// Describes the seal of each wrapped root key, and whether this node opens it without an operator.
 pub fn seal_statuses(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Vec<SealStatus> {
     let (open_seals, _) = automatic.open(roots);
     let state = |root: &WrappedRootKey| SealStatus {

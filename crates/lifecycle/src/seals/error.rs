@@ -10,7 +10,7 @@ use super::SecretError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SealChangeError {
-    /// The change was not acknowledged, or the state rejected it.
+    /// The cluster did not confirm the commit, or the state machine rejected the change.
     #[error(transparent)]
     Region(#[from] RegionError),
     /// A seal cannot be created or opened.
@@ -27,13 +27,13 @@ pub enum SealChangeError {
     Cancelled(#[from] JoinError),
     #[error("{0} is already a seal of the root key")]
     SealExists(String),
-    /// The seal was prepared on another node, or before this node started.
+    /// This node has no such prepared seal: another node prepared it, or this node restarted.
     #[error("this seal no longer exists; nothing was changed: run the command again")]
     PreparedSealNotFound,
     /// The shares do not open the seal.
     #[error("not enough different shares")]
     TooFewShares,
-    /// The node has opened none of the seals that would remain.
+    /// None of the seals that would remain is open on this node, a passphrase or shares.
     #[error(
         "the remaining seals could not open this node; nothing was changed: add another seal \
         first, or run this on a node that can use one of them"
@@ -42,19 +42,19 @@ pub enum SealChangeError {
     /// The read barrier failed, so the node may not have the latest state.
     #[error("{0}; nothing was changed")]
     Unavailable(#[from] Unavailable),
-    /// The root key was prepared on another node, or before this node started.
+    /// This node has no such prepared root key: another node prepared it, or this node restarted.
     #[error("the root key has changed meanwhile; nothing was changed: run the command again")]
     PreparedRootKeyNotFound,
-    /// The membership changed after the preparation. A removed member may know the next root key.
+    /// The members changed after the next root key was prepared. A removed member may know the key.
     #[error("the members have changed meanwhile; nothing was changed: run the command again")]
     MembersChanged,
-    /// Too few members received the next root key: a majority would be left sealed.
+    /// The members that received the next root key are no majority. The others would be sealed.
     #[error(
         "cannot reach enough members to distribute the new root key; nothing was changed: try \
         again when they are reachable"
     )]
     TooFewMembersReached,
-    /// The change was not acknowledged, but may still be committed.
+    /// The cluster did not confirm the root key rotation, but may still commit it.
     #[error(
         "{0} The rotation may still complete: keep both the old and the new shares until `keystead \
         seal status` shows which seals exist"
@@ -62,7 +62,7 @@ pub enum SealChangeError {
     OutcomeUnknown(keystead_api::Error),
     #[error("a domain key cannot be read")]
     UnreadableDomainKey,
-    /// No member can wrap the next root key with one of the remaining seals.
+    /// No reachable member has opened the seal `id`, so none can wrap the next root key with it.
     #[error(
         "no node that runs has opened {id} by itself{}: start one that does, or remove it first; \
          nothing was changed",
@@ -73,7 +73,7 @@ pub enum SealChangeError {
         /// Why this node failed to open its configured seals.
         open_errors: Vec<SealError>,
     },
-    /// The next root key needs a new passphrase or new shares to replace this manual seal.
+    /// The seal `id` is a passphrase or shares. A rotation must replace it with a new such seal.
     #[error("{remedy}, or remove {id} first; nothing was changed")]
     NeedsManualSeal {
         id: String,

@@ -22,8 +22,8 @@ use crate::join_credential::JoinCredential;
 const SEALED_MARKER: &str = "sealed";
 /// How often automatic seals that failed to open are retried.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// How long automatic unsealing may take before manual unsealing is offered. Longer than the KMS
-/// timeout, so that a KMS error is logged first.
+/// How long to wait for the automatic seals before a passphrase or shares are accepted too. This
+/// exceeds the timeout of a call to a KMS seal, so that the error of such a call is logged first.
 const AUTO_UNSEAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[derive(Debug, thiserror::Error)]
@@ -36,10 +36,8 @@ pub enum UnsealError {
     TooManyAttempts,
     #[error(transparent)]
     WrongSecret(#[from] SecretError),
-    /// No member supplied the root key.
     #[error("no member can unseal this node: {0}")]
     NoMemberCanUnseal(String),
-    /// The marker file could not be written or removed.
     #[error("cannot write to the data directory: {0}")]
     Io(#[from] io::Error),
 }
@@ -54,11 +52,11 @@ pub struct SealedStatus {
 /// A seal that unwraps the node's root key.
 pub struct OpenedSeal {
     pub seal: Seal,
-    /// The root key wrapped by `seal`, if it came from another member and is not on this disk.
+    /// Set only if a member supplied the root key: that key, wrapped by the temporary `seal`.
     pub wrapped_root_key: Option<WrappedRootKey>,
 }
 
-/// Seals and unseals a node.
+/// Holds back the start of a node until it is unsealed, and lets an operator seal it again.
 pub struct UnsealGate {
     data_dir: PathBuf,
     /// Addresses at which other members may be reached.
@@ -78,7 +76,6 @@ struct GateState {
 }
 
 impl UnsealGate {
-    /// Creates the gate for a node. `folder` is the node's data directory.
     pub fn new(folder: &Path, automatic: AutomaticSeals, seeds: &[String]) -> Self {
         Self {
             data_dir: folder.to_owned(),
@@ -99,7 +96,8 @@ impl UnsealGate {
     /// sealed the node. If none of them works, also accepts a passphrase or shares.
     ///
     /// # Errors
-    /// No seal file opens the root key, and no manual seal or key provider could open it later.
+    /// The automatic seals failed and waiting cannot help: the root key has no manual seal, and no
+    /// seal of a configured key provider (a PKCS#11 token or another KMS).
     pub fn wait_until_unsealed<'a>(
         &'a self,
         format: &'a NodeMetadata,
@@ -115,7 +113,7 @@ impl UnsealGate {
                 let why = if self.has_sealed_marker() {
                     "an operator sealed it".to_owned()
                 } else {
-                    // A key provider may hang. Operators must still be able to unseal the node.
+                    // Time out, so that a key provider that hangs cannot block manual unsealing.
                     let running = attempt
                         .get_or_insert_with(|| self.open_automatic_seal(roots, format.cluster_id));
                     let done = tokio::time::timeout(AUTO_UNSEAL_TIMEOUT, running).await;
@@ -244,7 +242,7 @@ impl UnsealGate {
         Err(UnsealError::NoMemberCanUnseal(failures.join("; ")))
     }
 
-    /// Lets automatic seals open the node again after an operator sealed it.
+    /// Undoes [`Self::seal_node`] without a secret. Fails unless an automatic seal works.
     pub async fn unseal_automatically(&self) -> Result<(), UnsealError> {
         let sealed_format = lock(&self.state).metadata_while_sealed.clone();
         let format = sealed_format.ok_or(UnsealError::NotSealed)?;
@@ -256,7 +254,7 @@ impl UnsealGate {
         Ok(())
     }
 
-    /// Seals the node: it stops, and does not unseal automatically after any restart.
+    /// Seals the node: it stops, and stays sealed across restarts until an operator unseals it.
     ///
     /// # Errors
     /// [`UnsealError::Io`]. The node keeps running in that case.

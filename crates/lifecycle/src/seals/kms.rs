@@ -1,5 +1,5 @@
-//! Keys in another KMS: another Keystead Region, or AWS KMS. Such a key encrypts the key of a `kms`
-//! seal, so the ciphertext is useless without permission to call that KMS.
+//! The `kms` seal: another KMS (a Keystead Region or AWS KMS) encrypts the seal's own key. Only a
+//! node that may call that KMS can decrypt the seal's key, and with it the root key.
 
 use std::error::Error;
 use std::fmt::Display;
@@ -17,7 +17,7 @@ use tokio::runtime::Builder;
 use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
 
-/// The encryption context key that names the seal, so that the other KMS records it.
+/// The encryption context entry that holds the seal's id, so that the other KMS logs the id.
 const ENCRYPTION_CONTEXT_KEY: &str = "keystead:seal";
 /// The timeout for a call to the other KMS, including retries.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,12 +82,12 @@ impl KmsKey {
             .region(Region::new(self.region.clone()))
             .timeout_config(timeouts);
         let mut config = aws_sdk_kms::config::Builder::from(&found.load().await);
-        // Set the endpoint even to `None`, to override the environment: it may name this cluster.
+        // Always set this, even to `None`: an endpoint from the environment may be this cluster.
         config.set_endpoint_url(self.endpoint.clone());
         Client::from_conf(config.build())
     }
 
-    /// Runs a call to completion on a new thread, because the caller's thread may be in a runtime.
+    /// Blocks on `call` in a new thread: the caller may be in a runtime, and runtimes cannot nest.
     fn block_on<T, E>(
         &self,
         call: impl Future<Output = Result<T, SdkError<E>>> + Send,

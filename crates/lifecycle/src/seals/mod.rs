@@ -1,9 +1,9 @@
 //! The seals that protect the root key: automatic seals, and manual seals that an operator opens.
 //!
 //! ```text
-//! start ─► automatic seals ─► root key ─► the node runs
-//!              │ none opens                  ▲        │ keystead seal now
-//!              └─► a passphrase, or shares ──┘◄───────┘ (a new process)
+//! start ─► try the automatic seals ─► one opens ─► root key ─► the node runs
+//!              │ none opens                           ▲             │ `keystead seal now`
+//!              └─► wait for a passphrase or shares ───┘             └─► a new process waits too
 //! ```
 
 mod automatic;

@@ -3,7 +3,7 @@
 use keystead_crypto::seal::SealError;
 use zeroize::Zeroizing;
 
-/// A key in another KMS. Uninhabited, because this build cannot call one.
+/// A key in another KMS. The enum has no variants, because this build cannot call another KMS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KmsKey {}
 

@@ -1,4 +1,4 @@
-//! Keeps a running node's automatic seals open, because any of them may wrap the next root key.
+//! Keeps the automatic seals open (their keys in memory), so that they can wrap the next root key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use super::AutomaticSeals;
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The maximum retry delay. It is long because the seal may be meant for another node, and the key
-/// provider logs every request.
+/// provider (a PKCS#11 token or another KMS) logs every failed attempt.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(960);
 /// How often a new member checks whether it has received the state.
 const STARTUP_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps open every seal that this node can open automatically, including seals that are added
-/// later or whose key provider was down. Runs forever.
+/// Keeps open every seal that this node can open without an operator. Runs forever, so it also
+/// opens seals that are added later, and seals whose key provider was down.
 pub fn keep_seals_open(
     server: Arc<RegionServer>,
     automatic: AutomaticSeals,
@@ -46,8 +46,8 @@ pub fn keep_seals_open(
     })
 }
 
-/// Reports how many seals this node could restart with, and logs an error when none is left. A seal
-/// file may disappear long before the node restarts.
+/// Publishes a metric of how many automatic seals this node could restart with. Logs an error when
+/// none is left, because a lost seal file would otherwise go unnoticed until the next restart.
 async fn report_usable_seals(
     server: &RegionServer,
     automatic: &AutomaticSeals,

@@ -1,4 +1,4 @@
-//! Changes of the root key or its seals that wait on this node for an operator's confirmation.
+//! Holds changes to the root key or its seals in memory until an operator confirms them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -20,8 +20,9 @@ pub struct NextRootKey {
     pub id: String,
     pub wrapped_root_keys: Vec<WrappedRootKey>,
     pub root_key: Arc<RootKey>,
-    /// The ids of the seals that existed when the key was prepared.
+    /// The ids of the seals that existed when the key was prepared. The rotation replaces them.
     pub replaced_seal_ids: Vec<String>,
-    /// The members that the key is sent to. They may already have it.
+    /// The ids and names of the members when the key was prepared. Any of them may already have the
+    /// key, so the rotation is refused if the members have changed.
     pub recipients: BTreeMap<NodeId, String>,
 }

@@ -2,8 +2,8 @@
 //! old seals and an old copy of the data then reveal nothing that is written afterwards.
 //!
 //! ```text
-//! prepare ─► new root key, new shares ─► the operator hands them out ─► commit
-//!                                                      every member is told ─► RotateRoot in the log
+//! prepare_root_key: generates the key and its shares, which the operator then hands out
+//! rotate_root_key:  sends the key to every member, then commits `RotateRoot` to the log
 //! ```
 
 use std::collections::BTreeMap;
@@ -25,15 +25,15 @@ use super::{AutomaticSeals, NextRootKey, PreparedChanges, SealChangeError};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The manual seals for the next root key.
+/// The operator's choices for the next root key's manual seals: shares and a passphrase.
 pub struct ManualSeals {
     /// The threshold and the total number of shares; `None` keeps the current numbers.
     pub shares: Option<(u8, u8)>,
     pub passphrase: Option<Zeroizing<String>>,
 }
 
-/// Generates the next root key and returns it with its new shares. Call [`rotate_root_key`] on this
-/// node to activate it, once the share holders have received their shares.
+/// Generates the next root key and returns it with its new shares. Once the share holders have
+/// their shares, call [`rotate_root_key`] on this node to activate the key.
 pub async fn prepare_root_key(
     server: &RegionServer,
     prepared: &PreparedChanges,
@@ -75,7 +75,8 @@ pub async fn prepare_root_key(
 }
 
 /// Activates the root key that was prepared on this node. Returns the members that did not receive
-/// the key. Each keeps running if one of its open seals unwraps the key, and is sealed otherwise.
+/// the key. Such a member keeps running only if a seal that it has open can unwrap the new key.
+/// Otherwise it becomes sealed.
 pub async fn rotate_root_key(
     server: &RegionServer,
     prepared: &PreparedChanges,
@@ -84,7 +85,7 @@ pub async fn rotate_root_key(
     let next = prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootKeyNotFound)?;
     let view = latest_view(server).await?;
-    // A member that was removed in the meantime may have received the key.
+    // A member that was removed since `prepare_root_key` may already know the new key.
     if next.recipients != member_names(server) {
         return Err(SealChangeError::MembersChanged);
     }
@@ -112,8 +113,8 @@ pub async fn rotate_root_key(
     }
 }
 
-/// Waits until the View and the membership include everything acknowledged before this call. A
-/// member that was removed through another node must not receive the next root key.
+/// Waits until the View and the membership include everything acknowledged before this call.
+/// Otherwise this node could send the next root key to a member that another node just removed.
 async fn latest_view(server: &RegionServer) -> Result<Arc<View>, SealChangeError> {
     Ok(server.node().strict_barrier((Instant::now() + BARRIER_TIMEOUT).into()).await?)
 }
@@ -146,8 +147,8 @@ struct NextSeals {
     seals: Vec<Seal>,
     /// The shares of the new share-based seal, if there is one.
     shares: Vec<Share>,
-    /// The ids of the automatic seals that this node cannot open. Another member must wrap for
-    /// them.
+    /// The ids of the automatic seals that this node cannot open. Another member must wrap the next
+    /// root key with each of these seals.
     unopened_seal_ids: Vec<String>,
     /// Why this node failed to open its configured seals.
     open_errors: Vec<SealError>,

@@ -1,4 +1,4 @@
-//! The secrets with which operators open a manual seal: a passphrase, or shares one at a time.
+//! Opens a seal with secrets that operators enter: a passphrase, or shares one at a time.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -13,12 +13,11 @@ const SHARE_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_FAILURES_PER_MINUTE: usize = 10;
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The times of wrong secrets in the last minute, to limit guessing.
+/// The times at which wrong secrets were submitted in the last minute. Used to limit guessing.
 #[derive(Debug, Default)]
 pub struct FailedAttempts(VecDeque<Instant>);
 
 impl FailedAttempts {
-    /// Whether further attempts must be rejected until the minute is over.
     pub fn is_limit_reached(&mut self) -> bool {
         while self.0.front().is_some_and(|wrong| wrong.elapsed() >= MINUTE) {
             self.0.pop_front();
@@ -30,7 +29,7 @@ impl FailedAttempts {
         self.0.push_back(Instant::now());
     }
 
-    /// Removes the most recently recorded attempt, because it did not fail.
+    /// Takes back the last failure. Callers may record one in advance, and undo it on success.
     pub fn undo_last(&mut self) {
         self.0.pop_back();
     }
@@ -60,8 +59,8 @@ pub struct SecretCollector {
 }
 
 impl SecretCollector {
-    /// Submits a passphrase or a share for a cluster's root key, which may take about 0.1 s per
-    /// seal. Returns the progress, and the seal once it is open.
+    /// Tries to open a seal of `roots` with a passphrase or one more share. This may take about
+    /// 0.1 s per seal. Returns the progress, and the seal once it is open.
     ///
     /// # Errors
     /// See [`SecretError`]. A wrong share does not discard the earlier ones.
@@ -79,7 +78,7 @@ impl SecretCollector {
                 .map_err(|other| if looks_like_share(secret) { error.into() } else { other })?,
         };
         if let Some(seal) = &opened {
-            // The seal's key is right. Check that it also unwraps the root key.
+            // The secret opened the seal. Check that the seal also unwraps the root key.
             seal::unseal(std::slice::from_ref(seal), roots, cluster)?;
         }
         Ok((progress, opened))

@@ -6,9 +6,9 @@ use http::HeaderMap;
 
 const HEADER: &str = "x-forwarded-for";
 
-/// Returns the last address in the chain that is not a trusted proxy. Entries to its left are
-/// untrusted. If all addresses are trusted, returns the first. If a trusted proxy wrote an invalid
-/// entry, returns the address of that proxy.
+/// Walks from `connected` through the header, right to left, and returns the first address that is
+/// not a trusted proxy. Entries further left may be forged. If the header ends or an entry is
+/// invalid, returns the last proxy that the walk reached.
 pub(super) fn client_address(
     connected: IpAddr,
     headers: &HeaderMap,
@@ -38,7 +38,7 @@ fn parse_address(entry: &[u8]) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    /// Returns the source of a request that came from a proxy in 10.0.0.0/8.
+    /// Returns the client address for these header lines, if the proxies are in 10.0.0.0/8.
     fn client_address_from(lines: &[&'static str]) -> String {
         let mut headers = HeaderMap::new();
         for line in lines {

@@ -1,7 +1,7 @@
 //! Determines the client's address when the node is behind proxies.
 //!
-//! Only the listed proxies are trusted to report their client. Any other sender could forge that
-//! report, which must not affect `aws:SourceIp` or the audit trail.
+//! Only trusted proxies may report a client's address. Any other sender could forge the address, so
+//! its report must not affect `aws:SourceIp` or the audit trail.
 
 mod forwarded;
 mod protocol;
@@ -28,7 +28,7 @@ pub struct ProxyOptions {
 #[derive(Debug, Clone, Copy)]
 pub struct Client {
     pub address: IpAddr,
-    /// Whether a proxy reports that the request used TLS. If `None`, check the connection itself.
+    /// Whether the client used TLS, according to a proxy. If `None`, check the connection itself.
     pub used_tls: Option<bool>,
 }
 
@@ -56,7 +56,7 @@ impl Proxies {
         Ok(protocol::read_header(stream).await?.unwrap_or(peer))
     }
 
-    /// Returns the client of a request on a connection from `connected`, and whether it used TLS.
+    /// Returns the request's original sender. `connected` is the connection's remote address.
     pub fn client(&self, connected: IpAddr, headers: &HeaderMap) -> Client {
         Client {
             address: self.client_address(connected, headers),

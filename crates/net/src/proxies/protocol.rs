@@ -9,20 +9,21 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 /// The first bytes of every header.
 const SIGNATURE: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
 
-/// The size of the fixed part: signature, version and command, family and transport, and length.
+/// Bytes in the fixed part: signature (12), version/command (1), family/transport (1), length (2).
 const FIXED_PART_LEN: usize = 16;
-/// The maximum size of the variable part. Proxies add a few hundred bytes to the addresses.
+/// The limit for the rest of the header: the addresses, and a few hundred bytes that proxies add.
 const MAX_VARIABLE_LEN: usize = 4096;
 const VERSION: u8 = 2;
-/// Commands: the proxy's own connection, such as a health check, or a client's connection.
+/// The command for a connection that the proxy makes for itself, such as a health check.
 const LOCAL: u8 = 0;
+/// The command for a connection that the proxy relays for a client.
 const PROXY: u8 = 1;
-/// TCP over IPv4 and over IPv6.
+/// Values of the family/transport byte: TCP over IPv4 and over IPv6.
 const TCP4: u8 = 0x11;
 const TCP6: u8 = 0x21;
 
-/// Reads exactly one header. Returns the client's address, or `None` if the connection has no
-/// client with an IP address.
+/// Reads exactly one header and returns the client's IP address. Returns `None` for the proxy's own
+/// connections, and for protocols other than TCP over IP.
 pub(super) async fn read_header(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<Option<IpAddr>> {
@@ -50,7 +51,7 @@ pub(super) async fn read_header(
     }
 }
 
-/// Returns the source address: the first `N` bytes of an address block of at least `all` bytes.
+/// Returns the first `N` bytes, which are the source address. Fails if there are fewer than `all`.
 fn source_address<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u8; N]> {
     let whole = addresses.get(..all).ok_or_else(malformed)?;
     whole.first_chunk().copied().ok_or_else(malformed)

@@ -1,4 +1,4 @@
-//! The routes below `/_keystead/`, by which a test suite controls an ephemeral node.
+//! The routes under `/_keystead/`, with which tests control a `keystead dev --ephemeral` node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Service for DevNode {
                 let front = self.current_state().running.front.clone();
                 return front.answer(request, caller).await;
             }
-            // These routes are unauthenticated, so reject web pages and persistent nodes.
+            // These routes are unauthenticated. Refuse web pages, and serve only if ephemeral.
             let (status, reason) = if is_from_web_page(request.headers()) {
                 (StatusCode::FORBIDDEN, "requests from web pages are refused".to_owned())
             } else if self.config.data_dir.is_some() {

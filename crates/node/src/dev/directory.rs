@@ -1,7 +1,7 @@
 //! Prevents a development node, whose credentials are well known, from opening a server's data.
 //!
-//! A server's database is directly in its data directory. A development node's data directory has
-//! the admin socket and, for each Region, a subdirectory with the database and the seal file.
+//! A server keeps its database directly in its data directory. A development node keeps only its
+//! admin socket there, and has one subdirectory per Region with the database and the seal file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use keystead_types::Region;
 
 /// The name of the seal file in a Region's directory.
 pub const SEAL_FILE: &str = "seal.key";
-/// Files that only a server has beside its database: the admin socket lock and the certificates.
+/// Only a server has these beside its database: the admin socket lock and the certificate folder.
 const SERVER_ONLY_FILES: [&str; 2] = ["admin.lock", "peer"];
 
 /// Rejects a directory that is, is inside, or contains a server's data directory.
@@ -37,7 +37,8 @@ fn find_server_directory(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let nodes = entries.map(|entry| entry.path()).filter(|path| has_database(path));
     let (development, servers): (Vec<_>, Vec<_>) = nodes.partition(|path| is_dev_region_dir(path));
-    // If development nodes already use the directory, a server in another subdirectory is allowed.
+    // Tolerate a server's subdirectory if a development node has already used `folder`, unless
+    // the subdirectory is named after one of `regions`.
     let is_served = |path: &Path| regions.iter().any(|region| path.ends_with(region.as_str()));
     servers.into_iter().find(|path| development.is_empty() || is_served(path))
 }

@@ -1,4 +1,4 @@
-//! The JSON format of injected faults at `/_keystead/faults`.
+//! Parses and lists the faults that tests inject into a development node at `/_keystead/faults`.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -51,8 +51,8 @@ pub fn list_as_json(faults: &Faults) -> String {
     json!({ "faults": faults.lock().iter().map(written).collect::<Vec<_>>() }).to_string()
 }
 
-/// Parses an operation name; `*` gives `None`. Rejects unknown names, so that a typo cannot make a
-/// test pass.
+/// Parses an operation name. `*` means all operations and gives `None`. Unknown names are rejected,
+/// so that a typo cannot make a test pass.
 pub fn parse_operation(name: &str) -> Result<Option<&'static str>> {
     let all = kms_operations().iter().chain(iam_operations()).chain(sts_operations());
     let found = all.map(|operation| operation.name).find(|known| *known == name);

@@ -1,4 +1,4 @@
-//! The seed file of the emulator local-kms.
+//! Reads the YAML seed file of local-kms, a third-party KMS emulator.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,7 +13,8 @@ use super::seed::{KeySeed, Seed};
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
 struct File {
-    /// Keys by kind, such as `Symmetric` / `Aes`. The kind is ignored: the key material implies it.
+    /// The keys, nested by kind (such as `Symmetric`, then `Aes`). We ignore the kind, because the
+    /// key material implies it.
     keys: BTreeMap<String, BTreeMap<String, Vec<Key>>>,
     aliases: Vec<Alias>,
 }
@@ -71,8 +72,8 @@ pub fn parse(text: &str) -> Result<Seed> {
     Ok(seed)
 }
 
-/// Returns the key material. Ignores all but the last backing key, because older ones decrypt only
-/// ciphertexts in the format of local-kms.
+/// Returns the key material. Uses only the last backing key: older keys could only decrypt old
+/// ciphertexts of local-kms, whose format Keystead cannot read.
 fn key_material(key: &Key) -> Result<String> {
     match (key.backing_keys.last(), &key.private_key_pem) {
         (Some(digits), None) => {

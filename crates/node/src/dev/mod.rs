@@ -31,7 +31,7 @@ const MONITORING_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
-/// Reads a seed file: TOML, or the YAML of local-kms.
+/// Reads a seed file (the initial contents of the node): TOML, or YAML in the format of local-kms.
 pub fn read_seed(path: &Path) -> Result<Seed> {
     let parse = if local_kms::is_yaml(path) { local_kms::parse } else { Seed::parse };
     let failed = || format!("read seed file {}", path.display());
@@ -39,8 +39,8 @@ pub fn read_seed(path: &Path) -> Result<Seed> {
     parse(text.trim_start_matches('\u{feff}')).with_context(failed)
 }
 
-/// Runs a development node until it stops. Once the node is ready, `announce` gets the first
-/// account, the first Region, and the addresses for clients and for operations.
+/// Runs a development node until it stops. Once the node is ready, calls `announce` with the first
+/// account, the first Region, the address for clients and the monitoring address.
 pub async fn run(
     config: DevConfig,
     address: SocketAddr,

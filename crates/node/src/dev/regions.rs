@@ -36,7 +36,8 @@ pub struct DevConfig {
     pub show_accounts: fn(&[NewAccount]) -> Result<()>,
 }
 
-/// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
+/// Everything that a reset replaces. Requests in flight keep the old instance, so they cannot
+/// affect the new Regions.
 pub struct ResettableState {
     pub running: RunningRegions,
     pub audit: Arc<AuditTrail>,
@@ -111,7 +112,7 @@ impl DevConfig {
         for region in regions.iter() {
             self.seed_region(&region.server, &audit).await?;
         }
-        // Do not report the steps of --apply among the calls that a test made.
+        // Forget the audit events of `--apply`, so that a test sees only its own calls.
         calls.clear();
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);

@@ -23,7 +23,7 @@ pub struct Seed {
     pub keys: Vec<KeySeed>,
 }
 
-/// An account and its root's access key.
+/// An account and the access key of its root user.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccountSeed {
@@ -78,7 +78,6 @@ impl AccountSeed {
 }
 
 impl Seed {
-    /// Parses TOML.
     pub fn parse(text: &str) -> Result<Self> {
         toml::from_str(text).map_err(|error| {
             // Report only the line number. The full error quotes the line, which may hold key

@@ -1,5 +1,5 @@
-//! Random tests in which the link between two Regions breaks and one fails over. A ciphertext must
-//! decrypt in each Region that can have its key material, and in both once the link is restored.
+//! Randomised tests: the link between two Regions breaks, and one Region takes over from the other.
+//! The survivor must decrypt all earlier ciphertexts. Once the link is back, both must decrypt all.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -146,7 +146,7 @@ async fn run_seed(seed: u64) -> usize {
         }
         link_down.store(true, Ordering::Relaxed);
         let survivor = random.usize(0..2);
-        // A Region that is declared lost may still be running, unaware of the failover.
+        // The Region that is declared lost is either dead, or runs on unaware of the failover.
         let is_dead = random.bool();
         let before = kept.len();
         for step in 0..STEPS_PER_PHASE {

@@ -16,7 +16,7 @@ use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 
-/// The number of random runs. `KEYSTEAD_WORLDS` overrides it.
+/// The number of seeds to run. The environment variable `KEYSTEAD_WORLDS` overrides it.
 const RUNS: u64 = 3;
 /// The number of operations in each run.
 const STEPS: usize = 60;

@@ -25,7 +25,6 @@ const ACCOUNT: &str = "000000000000";
 /// How long two Regions may take to converge without faults.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Two connected Regions, `a` and `b`.
 pub(super) struct TwoRegions {
     pub(super) a: Arc<RegionServer>,
     pub(super) b: Arc<RegionServer>,
@@ -112,8 +111,8 @@ pub(super) async fn start_region(name: &str) -> Arc<RegionServer> {
 }
 
 impl TwoRegions {
-    /// Creates two Regions. `transport` wraps the local transport of each. The Regions send nothing
-    /// until the test starts their exchanges.
+    /// Creates two connected Regions. `transport` wraps each Region's `LocalRegionTransport`. The
+    /// Regions send nothing until the test starts their exchanges.
     pub(super) async fn new(
         transport: impl Fn(LocalRegionTransport) -> Arc<dyn RegionTransport>,
     ) -> Self {
@@ -121,7 +120,7 @@ impl TwoRegions {
         let exchanges =
             [&a, &b].map(|region| PeerExchange::new(Arc::clone(region), null_audit_trail()));
         for exchange in &exchanges {
-            // Set this transport first, because `connect` does not replace an existing one.
+            // Set the transport before `connect`, which would otherwise set a plain one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));
         }
         LocalRegionTransport::connect(&exchanges).await.unwrap();

@@ -53,7 +53,7 @@ fn flip_bit(random: &mut Rng, bytes: &mut [u8]) {
     bytes[at] ^= 1 << random.usize(0..8);
 }
 
-/// A transport that returns a prepared response once.
+/// A transport that returns a forged response, once, if one is set. Otherwise it calls the peer.
 struct ForgingTransport {
     recorder: RecordingTransport,
     forged_welcome: Mutex<Option<Signed>>,
@@ -125,7 +125,8 @@ async fn forged_and_replayed_requests_are_rejected() {
         let is_said = |kind: MessageKind| {
             recorded.iter().any(|(known, one)| *known == kind && *one == forged)
         };
-        // A replayed greeting is answered, but an attacker cannot sign a delivery for that session.
+        // Skip genuine greetings. Replaying one succeeds, but is harmless: an attacker cannot sign
+        // a delivery for the session that it opens.
         if !is_said(MessageKind::Greeting) {
             tried += 1;
             taken += usize::from(world.exchange_b.answer_greeting(&forged).await.is_ok());

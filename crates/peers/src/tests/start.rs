@@ -1,4 +1,4 @@
-//! Tests that a restarted node uses a multi-Region key only with state read after its peers reply.
+//! After a restart, a multi-Region key needs a View taken after each peer has responded once.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ async fn view_from_before_the_first_peer_response_is_stale() {
         tracker.peers_have_responded(&after, new) && !tracker.wait_for_peers(&after, new).await
     );
 
-    // Only the first response counts: later responses do not make a View stale.
+    // Only the first response after the restart counts. Later responses do not outdate a View.
     world.deliver_all().await;
     tracker.record_success(&REGION_B.parse().unwrap(), &world.a.view());
     assert!(tracker.peers_have_responded(&after, new));

@@ -1,11 +1,11 @@
 //! The watermark: the last vote and log id that this node acknowledged, stored beside the log.
 //!
-//! RocksDB tolerates a truncated log, because the machine may have stopped during a write. It
-//! cannot distinguish that from a disk that lost synced data. So the watermark is stored outside
-//! RocksDB, and a node whose log or vote is behind the watermark does not start.
+//! RocksDB accepts a write-ahead log whose end is missing, because a crash can interrupt a write.
+//! It cannot tell that case from a disk that lost synced data. So the watermark is stored outside
+//! RocksDB, and a node whose Raft log or vote is behind the watermark does not start.
 //!
-//! An append does not sync the watermark. It survives a process crash, but a power failure may leave an older
-//! one. The other members then detect the loss (`crate::rollback_detection`).
+//! Appends write the watermark without fsync, so it survives a process crash but may be outdated
+//! after a power failure. The other members then detect lost data (`crate::rollback_detection`).
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -62,7 +62,7 @@ struct WatermarkState {
     truncation_count: u64,
 }
 
-/// The end of the log at some moment.
+/// The last log id at some moment. `truncation_count` reveals if the log was truncated since.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogEnd {
     last_log_id: Option<LogId>,
@@ -82,12 +82,12 @@ impl WatermarkStore {
         Ok(Self { store, state: Mutex::new(state) })
     }
 
-    /// Returns the current end of the log, which becomes the watermark once it is synced.
+    /// Captures `last` as the log's end. Pass the result to `advance` once the log is synced.
     pub(super) fn log_end(&self, last: Option<LogId>) -> LogEnd {
         LogEnd { last_log_id: last, truncation_count: self.lock().truncation_count }
     }
 
-    /// Advances the watermark to synced writes that are about to be acknowledged.
+    /// Advances the watermark to cover these synced writes, before the node acknowledges them.
     pub(super) fn advance(
         &self,
         ends: impl Iterator<Item = LogEnd>,

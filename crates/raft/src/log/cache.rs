@@ -1,4 +1,4 @@
-//! Caches the tail of the log in memory, so that normal operation never reads it from disk.
+//! Caches the tail of the log in memory, so that normal operation reads no entries from disk.
 
 use std::collections::VecDeque;
 
@@ -54,7 +54,7 @@ impl Cache {
         self.next_index = self.next_index.min(next_index);
     }
 
-    /// Removes the entries up to `upto`, which may lie beyond the end.
+    /// Removes the entries up to and including `upto`, which may lie beyond the end of the log.
     pub(super) fn purge(&mut self, upto: u64) {
         while self.entries.front().is_some_and(|entry| entry.log_id.index <= upto) {
             self.pop_front();

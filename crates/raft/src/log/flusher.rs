@@ -24,15 +24,15 @@ pub(super) enum SyncWaiter {
 
 /// Syncs after writes, and completes the waiters in the order of the writes.
 ///
-/// A blocking store is synced on a dedicated thread. Writes that arrive during a sync share the
-/// next one. A non-blocking store is asked to sync immediately.
+/// If the store's calls block, a dedicated thread syncs, and writes that arrive during a sync share
+/// the next sync. Otherwise there is no thread, and each write starts its own sync at once.
 pub(super) struct Flusher {
     syncer: Arc<Syncer>,
     thread: Option<Thread>,
 }
 
 struct Thread {
-    // Taken when the flusher stops. The thread ends once the sender is dropped.
+    // `Flusher::stop` drops this sender, which ends the thread.
     waiter_tx: Mutex<Option<Sender<SyncWaiter>>>,
     handle: Mutex<Option<JoinHandle<()>>>,
 }
@@ -59,7 +59,7 @@ impl Flusher {
 
     /// Completes `done` once everything written before this call is on disk.
     ///
-    /// Calls must be in the same order as their writes.
+    /// Callers must submit their waiters in the order in which they wrote.
     pub(super) fn submit(&self, done: SyncWaiter) {
         let Some(thread) = &self.thread else {
             return self.syncer.start_sync(done);
@@ -146,7 +146,7 @@ impl Syncer {
         }
     }
 
-    /// Advances the watermark to the writes that are about to be acknowledged.
+    /// Records the newest synced vote and log id in the watermark, before they are acknowledged.
     fn advance_watermark(&self, waiting: &[SyncWaiter]) -> io::Result<()> {
         let vote = waiting.iter().rev().find_map(SyncWaiter::vote);
         self.watermarks.advance(waiting.iter().filter_map(SyncWaiter::log_end), vote)

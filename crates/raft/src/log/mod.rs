@@ -3,7 +3,7 @@
 //! ```text
 //! append ─┐                    ┌─► readable at once (cache and store)
 //! vote   ─┼─► Store::write ────┤
-//! purge  ─┘   (ordered)        └─► flusher: one sync for all that wait ─► acknowledged
+//! purge  ─┘   (ordered)        └─► flusher: one sync for all waiting writes ─► acknowledged
 //! ```
 
 mod ack_watermark;
@@ -29,7 +29,7 @@ use crate::wire::ProtoCodec;
 
 pub(crate) use reader::LogReader;
 
-/// Keys in the column `raft_meta`. `crate::format` uses 0x01.
+/// Row keys in the column `raft_meta`. The key 0x01 is taken by `crate::format`.
 mod meta {
     pub(super) const VOTE: [u8; 1] = [0x02];
     pub(super) const COMMITTED: [u8; 1] = [0x03];
@@ -60,7 +60,7 @@ struct State {
     vote: Option<Vote>,
     committed: Option<LogId>,
     cache: Cache,
-    // Counts truncations and purges, so that readers of the store can detect them.
+    // Counts truncations and purges, so that a reader notices one that happens during its scan.
     removal_count: u64,
 }
 
@@ -68,8 +68,8 @@ impl LogStore {
     /// Loads the log from the store.
     ///
     /// # Errors
-    /// The log is damaged, has a gap, or ends before the watermark of acknowledged entries. Such a
-    /// log is never treated as empty.
+    /// The log is damaged, has a gap, or lacks entries that this node has acknowledged (see
+    /// `ack_watermark`). The node must not start with an empty log in place of such a log.
     pub(crate) fn open(
         store: Arc<dyn Store>,
         health: Health,
@@ -214,13 +214,13 @@ impl Shared {
     }
 }
 
-/// Makes an empty log start after `last`, the last entry that the state includes.
+/// Makes an empty log start after `last`, the last entry applied to the state, and saves `vote`.
 pub(crate) fn start_log_after(batch: &mut Batch, last: LogId, vote: &Vote) {
     batch.put(Column::RaftMeta, meta::PURGED, last.encode());
     batch.put(Column::RaftMeta, meta::VOTE, vote.encode());
 }
 
-/// Calls `each` for the entries in `indexes`. These entries must not change meanwhile.
+/// Calls `each` for the stored entries in `indexes`. They must not change during this call.
 pub(crate) fn for_each_entry(
     store: &dyn Store,
     indexes: RangeInclusive<u64>,
@@ -300,8 +300,8 @@ impl State {
         }
     }
 
-    /// # Errors
-    /// The entries would leave a gap. Raft checks only the last entry, so it would not notice.
+    /// Builds the batch that stores `entries`. Fails if they would leave a gap in the log. Raft
+    /// would not notice a gap, because it checks only the last entry.
     fn batch_to_append(&self, entries: &[Entry]) -> io::Result<Batch> {
         let mut batch = Batch::default();
         let mut last = self.last.map(|log_id| log_id.index);

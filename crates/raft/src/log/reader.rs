@@ -14,11 +14,10 @@ use crate::blocking::run_blocking;
 use crate::traits::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
 
-/// The size limit of a chunked read, chosen to fit well into one message to a peer.
+/// The size limit of one chunk of entries. A chunk must fit easily into one message to a peer.
 const MAX_READ_BYTES: usize = 2 << 20;
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
 
-/// A reader of the log. Readers are independent of each other.
 #[derive(Clone)]
 pub(crate) struct LogReader {
     shared: Arc<Shared>,
@@ -29,8 +28,8 @@ impl LogReader {
         Self { shared }
     }
 
-    /// Returns the existing entries in `[start, end)`, up to `max_bytes`. The first entry is
-    /// returned even if it is larger.
+    /// Returns the existing entries in `[start, end)`, up to `max_bytes` in total. The first entry
+    /// is returned even if it alone exceeds `max_bytes`.
     async fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         self.shared.health.check()?;
         loop {
@@ -135,7 +134,7 @@ impl CachedRange {
     }
 }
 
-/// Moves entries to `list` until the budget is spent. An empty list always gets one entry.
+/// Appends entries to `list` while they fit in `budget` bytes. An empty `list` takes one anyway.
 fn extend_within_budget(
     list: &mut Vec<Entry>,
     entries: impl Iterator<Item = Entry>,

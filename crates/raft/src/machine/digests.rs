@@ -1,23 +1,23 @@
-//! The digests that the state had at recent log indexes.
+//! Keeps the state's digest at each recent log index, so that members can compare their states.
 
 use std::collections::VecDeque;
 
 use keystead_state::StateDigest;
 
-/// How many digests are kept. A member that lags by more entries cannot compare its state.
+/// How many digests are kept. Members further apart than this many entries cannot compare states.
 const MAX_DIGESTS: usize = 32_768;
 
 /// The state digests of the most recent consecutive log indexes.
 #[derive(Debug, Default)]
 pub(super) struct RecentDigests {
     digests: VecDeque<StateDigest>,
-    /// The index after that of the last digest.
+    /// The log index that the next digest is expected to have.
     next_index: u64,
 }
 
 impl RecentDigests {
-    /// Adds a digest. If it does not follow the last one, the state was replaced, and the earlier
-    /// digests are dropped.
+    /// Adds the digest at `index`. An unexpected index means that the state was replaced, so the
+    /// earlier digests are dropped.
     pub(super) fn push(&mut self, index: u64, digest: StateDigest) {
         if index != self.next_index {
             self.digests.clear();

@@ -1,4 +1,4 @@
-//! Replaces the state with a snapshot, so that the node can restart after a crash at any point.
+//! Installs a snapshot in place of the stored state. Safe against a crash at any step.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::snapshot_data::SnapshotData;
 use crate::traits::{Batch, Column, Store};
 use crate::types::SnapshotMeta;
 
-/// A key in the column `raft_meta`. While it exists, the state is being replaced and is invalid.
+/// A marker row in `raft_meta`. While it exists, the stored state is being replaced and is invalid.
 const INSTALLING_KEY: [u8; 1] = [0x05];
 
 const INSTALLING_VALUE: [u8; 1] = [1];
@@ -51,8 +51,8 @@ impl Installation {
     fn switch_root_key(&self, data: &SnapshotData) -> io::Result<()> {
         let sealed_roots = snapshot::read_wrapped_root_keys(data, self.codec.cluster_id())?;
         let Err(error) = self.codec.switch_root_key(&sealed_roots) else { return Ok(()) };
-        // The next start unseals the node with one of these wrapped root keys, so verify the
-        // snapshot before they replace the stored ones.
+        // This node cannot unwrap the new root key now. Store the wrapped root keys and stop, so
+        // that the next start unseals with them. Verify first, as they overwrite the stored ones.
         snapshot::verify_digest(data)?;
         let mut batch = Batch::default();
         node_metadata::put_wrapped_roots(&mut batch, &sealed_roots);
@@ -61,8 +61,8 @@ impl Installation {
         Err(self.health.fail("installing a snapshot", error.into()))
     }
 
-    /// Replaces the stored rows. The current snapshot must hold the same View, because a node that
-    /// stops halfway installs that snapshot at its next start.
+    /// Replaces the stored rows with `view`. The caller must first store `view` as the current
+    /// snapshot, because a node that stops halfway installs that snapshot at its next start.
     pub(super) fn replace_rows(&self, view: &View) -> io::Result<()> {
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, INSTALLING_KEY, INSTALLING_VALUE);
@@ -93,8 +93,8 @@ impl Installation {
     }
 }
 
-/// Installs the current snapshot on a stopped node if the stored state does not include it. That
-/// happens if the node stopped during an installation, or just before one.
+/// Installs the current snapshot on a stopped node, if the stored state is incomplete or older than
+/// the snapshot. That happens if the node stopped during an installation, or just before it.
 pub(super) fn install_if_needed(
     store: &Arc<dyn Store>,
     codec: &Codec,
@@ -118,7 +118,7 @@ pub(super) fn install_if_needed(
     installation.run(&current.snapshot).map(|_| ())
 }
 
-/// Wipes a state whose replacement was interrupted. The snapshot is installed again at start.
+/// Wipes the stored state if an installation was interrupted. Startup then installs the snapshot.
 pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
     if store.get(Column::RaftMeta, &INSTALLING_KEY)?.is_none() {
         return Ok(());

@@ -62,7 +62,7 @@ pub(crate) struct Machine {
     _alive: oneshot::Sender<()>,
 }
 
-/// Signals that the machine was dropped. Openraft applies on its own task, which may outlive Raft.
+/// Signals that the machine was dropped. Openraft runs it on a task that may outlive `Raft`.
 pub(crate) struct StopSignal(oneshot::Receiver<()>);
 
 impl StopSignal {
@@ -226,12 +226,12 @@ impl PendingBatch {
         self.position.last_log_id = Some(entry.log_id);
         self.replies.push((responder, reply));
         self.digests.push((index, self.view.digest()));
-        // The entry stays applied even if this fails, so that the next start can use the new seals.
+        // If this fails, the entry is still written: the next start needs its wrapped root keys.
         Ok(codec.switch_root_key(self.view.wrapped_root_keys())?)
     }
 
-    /// Advances the View past an entry without a command. Right after an election, readers wait for
-    /// the index of such an entry.
+    /// Advances the View past an entry that has no command. After an election, read barriers wait
+    /// for the View to reach the new leader's blank entry.
     fn advance_to(&mut self, index: u64) -> Reply {
         self.view = self.view.at_index(index);
         Reply(None)
@@ -274,7 +274,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             if let Err(error) = pending.apply(&self.codec, entry, responder) {
-                // Commit the entries before the failed one, and respond to their proposers.
+                // Write the entries that were applied so far, and respond to their proposers.
                 self.write_batch(pending)?;
                 return Err(self.health.fail("applying the log", error));
             }

@@ -1,6 +1,6 @@
 //! Reads the state from the disk of a stopped node, and writes a state to a new disk.
 //!
-//! This recovers a cluster that has permanently lost its majority, or all of its members.
+//! Both steps serve to recover a cluster that has permanently lost most or all of its members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -27,12 +27,14 @@ pub struct StoredState {
     /// The state after all log entries. It includes entries that the node did not know to be
     /// committed, because any of them may have been acknowledged.
     pub view: View,
+    /// The last index that the node itself had applied. `view` may include later entries.
     pub applied_index: u64,
     pub last_log_term: u64,
     pub other_member_addresses: Vec<String>,
 }
 
-/// Reads the newest state on a disk. First installs the snapshot if it is newer than the state.
+/// Reads the stored state and replays the log on it. If the disk has a newer snapshot, installs
+/// that snapshot first.
 ///
 /// # Errors
 /// The data is damaged, or was encrypted with another root key.
@@ -75,11 +77,11 @@ pub fn read(
     })
 }
 
-/// Initialises an empty store with this state, for a node that is the only member of its cluster.
-/// The log continues after the state, in a term later than `term`.
+/// Writes `view` to an empty store, for a node that is the only member of its cluster. The log
+/// will continue after the View's applied index, in a term later than `term`.
 ///
 /// # Errors
-/// See [`NodeMetadataError`]. The format is written last, so no node can start on a partial store.
+/// See [`NodeMetadataError`]. The metadata is written last, so no node starts on a partial store.
 pub fn write(
     format: &NodeMetadata,
     member: Member,

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use super::digests::RecentDigests;
 use crate::types::LogId;
 
-/// The current View, and a way to wait for one that includes an index.
+/// Holds the current View, and lets tasks wait until a given log index has been applied.
 #[derive(Debug)]
 pub(crate) struct ViewPublisher {
     current: ArcSwap<PublishedView>,
@@ -58,13 +58,13 @@ impl ViewPublisher {
         self.digests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Publishes a View that replaces the state, after a snapshot installation or a repair.
+    /// Publishes a View that comes from a snapshot or a repair, not from applying log entries.
     pub(super) fn replace(&self, view: View, applied: Option<LogId>) {
         let digest = applied.map(|applied| (applied.index, view.digest()));
         self.publish(view, applied, digest.as_slice());
     }
 
-    /// Publishes a new View. `digests` has the index and digest of each entry that led to it.
+    /// Publishes a new View. `digests` has the log index and state digest after each new entry.
     pub(super) fn publish(
         &self,
         view: View,

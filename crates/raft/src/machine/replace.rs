@@ -1,7 +1,7 @@
-//! Replaces the state of a running node by that of another member, at the same log index.
+//! Repairs a running node whose state has diverged, by rebuilding it from another member's state.
 //!
 //! ```text
-//! their snapshot at index s ─► our log from s to our applied index ─► our snapshot ─► our rows
+//! fetch their snapshot ─► replay our log up to our applied index ─► write our snapshot and rows
 //! ```
 //!
 //! The log, the vote and the applied index do not change, so Raft is not affected.
@@ -37,8 +37,8 @@ impl StateReplacer {
     /// the snapshot's last entry. Returns the log index at which the state was replaced.
     ///
     /// # Errors
-    /// A damaged snapshot, a gap in the log or too little space for a snapshot changes nothing. A later
-    /// failure of the disk stops the node.
+    /// Nothing changes if the snapshot is damaged, the log has a gap, or the disk has no room for
+    /// the new snapshot. A disk failure while the rows are replaced stops the node.
     pub(crate) async fn replace(&self, source: PeerSnapshot) -> io::Result<u64> {
         let (blocks, codec) = (self.store.is_blocking(), self.codec.clone());
         let read = move || snapshot::read(&source.snapshot, &source.meta, &codec);
@@ -52,8 +52,8 @@ impl StateReplacer {
         .await
     }
 
-    /// Writes a snapshot of the current state to an unnamed file. The stored snapshot is not
-    /// enough: even at the same log index, it may predate the divergence.
+    /// Writes a new snapshot of the current state to an unnamed file. The stored snapshot cannot be
+    /// used, even if it has the same log index: the state may have diverged after it was written.
     pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
         let exclusive = self.replace_lock.write().await;
         let (view, meta) =

@@ -1,4 +1,5 @@
-//! The rows of the column `state`: the encrypted rows of the View, and the applied position.
+//! Reads and writes the column `state`. It holds the View's rows, which are encrypted, and the
+//! applied position: the last applied log id and the membership.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -90,10 +91,10 @@ pub(super) fn wipe(batch: &mut Batch) {
     batch.delete_range(Column::State, [0x00], [0xff]);
 }
 
-/// Loads the state.
+/// Loads the applied position and the View.
 ///
 /// # Errors
-/// A row is damaged, is under the wrong key, or was encrypted with another root key.
+/// A row is damaged, is stored under the wrong row key, or was encrypted with another root key.
 pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosition, View)> {
     let position = read_position(store)?;
     let mut rows = StateRows::new(store, codec);
@@ -103,7 +104,6 @@ pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosit
     Ok((position, view))
 }
 
-/// Returns the last log id and the membership that the stored state includes.
 pub(super) fn read_position(store: &dyn Store) -> io::Result<AppliedPosition> {
     let membership = store
         .get(Column::State, &MEMBERSHIP_ROW_KEY)?
@@ -119,7 +119,7 @@ pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
     found.map(|bytes| LogId::decode(bytes, "last applied log id")).transpose()
 }
 
-/// Iterates over the View's decrypted rows in order. Stops at the first error and stores it.
+/// Iterates over the View's decrypted rows in order. An error ends it and is kept in `failure`.
 struct StateRows<'a> {
     store: &'a dyn Store,
     codec: &'a Codec,

@@ -47,13 +47,13 @@ use crate::traits::{
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long to try a member's known address before also searching the seeds.
+/// How long to try a member's known address before also looking for it at the seed addresses.
 const SEED_SEARCH_DELAY: Duration = Duration::from_millis(150);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The gRPC transport to other members. It cannot connect until its identity is set.
+/// The gRPC transport to other members. It cannot connect until it has this node's TLS identity.
 #[derive(Default)]
 pub struct GrpcTransport {
     identity: Arc<ArcSwapOption<NodeTlsIdentity>>,
@@ -61,8 +61,8 @@ pub struct GrpcTransport {
 }
 
 impl GrpcTransport {
-    /// Creates a transport that has no certificate or connections yet. It searches the seeds for
-    /// members that are not at their address in the membership.
+    /// Creates a transport that has no certificate or connections yet. If a member is not at the
+    /// address that the membership records, the transport looks for it at the addresses `seeds`.
     pub fn new(seeds: &[String]) -> Self {
         Self { identity: Arc::default(), seeds: seeds.into() }
     }
@@ -441,8 +441,8 @@ impl Pipeline for GrpcPeer {
     }
 }
 
-/// Converts append requests to their wire form. This is a named type because the compiler cannot
-/// prove that a mapped stream is `Send`.
+/// A stream that converts append requests to their wire form. `StreamExt::map` would not do: the
+/// compiler cannot prove that the mapped stream is `Send`.
 struct EncodedAppends(AppendRequests);
 
 impl Stream for EncodedAppends {

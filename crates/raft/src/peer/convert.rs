@@ -110,7 +110,7 @@ pub(super) fn decode_append_response(
     })
 }
 
-/// Encodes the response to one append request of a pipeline.
+/// Encodes the response to one request in a stream of pipelined AppendEntries requests.
 pub(super) fn encode_pipeline_response(
     answer: &StreamAppendResult<TypeConfig>,
 ) -> proto::AppendResponse {
@@ -184,7 +184,7 @@ pub(super) fn encode_ack_report(known: &AckReport) -> proto::TestifyResponse {
 
 pub(super) fn decode_ack_report(answer: proto::TestifyResponse) -> io::Result<AckReport> {
     let proto::TestifyResponse { acknowledged, term, last, membership } = answer;
-    // The first release does not send the membership.
+    // Nodes that run Keystead's first release do not send the membership.
     let membership =
         membership.map(|bytes| StoredMembership::decode(bytes, "membership of a peer"));
     let membership = membership.transpose()?.unwrap_or_default();

@@ -1,9 +1,9 @@
 //! The join protocol, between two nodes that share only a secret.
 //!
-//! The connection uses TLS without certificate verification. Each side proves the secret with
-//! `HMAC-SHA-256(secret, label ‖ exported)`, where `exported` is keying material of this connection
-//! (RFC 8446, section 7.5). A man in the middle has two connections, and cannot use the proof from
-//! one on the other.
+//! The connection uses TLS without certificate verification. Each side proves that it knows the
+//! secret by sending `HMAC-SHA-256(secret, label ‖ exported)`. `exported` is keying material
+//! exported from this connection (RFC 8446, section 7.5). A man in the middle has a separate
+//! connection to each side, so a proof that it relays is invalid.
 
 use std::io;
 use std::sync::Arc;
@@ -38,13 +38,13 @@ pub(super) const SERVER_NAME: &str = "join.keystead.internal";
 const EXPORT_LABEL: &[u8] = b"EXPORTER-keystead-join-v1";
 const CALLER_LABEL: &[u8] = b"keystead.v1.join.caller";
 const RESPONDER_LABEL: &[u8] = b"keystead.v1.join.host";
-/// How long a seed may take to respond.
+/// How long the contacted node may take to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum length of a secret: 32 hexadecimal characters are 128 bits.
 const MIN_SECRET_LEN: usize = 32;
 
-/// The secret that authenticates a joining node: the join secret of the cluster, or the secret of a
-/// token, which admits one node.
+/// The secret that authenticates a joining node. It is either the cluster's shared join secret, or
+/// the secret part of a join token. A join token admits only one node.
 #[derive(Clone)]
 pub struct Secret {
     bytes: Arc<Zeroizing<Vec<u8>>>,
@@ -101,7 +101,7 @@ impl ChannelBinding {
     }
 }
 
-/// The information that a node gives about itself in response to a greeting request.
+/// What a node says about itself in response to [`greet`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
     pub name: String,
@@ -131,7 +131,7 @@ pub struct JoiningNode {
     pub node_id: NodeId,
     /// The node's public key: an uncompressed point on P-256.
     pub public_key: Vec<u8>,
-    /// The public keys for which to encrypt the root key; empty if the node does not need it.
+    /// The public keys to encrypt the root key with; empty if the node does not need the root key.
     pub recipient_public_keys: Vec<u8>,
 }
 
@@ -150,7 +150,7 @@ pub trait JoinHandler: Send + Sync + 'static {
         token: Option<&[u8]>,
     ) -> Result<Admission, String>;
 
-    /// Adds a seal to the cluster, on behalf of the node that the token admitted.
+    /// Adds a new node's seal to the cluster. `token` must be the token that admitted `node`.
     async fn add_seal(
         &self,
         node: NodeId,
@@ -218,7 +218,7 @@ pub fn request_admission<'a>(
     })
 }
 
-/// Asks the member at an address to add a seal of a new node to the cluster's seals.
+/// Asks the member at an address to store the root key as wrapped by the new node's seal.
 pub fn add_seal<'a>(
     address: &'a str,
     secret: &'a Secret,
@@ -241,7 +241,7 @@ pub fn add_seal<'a>(
     })
 }
 
-/// Requests the root key for a member that is still sealed, encrypted for these public keys.
+/// Requests the root key for a sealed member. It is encrypted with the public keys `letter_keys`.
 pub fn request_root_key<'a>(
     address: &'a str,
     secret: &'a Secret,
@@ -328,7 +328,7 @@ impl JoinService {
         Self { secret, host }
     }
 
-    /// Verifies the caller's proof. Returns the channel binding, and the join or token secret.
+    /// Verifies the caller's proof. Returns the channel binding and the secret that was proved.
     fn authenticate<T>(
         &self,
         request: &Request<T>,
@@ -440,8 +440,8 @@ pub(super) enum JoinTlsError {
     Tls(#[from] rustls::Error),
 }
 
-/// Whether a member of any incarnation of `cluster` serves at an address, with a certificate signed
-/// by `authority` (DER). This check needs no secret.
+/// Whether a member of `cluster`, in any incarnation, listens at `address`. Its certificate must be
+/// signed by the CA `authority` (DER). This check needs no secret.
 pub fn is_member_at<'a>(
     address: &'a str,
     cluster: ClusterId,
@@ -470,7 +470,7 @@ fn join_client_config() -> Result<Arc<ClientConfig>, rustls::Error> {
     Ok(Arc::new(config))
 }
 
-/// Accepts any certificate, because the proofs of the secret authenticate these connections.
+/// Accepts any certificate. Join connections are authenticated by the shared secret instead.
 #[derive(Debug)]
 struct AcceptAnyCertificate;
 

@@ -32,9 +32,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit on open connections: a few for each member and each joining node.
 const MAX_CONNECTIONS: usize = 256;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a rejection is logged for one address and kind of error.
+/// Rejections with the same address and error kind are logged at most once in this interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// How many rejections are logged within `LOG_INTERVAL`.
+/// The maximum number of rejections logged per `LOG_INTERVAL`, over all addresses.
 const MAX_LOGGED_REJECTIONS: usize = 256;
 /// How many accepted connections may wait to be served.
 const BACKLOG: usize = 16;
@@ -66,8 +66,8 @@ impl PeerListener {
         self.address
     }
 
-    /// Serves greeting requests until `stop` resolves, and then returns the listener. Used by a
-    /// node that is not a member yet.
+    /// For a node that is not a member yet: answers `Greet` calls, with which nodes discover each
+    /// other. Returns the listener when `stop` resolves.
     pub async fn serve_greetings_until(
         self,
         secret: Secret,

@@ -1,8 +1,8 @@
 //! The network between members: gRPC over mutual TLS 1.3.
 //!
 //! ```text
-//! GrpcTransport ─► TLS: the certificate of the node that is meant ─► PeerListener ─► Inbox
-//! join          ─► TLS without verified certificates; both prove the secret ─► JoinHost
+//! GrpcTransport ─► TLS; the server must prove that it is the dialled node ─► PeerListener ─► Inbox
+//! join          ─► TLS, certificates unchecked; both sides prove the join secret ─► JoinHandler
 //! ```
 
 mod client;
@@ -29,5 +29,5 @@ pub(crate) mod proto {
 
 /// The gRPC metadata key that names the target node of a call.
 const TARGET_NODE_HEADER: &str = "keystead-to";
-/// The largest message: a batch of log entries.
+/// The size limit of a gRPC message. Batches of log entries are the largest messages.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;

@@ -1,6 +1,6 @@
 //! Multiplexes small requests to a peer over one stream. Responses arrive in any order.
 //!
-//! A separate gRPC call would cost more than most of these requests do.
+//! For most of these requests, setting up a separate gRPC call would cost more than handling them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,8 +20,8 @@ use crate::traits::NoAnswer;
 /// Once this many requests are pending, the cancelled ones are removed.
 const PRUNE_THRESHOLD: usize = 1024;
 
-/// Sends requests to one peer. The first request opens the stream, and the next request reopens it
-/// after a failure.
+/// Sends requests to one peer. A request opens a new stream if none is open, which is the case at
+/// the start and after a stream has failed.
 #[derive(Default)]
 pub(super) struct Multiplexer {
     stream: Arc<Mutex<Option<OpenStream>>>,
@@ -34,8 +34,8 @@ struct OpenStream {
 }
 
 impl Multiplexer {
-    /// Sends a request and waits at most `limit` for the response. `open` starts the gRPC call for
-    /// the stream of requests that it receives.
+    /// Sends a request and waits at most `limit` for the response. If no stream is open, calls
+    /// `open`, which must start a streaming gRPC call that sends the requests from its argument.
     pub(super) async fn request<C>(
         &self,
         asked: Asked,
@@ -78,7 +78,7 @@ impl Multiplexer {
             open.pending_requests.retain(|_, answer| !answer.is_closed());
         }
         open.pending_requests.insert(open.last_id, answer);
-        // If the stream has ended, all waiters are dropped and see an error.
+        // Ignore a send error: once the stream ends, `deliver_responses` fails pending requests.
         let _ = open.outgoing.unbounded_send(Question { id: open.last_id, asked: Some(asked) });
         Ok(answered)
     }

@@ -14,10 +14,10 @@ use tokio_rustls::client::TlsStream;
 
 use super::NodeTlsIdentity;
 
-/// How often the seeds are searched for a member that does not respond at its address.
+/// The minimum time between two searches for a member that does not respond at its known address.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Resolves the seeds to all their addresses, since one name may cover all members. A seed that
+/// Resolves each seed to all its addresses, since one DNS name may list all members. A seed that
 /// cannot be resolved is returned unchanged.
 pub fn resolve_addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
     Box::pin(async move {
@@ -33,13 +33,13 @@ pub fn resolve_addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
     })
 }
 
-/// Searches the seeds for a member that has moved. If all members have new addresses, there is no
-/// leader that could write them to the log.
+/// Searches the seeds for a member whose address has changed. The log cannot always supply the new
+/// address: if all members have moved, they cannot elect a leader to record their addresses.
 #[derive(Debug, Default)]
 pub(super) struct SeedSearch(Mutex<Option<Instant>>);
 
 impl SeedSearch {
-    /// Connects to this member, if it responds at one of the seeds.
+    /// Connects to `node`, if it responds at one of the seeds.
     pub(super) async fn connect_to_member(
         &self,
         node: NodeId,
@@ -68,8 +68,8 @@ impl SeedSearch {
     }
 }
 
-/// Connects to an address, and fails unless `node` responds. The node id is checked after the
-/// handshake, because a member logs every client that rejects its certificate.
+/// Connects to an address, and fails unless `node` responds. The node id is checked only after the
+/// handshake. Rejecting another member's certificate during it would make that member log warnings.
 async fn connect_to_node(
     address: String,
     node: NodeId,

@@ -56,7 +56,7 @@ impl PeerService {
         caller.map(|caller| caller.0).ok_or_else(|| Status::unauthenticated("no certificate"))
     }
 
-    /// Rejects a caller that is not a member. Guards the requests that only members need.
+    /// Rejects a caller that is not a member, such as a node that is still joining.
     fn require_member(&self, caller: NodeId) -> Result<(), Status> {
         match self.inbox.membership_status(caller) {
             MembershipStatus::Absent => {
@@ -66,7 +66,7 @@ impl PeerService {
         }
     }
 
-    /// Handles one multiplexed request. Its failure does not affect the others on the stream.
+    /// Handles one request of the `ask` stream. Answers a failure too, so the stream stays open.
     async fn answer(
         self,
         caller: NodeId,
@@ -121,7 +121,7 @@ impl PeerService {
                 let known = self.inbox.ack_report(caller).await.map_err(unavailable)?;
                 Ok(Told::Testify(convert::encode_ack_report(&known)))
             }
-            // No membership check: a node that was down may not know the leader yet.
+            // No membership check: if this node was down, its membership may lack the new leader.
             Asked::Remember(proto::RememberRequest { acknowledged, term }) => {
                 self.inbox.record_acks(&acknowledged, term).await.map_err(unavailable)?;
                 Ok(Told::Remember(proto::RememberResponse {}))
@@ -150,7 +150,7 @@ impl PeerService {
     }
 }
 
-/// Checks that a vote names the caller, because a node may act only for itself.
+/// Checks that the leader or candidate in `vote` is the caller: a node may act only for itself.
 fn check_caller_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
     if vote.leader_id.node_id == caller.0 {
         return Ok(());
@@ -294,7 +294,7 @@ impl proto::peer_server::Peer for PeerService {
                 "a node that is not a member may only enrol itself",
             ));
         }
-        // A member has already looked for the leader, so its request is not forwarded again.
+        // A member sends its change to the node that it takes for the leader: do not forward again.
         let answer = self.inbox.change_membership(change, is_member).await;
         Ok(Response::new(convert::encode_change_response(answer)))
     }

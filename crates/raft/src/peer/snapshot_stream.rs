@@ -33,8 +33,8 @@ fn to_message(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
     proto::SnapshotPart { part: Some(part) }
 }
 
-/// Streams the bytes of a snapshot. A read error ends the stream early, which the receiver detects
-/// because a snapshot has a trailer.
+/// Streams the bytes of a snapshot. A read error ends the stream early. The receiver notices that,
+/// because the snapshot's trailer is missing.
 fn data_messages(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
     stream::unfold(data.reader(), |mut reader| async move {
         let read = tokio::task::spawn_blocking(move || {

@@ -1,10 +1,10 @@
 //! The TLS certificates of members. A node is identified only by its certificate.
 //!
-//! Every certificate from the cluster's CA has two DNS names. One names the node, so that a client
-//! reaches exactly the node that it dials. The other marks it as a member, for clients that accept
-//! any member. After a cluster was recovered from one node or restored from a backup, both names
-//! include the incarnation, which excludes members of earlier incarnations. A third name then
-//! serves other Regions, which do not know about incarnations.
+//! Every certificate from the cluster's CA has two DNS names. The node name lets a client verify
+//! that it reached the node that it dialled. The member name is common to all members, for clients
+//! that accept any member. After a recovery from one node or a restore from a backup, both names
+//! include the incarnation, so members of earlier incarnations are rejected. Certificates then
+//! also have the member name without the incarnation, because other Regions know only that name.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ pub enum IdentityError {
     InvalidCa(#[from] VerifierBuilderError),
 }
 
-/// A node's certificate, its key, and the authority that all members trust.
+/// A node's certificate, its private key, and the CAs that it trusts.
 pub struct NodeTlsIdentity {
     cluster_identity: ClusterIdentity,
     node: NodeId,
@@ -143,7 +143,7 @@ impl NodeTlsIdentity {
         Ok(Arc::new(client_config(trusted, self.resolver.clone())?))
     }
 
-    /// Returns the server configuration for the members of other clusters that `verifier` accepts.
+    /// Returns the server configuration for clients from other clusters, which `verifier` checks.
     /// It requires the hybrid post-quantum key exchange.
     pub fn cross_region_server_config(
         &self,
@@ -197,7 +197,7 @@ impl NodeTlsIdentity {
         Arc::clone(&self.configs.load().client)
     }
 
-    /// Returns the name that the server's certificate must have.
+    /// Returns the DNS name to expect in the certificate of `node`, or of any member for `None`.
     pub(super) fn server_name(&self, node: Option<NodeId>) -> Option<ServerName<'static>> {
         let cluster_identity = self.cluster_identity;
         let name = node.map_or_else(
@@ -217,8 +217,7 @@ impl std::fmt::Debug for NodeTlsIdentity {
 #[cfg(all(feature = "test-tls-keys", not(debug_assertions)))]
 compile_error!("the feature test-tls-keys gives TLS keys away and must not be in a release build");
 
-/// Whether a certificate belongs to a member of `cluster`. Only the cluster's CA, `authority`, is
-/// accepted as its signer.
+/// Whether `chain` is signed by the CA `authority` (DER) and names a node of `cluster`.
 pub fn is_member(cluster: ClusterId, authority: &[u8], chain: &[CertificateDer<'_>]) -> bool {
     let verified = || {
         let (certificate, more) = chain.split_first()?;
@@ -239,8 +238,8 @@ fn member_verifier(
     Ok(WebPkiClientVerifier::builder_with_provider(roots, provider()).build()?)
 }
 
-/// Checks that the other members would accept a certificate. An expired one passes, because a node
-/// that was down for a day renews it after starting.
+/// Checks that a trusted CA signed the certificate. Ignores the validity period, because a node
+/// that was down for a day must start with its expired certificate in order to renew it.
 fn check_signature(
     verifier: &dyn ClientCertVerifier,
     certificate: &CertificateDer<'_>,

@@ -1,6 +1,6 @@
 //! A runtime for simulations: tokio with reproducible randomness.
 //!
-//! Openraft takes all its randomness from the runtime, above all the election timeouts.
+//! Openraft gets all its random numbers, such as its election timeouts, from the runtime.
 
 mod watch;
 
@@ -18,7 +18,7 @@ thread_local! {
     static NEXT_SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// Derives all further randomness of openraft on this thread from `seed`.
+/// Makes all random numbers that openraft draws on this thread from now on depend only on `seed`.
 pub fn seed_elections(seed: u64) {
     NEXT_SEED.set(Some(seed));
 }
@@ -48,7 +48,7 @@ impl AsyncRuntime for SeedableRuntime {
                 NEXT_SEED.set(Some(seed.wrapping_add(1)));
                 seed
             }
-            // The keys of a new hasher are random.
+            // Without a seed, get a random number from `RandomState`, whose hash keys are random.
             None => RandomState::new().hash_one(0),
         };
         let drawn =

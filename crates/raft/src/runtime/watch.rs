@@ -1,5 +1,5 @@
 //! A watch channel that wakes its receivers in the order in which they began to wait. Tokio's own
-//! channel wakes them in a random order that no seed controls.
+//! channel wakes them in a random order, which a seeded simulation could not reproduce.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ pub struct OrderedWatch;
 
 #[derive(Debug)]
 pub struct Sender<T> {
-    // Dropped first, so that a receiver woken by `changed` finds the channel closed.
+    // Declared first to be dropped first: when the drop of `changed` wakes a receiver, the channel
+    // must already be closed.
     inner: watch::Sender<T>,
     changed: NotifyOnDrop,
 }
@@ -86,10 +87,10 @@ impl<T: Send + Sync> WatchSender<OrderedWatch, T> for Sender<T> {
 impl<T: Send + Sync> WatchReceiver<OrderedWatch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // This future sees every later change, even before it is polled.
+            // Create this future before the check below: it sees every later change, even unpolled.
             let changed = self.changed.notified();
-            // Tokio's cooperative budget can return `Pending` although a change is ready, and this
-            // code would not poll again.
+            // Without `unconstrained`, Tokio's cooperative budget could return `Pending` although a
+            // change is ready. This code polls only once, so it would miss that change.
             if let Some(seen) = unconstrained(self.inner.changed()).now_or_never() {
                 return seen.map_err(|_| RecvError(()));
             }

@@ -1,4 +1,4 @@
-//! The column families of a RocksDB.
+//! RocksDB helpers: looks up column families and converts errors.
 
 use std::io;
 

@@ -7,7 +7,7 @@ use std::sync::{PoisonError, RwLock};
 
 use crate::traits::{Batch, Column, KeyRange, Operation, Order, Row, Store};
 
-/// A store that forgets everything when it is dropped. Its `sync` has nothing to do.
+/// A store that forgets everything when it is dropped.
 #[derive(Debug, Default)]
 pub struct MemStore {
     tables: RwLock<Tables>,
@@ -53,7 +53,7 @@ impl Store for MemStore {
     }
 }
 
-/// The columns of a store in memory.
+/// The rows of an in-memory store: one sorted map for each [`Column`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tables {
     columns: [BTreeMap<Vec<u8>, Vec<u8>>; Column::ALL.len()],

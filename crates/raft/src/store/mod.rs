@@ -1,4 +1,4 @@
-//! The stores behind [`crate::traits::Store`].
+//! The implementations of [`crate::traits::Store`]: RocksDB, in memory, and simulated.
 
 mod columns;
 mod memory;

@@ -1,4 +1,4 @@
-//! Rewrites a whole RocksDB, so that no file holds replaced or removed data.
+//! Rewrites all files of the RocksDB database, so that none holds overwritten or deleted data.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::traits::Column;
 
 const WAL_EXTENSION: &str = "log";
 const TABLE_EXTENSION: &str = "sst";
-/// How often to check for obsolete files, which RocksDB removes after a short delay.
+/// How often to check whether the old files are gone. RocksDB removes them after a short delay.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_POLLS: usize = 200;
 

@@ -1,7 +1,7 @@
 //! The store on disk: one RocksDB with one write-ahead log.
 //!
-//! The single log provides the order that Raft needs at no extra cost: votes, entries, purges and
-//! the resulting state become durable in the order in which they were written.
+//! Votes, entries, purges and the state all share that write-ahead log. So they become durable in
+//! the order in which they were written, as Raft requires, at no extra cost.
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use super::watermark_file::WatermarkFile;
 use crate::store::columns::{cf_handle, io_error};
 use crate::traits::{Batch, Column, KeyRange, Operation, Order, Row, Store};
 
-/// The name of the watermark file, which is stored beside RocksDB's files.
+/// The file, beside RocksDB's own, that holds the last vote and log id that this node acknowledged.
 const WATERMARK_FILE: &str = "promised";
 const MEMTABLE_BYTES: usize = 32 << 20;
 const MAX_WAL_BYTES: u64 = 256 << 20;
@@ -146,18 +146,17 @@ impl Store for RocksStore {
     }
 }
 
-/// # Errors
-/// RocksDB does not know an option.
+/// Returns the database's options. Fails if RocksDB does not know one of them.
 fn database_options() -> Result<Options, rocksdb::Error> {
-    // Each write-ahead log names its predecessor, so RocksDB detects a missing log or a truncated
-    // list of table files. The Rust binding has no setter for this option.
+    // With this option, RocksDB detects a missing write-ahead log or a truncated list of table
+    // files, because each log names its predecessor. The Rust binding has no setter for it.
     let mut options = Options::default().get_options_from_string("track_and_verify_wals=true")?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    // Otherwise the least often flushed column would keep old write-ahead logs alive.
+    // Flush all columns together, or a rarely flushed column would keep old write-ahead logs alive.
     options.set_atomic_flush(true);
-    // The default mode silently stops at the first bad record, which would lose acknowledged
-    // entries from the middle. This mode tolerates a torn tail and rejects any other damage.
+    // The default mode silently stops at the first bad record and loses the acknowledged entries
+    // after it. This mode tolerates an incomplete last record and rejects any other damage.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_max_log_file_size(INFO_LOG_BYTES);

@@ -10,7 +10,7 @@ use crate::traits::{Batch, Column, KeyRange, Order, Row, Store};
 
 /// How many of the most recently synced batches a damaged disk can lose.
 const MAX_LOSABLE_BATCHES: usize = 64;
-/// How many unsynced watermarks are kept.
+/// Limits the length of `State::watermarks`. See [`Store::write_watermark`].
 const MAX_WATERMARKS: usize = 16;
 
 /// A simulated disk.
@@ -27,7 +27,7 @@ pub struct SimStore {
 #[derive(Debug, Default)]
 struct State {
     visible: Tables,
-    // The synced data, except for the last batches, which are in `synced`.
+    // The synced data that even a damaged disk keeps. Newer synced batches are in `synced`.
     durable: Tables,
     synced: VecDeque<Batch>,
     unsynced: VecDeque<Batch>,
@@ -43,28 +43,27 @@ struct State {
 }
 
 impl SimStore {
-    /// An empty disk whose calls never block.
+    /// Creates an empty disk whose calls never block.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Creates an empty disk that reports itself as blocking, so syncs run on the flusher's thread.
+    /// Creates an empty disk whose `is_blocking` is true, so syncs run on the log's flusher thread.
     pub fn blocking() -> Self {
         Self { is_blocking: true, ..Self::default() }
     }
 
-    /// Returns the disk after a power failure, in which only the first `survivors` unsynced batches
-    /// survive.
+    /// Returns the disk after a power failure that spares the first `survivors` unsynced batches.
     pub fn after_crash(&self, survivors: usize) -> Self {
         let state = self.lock();
         let batches = state.synced.len().saturating_add(survivors);
-        // Any of the watermarks may be on the disk.
+        // Any watermark since the last durable write may survive. `survivors` picks which.
         let watermark = state.watermarks.get(survivors % state.watermarks.len().max(1));
         self.with_surviving_batches(&state, batches, watermark)
     }
 
-    /// Returns the disk after the process was killed and the device lost the last `lost` synced
-    /// batches, and all later ones.
+    /// Returns the disk after the process was killed and the device lost data: the last `lost`
+    /// synced batches and all unsynced batches.
     pub fn after_damage(&self, lost: usize) -> Self {
         let state = self.lock();
         self.with_surviving_batches(
@@ -89,7 +88,6 @@ impl SimStore {
         Self { state: Mutex::new(state), changed: Condvar::new(), is_blocking: self.is_blocking }
     }
 
-    /// Batches written and not yet durable.
     pub fn unsynced_count(&self) -> usize {
         self.lock().unsynced.len()
     }

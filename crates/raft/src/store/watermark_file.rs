@@ -1,4 +1,4 @@
-//! A file of a few bytes, overwritten in place.
+//! Stores the watermark: a few bytes, overwritten in place, that record acknowledged log indexes.
 
 use std::fs::File;
 use std::io;

@@ -8,28 +8,28 @@ use tokio::time::Instant;
 
 /// A source of time.
 ///
-/// The monotonic clock is tokio's, like openraft's timers, so pausing tokio's clock stops both.
+/// The monotonic clock and openraft's timers both use tokio's clock, so a test can pause both.
 pub trait Clock: Send + Sync + fmt::Debug + 'static {
     /// The wall clock. It may jump in both directions.
     fn unix_millis(&self) -> UnixMillis;
 
-    /// An offset in milliseconds that is added to the time of each command, after the check for
-    /// clock skew. It is zero except in tests, which use it to skip days.
+    /// Zero, except in tests, which use it to skip days. The leader adds this offset to the time of
+    /// each command after it has checked for clock skew.
     fn test_offset_ms(&self) -> u64 {
         0
     }
 
-    /// The monotonic clock. It never runs backwards, and stands still while the machine is suspended.
+    /// The monotonic clock. It never runs backwards. It stands still while the host is suspended.
     fn monotonic(&self) -> Instant {
         Instant::now()
     }
 
-    /// How long the machine has been suspended since it started.
+    /// The total time for which the host has been suspended since it booted.
     fn time_suspended(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// The monotonic clock plus the time for which the machine was suspended.
+    /// The monotonic clock plus [`Self::time_suspended`], like Linux's `CLOCK_BOOTTIME`.
     fn boottime(&self) -> Instant {
         self.monotonic() + self.time_suspended()
     }

@@ -6,12 +6,12 @@ use std::{fmt, io};
 /// A key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// The columns of a store. Each is ordered separately; a batch may change all of them.
+/// A separate key space, like a RocksDB column family. One batch may change several columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Column {
     /// Log entries by index.
     RaftLog,
-    /// The format, the vote, the commit index and other metadata.
+    /// The storage format version, the vote, the commit index and other metadata.
     RaftMeta,
     /// The state, and the last applied log id.
     State,
@@ -35,7 +35,7 @@ pub enum Operation {
     Put(Column, Vec<u8>, Vec<u8>),
     /// Removes a key, if it is there.
     Delete(Column, Vec<u8>),
-    /// Removes the keys from the first, inclusive, to the second, exclusive.
+    /// Removes the keys in the half-open range `first..end`, given in that order.
     DeleteRange(Column, Vec<u8>, Vec<u8>),
 }
 
@@ -53,7 +53,6 @@ impl Batch {
         self.operations.push(Operation::Put(column, key, value));
     }
 
-    /// Removes a key, if it is there.
     pub fn delete(&mut self, column: Column, key: impl Into<Vec<u8>>) {
         let key = key.into();
         self.bytes += key.len();
@@ -114,15 +113,15 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     /// used again.
     fn sync(&self) -> io::Result<()>;
 
-    /// Like [`Store::sync`] for a non-blocking store, but passes the result to `done`. Calls
-    /// complete in order. A simulated disk may delay them.
+    /// Syncs and passes the result to `done`. Used instead of [`Store::sync`] if the store is not
+    /// blocking. Callbacks run in the order of the calls; a simulated disk may delay them.
     fn sync_then(&self, done: SyncCallback) {
         done(self.sync());
     }
 
-    /// Replaces the watermark, a few bytes stored outside the batches. It survives a process crash.
-    /// A power failure may leave an older one, but none from before the last `durable` call. A
-    /// store without persistence needs no watermark.
+    /// Stores the watermark (the last acknowledged vote and log id) outside the batches. The write
+    /// survives a process crash. A power failure may undo it, unless `durable` is set. A store
+    /// that persists nothing can ignore the watermark.
     ///
     /// # Errors
     /// The watermark may be lost.
@@ -146,9 +145,9 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
         limit: usize,
     ) -> io::Result<Vec<Row>>;
 
-    /// Erases from the device the data that earlier batches replaced or removed, which a store may
-    /// keep long after it became unreadable. This takes as long as rewriting everything. A store
-    /// that keeps only live data does nothing.
+    /// Erases overwritten and deleted values from the device, where they may remain long after
+    /// reads stop returning them. This takes as long as rewriting the whole store. A store that
+    /// keeps only live data does nothing.
     ///
     /// # Errors
     /// Some of the data may remain; try again.

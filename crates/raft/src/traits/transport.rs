@@ -18,7 +18,7 @@ use crate::requests::{
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{Snapshot, TypeConfig};
 
-/// The messages, so that a transport outside of this crate can name them.
+/// Re-exports the message types, so that other crates can implement [`Transport`].
 pub use crate::types::{
     AppendRequest, AppendResponse, LeaderTransferRequest, LeaderTransferResponse, Proposal,
     ReplicationClosed, RpcError, SnapshotResponse, StreamAppendResponse, StreamingError, Vote,
@@ -42,16 +42,16 @@ pub type AppendResponses = BoxStream<'static, Result<StreamAppendResponse, RpcEr
 pub enum ConnectionPurpose {
     /// Log entries and votes.
     Replication,
-    /// Heartbeats and the confirmation of reads.
+    /// Heartbeats, read index requests and leadership confirmations.
     Heartbeat,
     Snapshot,
-    /// Commands and membership changes that are forwarded to the leader.
+    /// Commands and membership changes that are forwarded to the leader, and all other requests.
     Forwarding,
 }
 
 pub trait Transport: Send + Sync + fmt::Debug + 'static {
-    /// Returns a handle to the node with this id and address or, without an id, to any member at
-    /// the address. The handle connects on first use.
+    /// Returns a client for the node at `address`. With `node_id`, the node must have that id.
+    /// Without it, any member is accepted. The client connects on first use.
     fn peer(
         &self,
         node_id: Option<NodeId>,
@@ -65,10 +65,10 @@ pub trait Transport: Send + Sync + fmt::Debug + 'static {
 #[error("{0}")]
 pub struct NoAnswer(pub String);
 
-/// A voter's response to a leadership confirmation.
+/// A voter's response to [`Peer::confirm_leadership`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeadershipConfirmation {
-    /// Whether the voter has seen no vote above the leader's.
+    /// True unless the voter has seen a [`Vote`] that is greater than the leader's.
     pub follows_leader: bool,
     /// The voter's wall clock.
     pub clock: UnixMillis,
@@ -87,8 +87,8 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<AppendResponse, RpcError>;
 
-    /// Returns the pipelined form of `append`, whose `limit` applies to each response. Returns
-    /// `None` if the transport does not keep the order; requests are then sent one by one.
+    /// Returns the pipelined form of `append`, or `None` if the transport may reorder requests.
+    /// With `None`, the caller waits for each response before it sends the next request.
     fn pipeline(&self) -> Option<&dyn Pipeline>;
 
     /// Requests a vote, or a pre-vote if `pre` is set.
@@ -115,7 +115,7 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<LeaderTransferResponse, RpcError>;
 
-    /// Asks a voter whether it still follows the leader with this vote.
+    /// Asks a voter whether it still follows the leader that `vote` identifies.
     async fn confirm_leadership(
         &self,
         vote: Vote,
@@ -135,8 +135,8 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<Option<StateDigest>, NoAnswer>;
 
-    /// Asks a member for a snapshot of its present state that includes a log index, and receives it into
-    /// `incoming`.
+    /// Fetches a snapshot of a member's current state into `incoming`. The snapshot must include
+    /// the log index `at_least`.
     async fn fetch_snapshot(
         &self,
         at_least: u64,
@@ -144,11 +144,11 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer>;
 
-    /// Asks a member up to which index this node has acknowledged the log.
+    /// Asks a member for the highest log index that it knows the calling node to have acknowledged.
     async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer>;
 
-    /// Sends a member the log index that each node has acknowledged. Called by the leader of
-    /// `term`.
+    /// Tells a member the highest log index that each node has acknowledged, so that a rolled-back
+    /// disk can be detected. The leader of `term` calls this.
     async fn record_acks(
         &self,
         acknowledged: BTreeMap<u64, u64>,
@@ -156,18 +156,18 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<(), NoAnswer>;
 
-    /// Asks a member for new public keys, with which the next root key is encrypted for it.
+    /// Asks a member for one-time public keys. The caller encrypts the next root key with them.
     async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer>;
 
-    /// Sends a member the next root key. Returns the key wrapped by that member's open seals.
+    /// Sends a member the next root key. Returns that key wrapped by each seal the member has open.
     async fn add_pending_root_key(
         &self,
         next: NextRootKey,
         limit: Duration,
     ) -> Result<Vec<WrappedRootKey>, NoAnswer>;
 
-    /// Forwards a command to the leader. It is encrypted as in the log, so even a recording of the
-    /// connection with its TLS keys does not reveal it.
+    /// Forwards a command to the leader. The command is already encrypted for the log, so it stays
+    /// secret even from an attacker who has a recording of the connection and its TLS keys.
     async fn propose(
         &self,
         command: Proposal,
@@ -185,7 +185,8 @@ pub trait Peer: Send + Sync + 'static {
 /// Pipelined replication: sends append requests without waiting for each response.
 #[async_trait::async_trait]
 pub trait Pipeline: Send + Sync {
-    /// Sends the requests as they arrive, and returns their responses in the same order.
+    /// Sends the requests as they arrive, and returns their responses in the same order. `limit`
+    /// applies to each response.
     async fn append_stream(
         &self,
         requests: AppendRequests,
@@ -193,7 +194,7 @@ pub trait Pipeline: Send + Sync {
     ) -> Result<AppendResponses, RpcError>;
 }
 
-/// The transport of a single node. Every request fails.
+/// The transport of a node that runs alone. Every request fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPeers;
 

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 const NANOS_PER_SEC: u64 = 1_000_000_000;
 
-/// A bucket that holds one second's worth of tokens and starts full. It stores the time, in
-/// nanoseconds, at which it is full again. Taking a token delays that time by `1 / rate` seconds.
+/// A bucket that holds one second's worth of tokens and starts full. The value is the time, in
+/// nanoseconds, when the bucket will be full again. Taking a token adds `1 / rate` seconds.
 #[derive(Debug, Default)]
 pub(super) struct Bucket(AtomicU64);
 

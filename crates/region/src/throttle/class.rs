@@ -27,8 +27,9 @@ macro_rules! classes {
     };
 }
 
-// Cryptography and reads get ten times AWS's quota for an ordinary Region. Operations that AWS
-// limits to tens per second or less (they call many services there) may use a node's full capacity.
+// The defaults for cryptography and reads are ten times AWS's quotas in most Regions. AWS allows
+// other operations only tens of requests per second, because its implementation calls many
+// services. Here, those operations may use a node's full capacity.
 classes! {
     /// Cryptography with symmetric and HMAC keys, and random bytes.
     Symmetric = "symmetric", 100_000;
@@ -40,7 +41,7 @@ classes! {
     MlDsa = "ml_dsa", 10_000;
     /// Cryptography with ML-KEM keys.
     MlKem = "ml_kem", 10_000;
-    /// Data key pairs on elliptic curves.
+    /// Data key pairs other than RSA: elliptic curves and ML-KEM.
     EccKeyPairs = "ecc_key_pairs", 1_000;
     /// RSA data key pairs of 2048 bits.
     Rsa2048KeyPairs = "rsa_2048_key_pairs", 200;
@@ -58,8 +59,7 @@ classes! {
     KeyLists = "key_lists", 5_000;
     /// CreateGrant, RetireGrant, RevokeGrant.
     Grants = "grants", 20_000;
-    /// Changes that AWS limits to tens per second: DeleteAlias, PutKeyPolicy, ScheduleKeyDeletion,
-    /// …
+    /// DeleteAlias, PutKeyPolicy, ScheduleKeyDeletion and others, which AWS allows tens per second.
     Changes = "changes", 20_000;
     /// TagResource.
     Tags = "tags", 20_000;
@@ -72,8 +72,8 @@ classes! {
 }
 
 impl Class {
-    /// Returns the class of a request. For cryptographic operations the class depends on the key
-    /// specs, and for data key pairs on the requested `pair`.
+    /// Returns the class of a request. For a cryptographic operation, the specs of its `keys`
+    /// decide. For a data key pair, the requested spec `pair` decides.
     pub fn for_request(
         operation: &str,
         keys: impl Iterator<Item = KeySpec>,
@@ -85,7 +85,7 @@ impl Class {
             Some(KeySpec::Rsa4096) => Self::Rsa4096KeyPairs,
             Some(_) => Self::EccKeyPairs,
             None => {
-                // If there are two keys, the more expensive class applies.
+                // ReEncrypt has two keys. An asymmetric key decides, as it costs more.
                 let mut classes = keys.map(Self::for_key_spec);
                 classes.find(|class| *class != Self::Symmetric).unwrap_or(Self::Symmetric)
             }

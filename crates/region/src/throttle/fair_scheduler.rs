@@ -1,8 +1,8 @@
 //! Fair scheduling: accounts that compete for processors get them in round-robin order. A busy
 //! account thus delays another by only a few polls, not by its whole backlog of requests.
 //!
-//! A request's account is known only after authentication, which is much of the work. So a
-//! connection is scheduled as the account that last used it, and a new one by its IP address.
+//! A request's account is known only after authentication, which is much of the work. So a request
+//! is scheduled under the account that last used its connection, or else under its IP address.
 
 use super::fair_semaphore::FairSemaphore;
 use keystead_types::AccountId;
@@ -21,7 +21,7 @@ pub struct FairScheduler(Arc<FairSemaphore<SchedulingKey>>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum SchedulingKey {
     Account(AccountId),
-    /// The client's IP address. For IPv6 it is the /64 network, which one machine can use in full.
+    /// The client's IP address. For IPv6 it is the /64 prefix, as one machine may own a whole /64.
     Address(IpAddr),
 }
 

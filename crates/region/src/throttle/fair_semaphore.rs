@@ -1,5 +1,5 @@
-//! A semaphore that serves accounts in round-robin order. However many requests one account queues,
-//! another account waits only for work that has already started.
+//! A semaphore that serves accounts in round-robin order, so that one account's long queue does not
+//! delay the others. Each account with waiters gets one permit per round.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
@@ -15,7 +15,6 @@ pub struct FairSemaphore<K: Copy + Eq + Hash> {
     queue: Mutex<Queue<K>>,
 }
 
-/// A permit, which is released when it is dropped.
 #[derive(Debug)]
 pub struct Permit<K: Copy + Eq + Hash>(Option<Arc<FairSemaphore<K>>>);
 
@@ -91,7 +90,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
         self.total_waiters = self.waiters.values().map(VecDeque::len).sum();
     }
 
-    /// Removes and returns the next waiter. If there is none, marks the permit as free.
+    /// Finds the next waiter for a released permit. If nobody waits, counts the permit as free.
     fn pop_waiter_or_free_permit(&mut self) -> Option<oneshot::Sender<Permit<K>>> {
         let account = self.order.pop_front();
         let next = account.and_then(|account| {

@@ -29,8 +29,8 @@ const MAX_IN_FLIGHT: usize = 10_000;
 /// The maximum number of concurrent authenticated requests. More would only add latency, because a
 /// hundred requests already keep a node busy.
 const MAX_ADMITTED: usize = 4096;
-/// The maximum number of accounts whose usage is tracked. An evicted account starts again with full
-/// buckets.
+/// The maximum number of accounts whose usage is tracked. An account that is evicted from the cache
+/// starts again with full token buckets.
 const MAX_TRACKED_ACCOUNTS: usize = 16_384;
 
 /// How many requests per second each account may make, by class.
@@ -120,8 +120,8 @@ impl Throttle {
         }
     }
 
-    /// Counts a new request as in flight, up to `MAX_IN_FLIGHT`. The account is not known yet; the
-    /// per-account limits apply soon afterwards.
+    /// Counts a new request as in flight, or rejects it beyond `MAX_IN_FLIGHT`. This runs before
+    /// authentication; `admit` and `charge_quota` apply the per-account limits afterwards.
     pub fn begin_request(&self) -> Result<InFlight<'_>, Error> {
         let in_flight = InFlight(self);
         if self.in_flight.fetch_add(1, Ordering::Relaxed) >= MAX_IN_FLIGHT {
@@ -140,9 +140,9 @@ impl Throttle {
         Err(throttling_error("quota", class.name()))
     }
 
-    /// Admits a request, unless its account holds as many slots as remain free. So one account can
-    /// take half of the slots, and two accounts a third each, which always leaves a slot for
-    /// another account.
+    /// Gives a request one of the `MAX_ADMITTED` slots, unless its account already holds as many
+    /// slots as are still free. One busy account can thus take half of the slots, and two a third
+    /// each. Some slots always remain for other accounts.
     pub fn admit(&self, account: AccountId) -> Result<Admitted<'_>, Error> {
         let usage = self.usage(account);
         let all = self.admitted_count.fetch_add(1, Ordering::Relaxed);

@@ -1,5 +1,5 @@
-//! Restores access after a lockout: to a key whose policy lets no principal change it, or to an
-//! account whose root access key is lost.
+//! Restores access after a lockout: no principal may change a key's policy, or the root access key
+//! of an account is lost.
 //!
 //! Operator access is not enough. The call also needs the secret of a manual seal: a passphrase, or
 //! enough shares.
@@ -22,7 +22,7 @@ use zeroize::Zeroizing;
 use super::accounts::parse_account_id;
 use super::errors::{failed_precondition, internal};
 
-/// The maximum number of secrets in one call. No seal has more shares.
+/// The maximum number of passphrases or shares in one call. A seal has at most this many shares.
 const MAX_SECRETS: usize = 255;
 
 /// Rejects the call unless `secrets` open a manual seal (passphrase or shares) in `roots`.
@@ -64,7 +64,8 @@ pub(super) async fn authorise(
     }
 }
 
-/// Restores access to the key or account, after `record` has written the audit record.
+/// Calls `record` to write the audit record. Then resets the key's policy to the default, or
+/// creates a root access key for the account.
 pub(super) async fn restore_access(
     region: &RegionServer,
     view: &View,

@@ -1,4 +1,4 @@
-//! The calls of the admin API. Each writes its audit event, and passes the work to its topic's module.
+//! The gRPC handlers of the admin API. Each writes an audit event, then calls another module.
 
 use std::sync::Arc;
 

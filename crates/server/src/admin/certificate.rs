@@ -1,4 +1,4 @@
-//! Identifies an operator by the only name in a certificate that the operators' CA signed.
+//! Mutual TLS for operators. The single DNS name or URI in a client certificate names the operator.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct OperatorTls(TlsIdentity);
 
 impl OperatorTls {
     /// Loads the node's certificate chain and key, and the operators' CA certificates, from PEM
-    /// files. `callers` are the CAs for clients, which must differ from the operators' CAs.
+    /// files. `callers` lists the CAs of API clients. None of those may also be an operators' CA.
     ///
     /// # Errors
     /// A file cannot be read or parsed, the key does not match the certificate, or a CA is also
@@ -71,8 +71,8 @@ fn share_a_public_key(one: &RootCertStore, other: &RootCertStore) -> bool {
 
 /// Returns the operator's name: the only DNS name or URI in the certificate.
 ///
-/// A number is rejected, because operators on the Unix socket are named by user id. An ARN is
-/// rejected, because ARNs name clients.
+/// The name must not be a number, because numeric user ids name the operators on the Unix socket.
+/// It must not be an ARN, because ARNs name API clients.
 pub(super) fn operator_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let mut names = certificate.valid_dns_names().chain(certificate.valid_uri_names());

@@ -1,4 +1,4 @@
-//! The admin calls that plan and apply declared state.
+//! The admin calls behind `keystead apply`, which makes accounts and IAM match a declared state.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::View;
 use tonic::Status;
 
-/// Plans the steps from a View to the declared state.
+/// Computes the steps that make the accounts and IAM entities in `view` match `wanted`.
 pub(super) async fn plan(
     region: Arc<RegionServer>,
     view: Arc<View>,

@@ -84,7 +84,8 @@ fn failover_effect(key: &Key, lost: &Region) -> Option<FailOverKey> {
     (relatives.primary == *lost).then_some(key)
 }
 
-/// Returns the incidents of all multi-Region keys, oldest first.
+/// Lists the incidents of multi-Region keys, oldest first: a Region refused to create a replica, or
+/// changes were discarded because two Regions both had a primary.
 pub(super) fn report_incidents(view: &View) -> proto::ReportRegionsResponse {
     let keys = view.multi_region_keys().filter_map(|id| view.key(&id));
     let mut incidents: Vec<_> = keys.flat_map(|key| incidents(key)).collect();

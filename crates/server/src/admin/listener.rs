@@ -56,7 +56,7 @@ struct RemoteAdminService {
 }
 
 impl Service for RemoteAdminService {
-    /// `None` cannot occur after a successful handshake, and every call would reject it.
+    /// `None` cannot occur after a successful handshake. A call without an operator is rejected.
     type ConnectionInfo = Option<Operator>;
 
     fn connection_info(

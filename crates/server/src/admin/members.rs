@@ -12,7 +12,6 @@ use tonic::{Response, Status};
 
 use super::errors::{failed_precondition, internal};
 
-/// The maximum lifetime of a join token.
 const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY_MS;
 
 pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
@@ -52,7 +51,7 @@ pub(super) fn find(region: &RegionServer, named: &str) -> Result<NodeId, Status>
     }
 }
 
-/// Like [`find`], but an empty name selects no member.
+/// Like [`find`], but returns `None` if `named` is empty.
 pub(super) fn find_optional(region: &RegionServer, named: &str) -> Result<Option<NodeId>, Status> {
     (!named.is_empty()).then(|| find(region, named)).transpose()
 }
@@ -70,7 +69,7 @@ pub(super) async fn change_membership(
     }
 }
 
-/// Reports the progress of a rotation of the cluster's CA, and with `begin` starts one first.
+/// Starts a rotation of the cluster's CA if `begin` is set. Then reports the rotation's progress.
 pub(super) async fn rotate_ca(
     region: &RegionServer,
     view: &View,
@@ -112,6 +111,7 @@ pub(super) fn issue_certificate(
     })
 }
 
+/// Issues a token that admits a new node or, if `sealed_node` names a member, unseals that member.
 pub(super) fn create_join_token(
     region: &RegionServer,
     valid_ms: u64,

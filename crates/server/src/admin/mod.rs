@@ -45,7 +45,7 @@ pub use listener::AdminListener;
 /// The number of connections that may wait to be accepted.
 const BACKLOG: u32 = 16;
 
-/// The maximum size of a request. Declared state can contain many policies.
+/// The maximum size of a request. The file that `keystead apply` sends can hold many policies.
 const MAX_REQUEST_BYTES: usize = 32 * 1024 * 1024;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -65,7 +65,6 @@ pub enum AdminSocketError {
     OtherOwner(PathBuf, u32),
     #[error("cannot create the admin socket: {0} exists and is not a socket")]
     NotASocket(PathBuf),
-    /// An I/O operation failed.
     // The message includes `cause`. If the field were named `source`, it would be printed twice.
     #[error("cannot open the admin socket {path}: {cause}")]
     Io {
@@ -102,8 +101,7 @@ impl AdminSocket {
         Ok(Self { listener, file, own_uid })
     }
 
-    /// Serves the admin API until `stop` resolves. A call that cannot be written to the audit trail
-    /// fails.
+    /// Serves the admin API until `stop` resolves. A call fails if it cannot be audited.
     pub fn serve(
         self,
         served: Arc<Readiness>,
@@ -149,7 +147,7 @@ fn routes(service: service::AdminService) -> Routes {
     Routes::new(admin).add_service(root_of_trust).prepare()
 }
 
-/// A lock that prevents nodes from starting on a data directory until it is dropped.
+/// While this lock is held, no node can start on the data directory.
 pub struct DataDirectoryLock {
     _lock: File,
 }
@@ -161,11 +159,11 @@ impl DataDirectoryLock {
         let owner = std::fs::metadata(folder).map_err(failed)?.uid();
         let own = own_uid().map_err(failed)?;
         let other_owner = || AdminSocketError::OtherOwner(folder.to_owned(), owner);
-        // Reject root, because the node could not read the files that root would write.
+        // Do not run as root in another user's directory: the node could not read root's files.
         if own == 0 && owner != 0 {
             return Err(other_owner());
         }
-        // Allow another owner: a Kubernetes volume belongs to root, and the node has group access.
+        // Otherwise the owner may differ: root owns Kubernetes volumes, and nodes use group access.
         let lock =
             lock_socket_path(&folder.join(AdminSocket::FILE_NAME)).map_err(|error| match error {
                 AdminSocketError::Io { cause, .. }
@@ -193,8 +191,8 @@ impl Drop for SocketFile {
     }
 }
 
-/// Locks the lock file next to the socket. The file is never removed: otherwise two processes could
-/// lock two different files of the same name.
+/// Locks the file `*.lock` next to the socket. That file is never removed: otherwise two processes
+/// could lock two different files of the same name.
 fn lock_socket_path(path: &Path) -> Result<File, AdminSocketError> {
     let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
     let mut options = OpenOptions::new();

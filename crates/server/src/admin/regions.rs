@@ -1,4 +1,4 @@
-//! The admin calls that connect peer Regions.
+//! The admin calls that connect this Region with peer Regions.
 
 use keystead_admin_api::proto;
 use keystead_lifecycle::cluster;
@@ -13,7 +13,7 @@ use super::errors::failed_precondition;
 
 const MAX_ENDPOINTS: usize = 16;
 
-/// Returns this Region's card: the identity and CA that peers need. Creates both if missing.
+/// Returns the public keys and CA certificate that peers need of this Region. Creates missing ones.
 pub(super) async fn region_card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
@@ -46,7 +46,7 @@ pub(super) async fn add_peer(
         let text = format!("{name} is connected, and another cluster than the card's");
         return Err(Status::already_exists(text));
     }
-    // This Region needs an identity to sign its messages to the peer.
+    // This Region needs its own key pair (its identity) to sign messages to the peer.
     keystead_peers::ensure_identity(region).await.map_err(failed_precondition)?;
     let peer = NewRegionPeer {
         region: name,

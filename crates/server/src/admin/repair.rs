@@ -9,7 +9,7 @@ use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tonic::Status;
 
-/// A stream that yields the result when the repair has ended.
+/// Yields one message, the result. It is a stream because a repair can outlast a call's timeout.
 pub(super) type RepairStream = BoxStream<'static, Result<RepairResponse, Status>>;
 
 /// Starts a repair. It runs to its end even if the operator disconnects.

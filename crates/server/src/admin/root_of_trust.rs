@@ -26,7 +26,7 @@ use super::errors::failed_precondition;
 use super::service::AdminService;
 use crate::served_region::ServedRegion;
 
-/// The timeout for testing the seals when a call needs only the warnings about them.
+/// How long a call tries to open the seals if it needs the result only to add warnings.
 const SEAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[tonic::async_trait]
@@ -93,7 +93,8 @@ impl RootOfTrust for AdminService {
         self.audit_call(&request, "SealNode")?;
         for region in self.readiness.regions().unwrap_or_default() {
             let view = region.server.view();
-            // Check for a manual seal first: an unreachable token or KMS must not delay sealing.
+            // Refuse if no seal could unseal the node again. Look for a passphrase or shares first,
+            // because probing an unreachable PKCS#11 token or KMS would delay sealing.
             if !has_manual_seal(view.wrapped_root_keys())
                 && !self
                     .probe_seals(view.wrapped_root_keys())
@@ -306,15 +307,15 @@ impl RootOfTrust for AdminService {
 }
 
 impl AdminService {
-    /// Tests which of these seals this node can open.
+    /// Tries to unwrap each of these wrapped root keys, to learn which seals this node can open.
     async fn probe_seals(&self, roots: &[WrappedRootKey]) -> Result<Vec<SealStatus>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
         let looking = tokio::task::spawn_blocking(move || seal_statuses(&roots, &automatic));
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 
-    /// Returns warnings about the seals. It waits at most `SEAL_CHECK_TIMEOUT`, so that a response with
-    /// new shares is not delayed.
+    /// Returns warnings about the seals. Waits at most `SEAL_CHECK_TIMEOUT`, because the response
+    /// may also carry newly created shares, which must not be delayed.
     async fn seal_warnings(&self, region: &RegionServer) -> Result<Vec<String>, Status> {
         let view = region.view();
         let found = match timeout(SEAL_CHECK_TIMEOUT, self.probe_seals(view.wrapped_root_keys()))

@@ -1,4 +1,4 @@
-//! What all calls of the admin API share: the audit of the operator, and the choice of a Region.
+//! What all admin API handlers share: writing audit records and selecting the Region.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -50,7 +50,7 @@ impl AdminService {
         Ok(operator)
     }
 
-    /// Writes an additional audit record with the account and parameters of an intended change.
+    /// Before a change, writes a second audit record that has the change's account and parameters.
     pub(super) fn audit_change(
         &self,
         operator: &Operator,
@@ -99,7 +99,7 @@ impl AdminService {
         found.ok_or_else(unknown)
     }
 
-    /// Runs `answer` on a Region's latest View, on a blocking thread because it may be slow.
+    /// Runs `answer` with an `Explainer` for the latest View, on a blocking thread: it may be slow.
     pub(super) async fn with_explainer<T: Send + 'static>(
         &self,
         region: &str,
@@ -128,7 +128,7 @@ impl AdminService {
     }
 }
 
-/// Returns the operator that the TLS listener or the socket's peer credentials identify.
+/// Returns the operator that the TLS listener authenticated, or else the Unix socket's client.
 fn identify_operator<T>(request: &Request<T>) -> Option<Operator> {
     if let Some(remote) = request.extensions().get::<Operator>() {
         return Some(remote.clone());

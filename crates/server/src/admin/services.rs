@@ -1,4 +1,4 @@
-//! Services and their access keys.
+//! Manages service principals, such as `s3.amazonaws.com`, and their access keys.
 //!
 //! Each service has its own account, with no other principals. The service's access keys are the
 //! root access keys of that account.
@@ -18,7 +18,7 @@ use super::errors::{failed_precondition, internal};
 
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
     let name = parse_service_name(name)?;
-    // This name is reserved: trust policies use it to allow callers with client certificates.
+    // Trust policies use this reserved name to allow callers that have client certificates.
     if name.as_str() == CERTIFICATES {
         let why = format!("{name} stands for the certificates of gRPC callers");
         return Err(Status::invalid_argument(why));
@@ -29,7 +29,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     let view = region.view();
     let mut others = view.accounts().filter_map(|account| account.service.as_ref());
     if let Some(other) = others.find(|other| other.signing_name() == name.signing_name()) {
-        // With a shared signing scope, one service could replay requests signed for the other.
+        // With the same SigV4 signing name, one service could replay requests signed for the other.
         let scope = name.signing_name();
         let why =
             format!("requests to {name} and to {other} are both signed for the service {scope}");
@@ -40,7 +40,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     Ok(access_key_to_proto(&new.access_key_id, &new.secret))
 }
 
-/// Lists all services, in order of their accounts.
+/// Lists all services, ordered by account id.
 pub(super) fn list(view: &View) -> proto::ListServicesResponse {
     let services = view.accounts().filter_map(|account| {
         let keys = view.access_keys_of(account.id, None);

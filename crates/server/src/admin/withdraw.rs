@@ -1,4 +1,4 @@
-//! The admin call that withdraws a published key.
+//! The admin call that withdraws a public key from its account's published JWK Set.
 
 use keystead_admin_api::proto::WithdrawKeyResponse;
 use keystead_audit::Parameters;
@@ -13,7 +13,7 @@ use tonic::Status;
 use super::break_glass::parse_key_id;
 use super::errors::failed_precondition;
 
-/// Deletes the aliases that publish a key, after `record` has written the audit record.
+/// Calls `record` to write the audit record, then deletes the aliases that publish the key.
 pub(super) async fn withdraw_key(
     region: &RegionServer,
     view: &View,

@@ -1,5 +1,5 @@
-//! Finds policies that this release evaluates differently from the first release. Principals that
-//! relied on the old behaviour may lose access.
+//! Finds policies that this release of Keystead evaluates differently than its first release did.
+//! Principals that relied on the old behaviour may lose access.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::to_proto;
 /// A policy statement whose meaning has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReinterpretedStatement {
-    /// The ARN of a key, or the name of a policy as it appears in explanations.
+    /// For a key policy, the key's ARN. Otherwise the policy's name, as shown in explanations.
     pub policy: String,
     /// The number of the statement, counted from 1.
     pub statement: u32,
@@ -47,7 +47,8 @@ pub fn reinterpreted_statements(view: &View) -> Vec<ReinterpretedStatement> {
     for key in view.all_keys(None) {
         let arn = KeyArn { region: region.clone(), account: key.account, id: key.id }.to_string();
         all.extend(cross_account_statements(view, key, &arn));
-        // Most policies have no affected statement, so skip the check for each principal.
+        // Shortcut: if no statement is affected even when all variables are unset, then none is
+        // affected for any principal. This holds for most policies.
         if key.policy.document.changed_statements(&Context::new()).is_empty() {
             continue;
         }
@@ -64,11 +65,11 @@ pub fn reinterpreted_statements(view: &View) -> Vec<ReinterpretedStatement> {
     all
 }
 
-/// Bounds the output, as every key policy is checked for every principal. Once this many names are
-/// listed, each further statement lists only its first principal and counts the others.
+/// Limits the output, which can grow with keys times principals. Once this many names are listed
+/// in total, each further statement lists only its first principal and counts the others.
 const MAX_LISTED_PRINCIPALS: usize = 100_000;
 
-/// The affected principals of each statement, by policy, statement number and `Sid`.
+/// Maps each statement (policy, statement number, `Sid`) to the principals that it affects.
 #[derive(Default)]
 struct AffectedStatements {
     statements: BTreeMap<(String, u32, Option<String>), AffectedPrincipals>,

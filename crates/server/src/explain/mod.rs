@@ -1,5 +1,5 @@
-//! Explains to operators why a request is allowed or denied, and who may use a key. It runs the
-//! same authorisation query in `keystead_access` as real requests do.
+//! Explains to operators why a request is allowed or denied, and who may use a key. The answers
+//! come from the code in `keystead_access` that also authorises real requests.
 
 mod changed_semantics;
 mod erasure;
@@ -88,8 +88,7 @@ impl Explainer<'_> {
         }
     }
 
-    /// Returns whether the principal's account is suspended or missing, which overrides all
-    /// policies.
+    /// Returns whether the principal's account is suspended or missing. Then no policy can allow.
     fn is_suspended(&self, principal: &Principal) -> bool {
         self.view.account(principal.account()).is_none_or(|account| account.suspended)
     }
@@ -135,8 +134,8 @@ impl Explainer<'_> {
         })
     }
 
-    /// Returns the decision, and the statements and grants that were not decisive. These include
-    /// grants for other principals or operations, which a real request skips.
+    /// Returns the decision, and one step for each statement or grant that did not decide it. The
+    /// steps include grants for other principals or operations, which a real request skips.
     fn decision_and_steps(
         &self,
         question: &AuthorisationQuery<'_, '_>,
@@ -163,14 +162,14 @@ impl Explainer<'_> {
     }
 }
 
-/// Returns a simulated session of the role `arn`, to evaluate the role's permissions.
+/// If `arn` names a role, makes up a session of that role: only a session can be a caller.
 fn simulated_session(arn: &str) -> Option<SessionArn> {
     let role: IamArn = arn.parse().ok()?;
     let session = "explain".parse().ok()?;
     Some(SessionArn { account: role.account, role: role.role_name()?.clone(), session })
 }
 
-/// Returns notes about other obstacles to the request, such as the key state.
+/// Returns notes on what else could make the request fail, such as the key state.
 fn obstacle_notes(action: &Action, key: &Key) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(error) = &key.policy.parse_error {
@@ -188,7 +187,7 @@ fn obstacle_notes(action: &Action, key: &Key) -> Vec<String> {
     notes
 }
 
-/// Returns a note about CreateGrant's additional check when only a grant allows the request.
+/// If a grant allows CreateGrant, returns a note that the new grant may allow no more than it.
 fn child_grant_note(action: &str, decision: &proto::Decision) -> Option<String> {
     let by_grant = decision.by.first().is_some_and(|by| by.kind == to_proto::GRANT_SOURCE_KIND);
     let text = "A grant that is made by right of another one may allow no more than that.";

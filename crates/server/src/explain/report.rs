@@ -1,5 +1,5 @@
-//! The security report: published keys, keys open to any account, old access keys, root access
-//! keys, and unsafe settings.
+//! The security report. It lists published keys, keys that any account can use, old and root access
+//! keys, policy statements whose meaning has changed, and disabled security checks.
 
 use keystead_admin_api::proto;
 use keystead_kms::published_keys;
@@ -41,7 +41,7 @@ impl Explainer<'_> {
     }
 
     fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
-        // A development node has no such settings.
+        // A development node has no `[security]` section in which to enable the checks.
         if self.region.settings.dev_faults.is_some() {
             return Vec::new();
         }
@@ -51,8 +51,8 @@ impl Explainer<'_> {
             .collect()
     }
 
-    /// Returns the statements of a key policy that let an unknown account use the key. Only the
-    /// caller's identity and IP address are simulated.
+    /// Returns the statements of a key policy that let an unknown account use the key. Only
+    /// conditions on the caller's identity or origin are evaluated; the others count as met.
     fn public_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
         let region = self.region.name().clone();
         let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
@@ -113,10 +113,11 @@ fn access_key_to_proto(credential: &AccessKey, owner: String, now: UnixMillis) -
     }
 }
 
-/// IP addresses reserved for documentation. A policy that allows them allows almost any address.
+/// Source addresses of the simulated outsider. They are reserved for documentation, so a policy
+/// that allows them probably allows any address.
 const OUTSIDER_ADDRESSES: [&str; 2] = ["203.0.113.77", "2001:db8::77"];
 
-/// Returns the condition keys of an outsider's request for a key of `owner`.
+/// Returns the condition keys of a request from `account` at `address` for a KMS key of `owner`.
 fn outsider_context(account: AccountId, address: &str, owner: AccountId) -> Context {
     let mut context = Context::new();
     context.add("aws:PrincipalArn", Principal::Root(account).to_string());

@@ -1,4 +1,4 @@
-//! Finds who may assume a role, and which roles a role's sessions may have assumed.
+//! Finds who may assume a role, and which other roles a session of that role can assume.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ impl Explainer<'_> {
         users.chain(others.map(|other| other.arn().to_string())).chain(named).collect()
     }
 
-    /// Returns the roles that sessions of `role` may have assumed, directly or by role chaining.
+    /// Returns the roles that a session of `role` can assume, directly or by role chaining.
     pub(crate) fn reachable_roles(&self, role: &Arc<Role>) -> Vec<Arc<Role>> {
         let mut reached = BTreeMap::<RoleId, Arc<Role>>::new();
         let mut next = vec![role.clone()];

@@ -17,14 +17,14 @@ use super::{ExplainError, Explainer};
 /// The prefix of condition keys that refer to the encryption context.
 const ENCRYPTION_CONTEXT_PREFIX: &str = "kms:EncryptionContext:";
 
-/// Limits on the size of the request context, because `who_can` copies it for every principal.
+/// Limits on the condition values of one simulation. `who_can` copies them for every principal.
 const MAX_VALUES: usize = 1000;
 const MAX_CONTEXT_BYTES: usize = 64 * 1024;
 
 pub(super) struct SimulatedRequest<'a> {
     pub(super) action: &'static Action,
     pub(super) key: &'a str,
-    /// The account of the key, for key names that include no account.
+    /// The account in which to look up `key`, unless `key` is an ARN.
     pub(super) account: Option<AccountId>,
     pub(super) simulation: Simulation,
     encryption_context: BTreeMap<String, String>,
@@ -68,7 +68,7 @@ impl<'a> SimulatedRequest<'a> {
         Ok(Self { action, key: &asked.key, account, simulation, encryption_context })
     }
 
-    /// Resolves the key, and attaches the facts that a real request would supply.
+    /// Resolves the key, and adds the condition values that a real request would have.
     pub(super) fn resolve_resource(
         &self,
         explainer: &Explainer<'_>,
@@ -111,7 +111,7 @@ fn strip_prefix_ignore_case<'t>(text: &'t str, start: &str) -> Option<&'t str> {
     (found.eq_ignore_ascii_case(start) && !rest.is_empty()).then_some(rest)
 }
 
-/// Rejects multiple values for a single-valued key, and unknown (misspelt) `kms:` or `aws:` keys.
+/// Rejects an unknown `kms:` or `aws:` condition key, and several values for a single-valued one.
 fn validate_condition(key: &str, values: &[String]) -> Result<(), ExplainError> {
     let service = key.split_once(':').map_or("", |(service, _)| service);
     let ours = ["kms", "aws"].iter().any(|known| service.eq_ignore_ascii_case(known));

@@ -24,7 +24,6 @@ pub(super) fn decision_proto(verdict: &Verdict<'_>) -> proto::Decision {
     }
 }
 
-/// Returns the decision for any request of a suspended account.
 pub(super) fn suspended_account_decision(account: AccountId) -> proto::Decision {
     let reason = format!("denied: account {account} is suspended");
     proto::Decision { allowed: false, reason, by: Vec::new() }

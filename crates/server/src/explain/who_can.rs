@@ -14,8 +14,8 @@ use super::roles::{self, all_roots_and_users};
 use super::simulated_request::SimulatedRequest;
 use super::{ExplainError, Explainer, obstacle_notes, to_proto};
 
-/// Finding who may assume a role takes one query for every user and role. Once either limit is
-/// reached (queries, or listed names), the remaining roles are listed without that information.
+/// To list who may assume one role, every user and role needs a policy query. After this many
+/// queries, or `MAX_LISTED_NAMES` names, further roles are listed without who may assume them.
 const MAX_QUERIES: usize = 2_000_000;
 const MAX_LISTED_NAMES: usize = 100_000;
 
@@ -93,12 +93,12 @@ impl Explainer<'_> {
         })
     }
 
-    /// Infers the account for a key name: the key's owner, or else the Region's only account.
+    /// Infers the account in which to look up `name`: the key's owner, or else the only account.
     fn infer_account(&self, name: &str) -> Option<AccountId> {
         let key = name.parse::<KeyId>().ok().and_then(|id| self.view.key(&id));
         let mut accounts = self.view.accounts();
         let only = accounts.next().filter(|_| accounts.next().is_none());
-        // An ARN includes its account, so any account will do.
+        // If `name` is an ARN, the lookup uses the ARN's account, so any account will do here.
         let first = || self.view.accounts().next().filter(|_| name.starts_with("arn:"));
         key.map(|key| key.account).or_else(|| only.or_else(first).map(|account| account.id))
     }
@@ -109,8 +109,8 @@ fn allowed_principal(principal: &str, kind: &str, decision: proto::Decision) -> 
     proto::Able { principal, kind, decision: Some(decision), taken_by: Vec::new() }
 }
 
-/// Returns the services that the key policy or a grant names. Identity providers are skipped: to be
-/// allowed, a provider would need its own policies, and it has none.
+/// Returns the services that the key policy or a grant names. Skips identity providers: a provider
+/// has no identity policies, and without them it is never allowed.
 fn named_services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
     let grantees = view.grants_on(key.id, None).map(|grant| &grant.grantee.resolved);
     let named = key.policy.document.principals().chain(grantees);

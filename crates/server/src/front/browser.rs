@@ -14,13 +14,14 @@ pub fn is_from_web_page(headers: &HeaderMap) -> bool {
         || headers.get_all(FETCH_SITE).iter().any(|site| site != USER_INITIATED)
 }
 
-/// Returns whether a page may have caused the request. Over plain HTTP, browsers send
-/// `Sec-Fetch-Site` only to loopback addresses and `localhost`, not to DNS aliases of those.
+/// Like [`is_from_web_page`], but also true for a browser that omits `Sec-Fetch-Site`. Over plain
+/// HTTP, browsers send that header only to loopback addresses and `localhost`. A page could thus
+/// hide by using another DNS name for a loopback address.
 pub(super) fn may_be_from_web_page(headers: &HeaderMap) -> bool {
     is_from_web_page(headers) || (is_browser(headers) && !headers.contains_key(FETCH_SITE))
 }
 
-/// Detects a browser. PowerShell's user agent also says Mozilla, but it sends no `Accept-Language`.
+/// Also requires `Accept-Language`, to exclude PowerShell, whose user agent says Mozilla too.
 fn is_browser(headers: &HeaderMap) -> bool {
     let agent = headers.get(header::USER_AGENT);
     agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))

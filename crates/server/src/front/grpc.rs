@@ -1,9 +1,9 @@
 //! The gRPC front end. It runs the same operations and pipeline as AWS JSON, with protobuf
 //! messages.
 //!
-//! Every operation is unary: one frame in, one frame out, and the status in the trailers. This
-//! module parses the frames itself, so that a framing error is reported and audited like any other
-//! client error.
+//! Every operation is unary: one length-prefixed message (a frame) in, one out, and the status in
+//! the trailers. This module parses the frames itself, so that a framing error is reported and
+//! audited like any other client error.
 
 use std::time::Duration;
 
@@ -35,8 +35,8 @@ const ENCODING_HEADER: &str = "grpc-encoding";
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 const TIMEOUT_HEADER: &str = "grpc-timeout";
 
-/// The maximum size of an error message. It is sent in headers twice, percent-encoded and in
-/// base64, and clients accept 16 KiB of headers by default.
+/// The maximum size of an error message. The response headers carry the message twice (once
+/// percent-encoded, once in base64), and clients accept only 16 KiB of headers by default.
 const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 
 /// The size of the prefix of each message: a compression flag and the length.

@@ -1,4 +1,4 @@
-//! The standard gRPC services, health and reflection, which tonic serves.
+//! Serves the two standard gRPC services, health and reflection, through tonic.
 
 use std::sync::{Arc, OnceLock};
 
@@ -21,7 +21,7 @@ const REFLECTION_PREFIX: &str = "/grpc.reflection.";
 /// The maximum size of a health or reflection request, which names a service, symbol or file.
 const MAX_REQUEST_BYTES: usize = 4096;
 
-/// The memory that a stalled reflection call can hold: its requests and a few descriptors.
+/// The memory reserved per reflection call. A stalled call holds its requests and some descriptors.
 const REFLECTION_MEMORY_BYTES: usize = 2 * CLIENT_WINDOW_BYTES as usize;
 
 /// The descriptors of all served services.
@@ -35,7 +35,7 @@ const DESCRIPTORS: [&[u8]; 6] = [
     tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
 ];
 
-/// The reflection and health services. Built on first use, because reflection would delay startup.
+/// The health and reflection services. They are built on first use, so as not to delay startup.
 pub(super) struct StandardServices {
     readiness: Arc<Readiness>,
     routes: OnceLock<Routes>,
@@ -79,7 +79,7 @@ impl StandardServices {
     }
 }
 
-/// Returns whether a request is for health or reflection, which read their own bodies.
+/// Returns whether a request is for health or reflection. These services read the body themselves.
 pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
     let path = request.uri().path();
     is_grpc(request.headers())

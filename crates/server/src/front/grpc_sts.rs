@@ -1,5 +1,5 @@
-//! STS over gRPC. Requests are converted to query protocol forms, and JSON responses back to
-//! protobuf.
+//! STS over gRPC. Converts each protobuf request to the form parameters of AWS's query protocol,
+//! runs the ordinary STS handler, and converts the handler's JSON response to protobuf.
 
 use bytes::Bytes;
 use keystead_access::context::RequestContext;
@@ -13,8 +13,8 @@ use crate::served_region::ServedRegion;
 
 pub(super) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
 
-/// The maximum number of fields in a message, equal to the limit for form parameters. Conversion
-/// runs before authentication, and expands a field of a few bytes to several hundred.
+/// The maximum number of fields in a request, the same as for form parameters. The limit is needed
+/// because conversion precedes authentication and turns a few bytes per field into hundreds.
 const MAX_FIELDS: usize = 1000;
 
 /// An operation's name, and the conversions of its request and its response.
@@ -65,7 +65,7 @@ pub(super) async fn invoke(
     result.ok_or_else(messages::internal)
 }
 
-/// Converts a protobuf message to the equivalent form.
+/// Converts a protobuf request to the equivalent form parameters.
 fn request_to_params<M: Message>(body: &[u8]) -> Result<Params, Error> {
     if has_too_many_fields(body) {
         let text = format!("The request has more than {MAX_FIELDS} fields and list items.");
@@ -79,7 +79,8 @@ fn request_to_params<M: Message>(body: &[u8]) -> Result<Params, Error> {
     Ok(form)
 }
 
-/// Counts the top-level fields without decoding them. Nested STS structures have no lists.
+/// Whether `body` has more than `MAX_FIELDS` top-level fields, where each list item is a field.
+/// Counting the top level suffices, because nested STS structures have no lists.
 fn has_too_many_fields(mut body: &[u8]) -> bool {
     let mut fields = std::iter::from_fn(|| {
         let (tag, kind) = decode_key(&mut body).ok()?;
@@ -88,7 +89,7 @@ fn has_too_many_fields(mut body: &[u8]) -> bool {
     fields.nth(MAX_FIELDS).is_some()
 }
 
-/// Adds a value to a form: `Tags.member.1.Key` is the field `Key` of the first item of `Tags`.
+/// Adds `value` to `form`, with one parameter per leaf, named like `Tags.member.1.Key`.
 fn flatten_into_params(form: &mut Params, name: &str, value: &Value) {
     let below =
         |part: &str| if name.is_empty() { part.to_owned() } else { format!("{name}.{part}") };

@@ -14,7 +14,7 @@ use crate::readiness::Readiness;
 
 pub(super) const KMS_SERVICE: &str = "keystead.kms.v1.KeyManagementService";
 
-/// Returns the health service. The process and each of its services have the same status.
+/// Returns the health service. It reports the node's readiness for every service that is served.
 pub(super) fn service(readiness: Arc<Readiness>) -> HealthServer<impl Health> {
     HealthServer::new(ReadinessHealth(readiness))
 }

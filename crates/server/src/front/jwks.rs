@@ -1,4 +1,4 @@
-//! `GET /.well-known/jwks.json`: serves published keys without authentication.
+//! `GET /.well-known/jwks.json`: serves an account's published public keys, unauthenticated.
 //!
 //! A verifier trusts every key in a set, so each account has its own set. With a shared set, any
 //! account could sign the tokens of all others.
@@ -11,7 +11,7 @@ use tonic::body::Body;
 use super::routes::JWKS_PATH;
 use super::{Frontend, full_response, json, text_response};
 
-/// For up to `max-age`, a cache may serve a withdrawn key or lack a new one.
+/// For up to `max-age` seconds, a cache may still list a withdrawn key or omit a new key.
 const CACHE_CONTROL_VALUE: &str = "public, max-age=60";
 
 /// Serves an account's key set.

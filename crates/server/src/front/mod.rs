@@ -1,4 +1,4 @@
-//! The client listener, which routes AWS JSON, the query protocol and gRPC.
+//! Serves the port for clients. Routes each request to AWS JSON, the AWS query protocol or gRPC.
 
 mod browser;
 mod grpc;
@@ -42,8 +42,8 @@ use run_to_completion::RunToCompletion;
 pub use browser::is_from_web_page;
 pub use sealed::serve_sealed_until;
 
-/// The largest request body in bytes: the largest legal request is a policy of 128 KiB with tags,
-/// or an attestation document of 256 KiB in base64.
+/// The limit for a request body. The largest valid requests are smaller: a policy of 128 KiB with
+/// tags, or an attestation document of 256 KiB in base64.
 const MAX_BODY_BYTES: usize = 1024 * 1024;
 
 /// How long a client may take to send its body.
@@ -53,7 +53,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct FrontendOptions {
     /// Accept gRPC calls with `authorization: Bearer ACCESS_KEY:SECRET`.
     pub accept_access_keys: bool,
-    /// Reject requests that a browser sent on behalf of a page.
+    /// Reject requests that a web page made through a browser.
     pub reject_browsers: bool,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
@@ -85,7 +85,6 @@ impl Frontend {
         Self { regions, registry, options, proxies, grpc, scheduler, detached_requests: detached }
     }
 
-    /// Sets the trusted proxies.
     #[must_use]
     pub fn with_proxies(self, proxies: ProxyOptions) -> Self {
         Self { proxies: Proxies::new(proxies), ..self }
@@ -95,7 +94,7 @@ impl Frontend {
         &self.regions
     }
 
-    /// Waits up to `grace` for the requests whose callers cancelled or disconnected.
+    /// Waits up to `grace` for requests that still run after their callers cancelled or left.
     pub async fn wait_for_detached_requests(&self, grace: Duration) {
         self.detached_requests.close();
         if tokio::time::timeout(grace, self.detached_requests.wait()).await.is_err() {
@@ -115,7 +114,7 @@ impl Frontend {
         self.regions.first()
     }
 
-    /// Returns the Region of a signature's credential scope if this node serves it, else the default.
+    /// Returns the Region that a request was signed for, or the default if that one is not served.
     fn region_or_default(&self, scope: Option<&str>) -> Option<&Arc<ServedRegion>> {
         scope.and_then(|name| self.region(name)).or_else(|| self.default_region())
     }
@@ -159,7 +158,8 @@ impl Service for Frontend {
                     let answering = self.route(head, body, &info);
                     let mut response =
                         self.scheduler.run(&info.throttle_connection, answering).await;
-                    // Close the connection: load balancers avoid a diverged node only for new ones.
+                    // If this node's state has diverged, make the client reconnect. Load balancers
+                    // route only new connections away from an unhealthy node.
                     if self.regions.iter().any(|region| region.server.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
                     }
@@ -237,7 +237,7 @@ fn serialization_error(text: &'static str) -> Error {
     Error::new(ErrorCode::SerializationException, text)
 }
 
-/// Adds headers with the log index at which the request was evaluated, and with the leader.
+/// Adds headers that name the leader and the log index of the View that the request used.
 fn add_state_headers(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
     if let Some(index) = index {
         headers.insert("x-keystead-index", HeaderValue::from(index));

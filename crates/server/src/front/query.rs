@@ -1,5 +1,5 @@
-//! The query protocol: a form in the body or URL, and a response in XML or JSON. The credential
-//! scope names the service, and the parameter `Action` names the operation.
+//! AWS's query protocol, for IAM and STS: a form in the body or URL, and a response in XML or JSON.
+//! The SigV4 credential scope names the service, and the parameter `Action` names the operation.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -29,7 +29,7 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         scope_part(3).unwrap_or_else(|| scoped_service(&head.headers)),
         action,
     );
-    // Global services are signed for us-east-1, which this node may not serve.
+    // Clients sign IAM and global STS requests for us-east-1. This node may not serve that Region.
     let region =
         front.region_or_default(scope_part(2).flatten().or_else(|| scoped_region(&head.headers)));
     let signed = ReceivedRequest { head, presigned, body: body.unwrap_or_default() };
@@ -50,8 +50,8 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
     response
 }
 
-/// Parses the parameters of a request, and the signature of a presigned URL. In a URL, `+` is not a
-/// space, as in SigV4 signing.
+/// Parses the parameters of a request, and the signature of a presigned URL. A `+` in the URL stays
+/// a plus sign and does not become a space, because SigV4 reads it that way.
 fn parse_form(
     head: &Parts,
     body: Result<&Bytes, &Error>,

@@ -22,8 +22,7 @@ const INVOCATION_ID_HEADER: &str = "amz-sdk-invocation-id";
 /// The gRPC metadata key with the same purpose as [`INVOCATION_ID_HEADER`].
 const GRPC_REQUEST_ID_HEADER: &str = "keystead-request-id";
 
-/// The maximum number of concurrent requests per connection, including cancelled ones still
-/// running.
+/// Limits concurrent requests. A cancelled request counts until it has finished running.
 const MAX_REQUESTS_PER_CONNECTION: usize = 128;
 
 /// The state of one client connection.
@@ -55,7 +54,7 @@ impl ConnectionInfo {
     }
 }
 
-/// A complete request. The adapter of its protocol adds the credentials to the context.
+/// A fully read request. The protocol adapter later adds the credentials to `context`.
 pub(super) struct HttpRequest {
     pub head: Parts,
     /// The body, or the error that prevented reading it.
@@ -64,14 +63,15 @@ pub(super) struct HttpRequest {
 }
 
 impl HttpRequest {
-    /// Fails only if the random generator does.
+    /// Fails only if the random number generator fails.
     pub fn new(
         mut head: Parts,
         body: Result<Bytes, Error>,
         info: &ConnectionInfo,
         proxies: &Proxies,
     ) -> Result<Self, Error> {
-        // Release the listener's memory reservation, which a cancelled request must not keep.
+        // The extensions hold the listener's memory reservation for the body. Drop it, because a
+        // cancelled request keeps running and must not keep the reservation.
         head.extensions.clear();
         let headers = &head.headers;
         let text = |name| header_text(headers, name).map(str::to_owned);

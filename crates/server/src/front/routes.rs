@@ -11,13 +11,13 @@ pub(super) const JWKS_PATH: &str = "/.well-known/jwks.json";
 pub(super) enum Route {
     Jwks,
     Grpc,
-    /// IAM and STS, with a form in the URL or in the body.
+    /// The AWS query protocol of IAM and STS. The parameters are in the URL or in a form body.
     Query,
     AwsJson,
     NotFound,
 }
 
-/// A test of a request, and the route of the requests that pass it.
+/// A predicate, and the route for the requests that match it.
 type Rule = (fn(&Parts) -> bool, Route);
 
 /// The first rule that matches decides.
@@ -40,7 +40,7 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
     has_content_type(headers, "application/grpc")
 }
 
-/// Returns whether the body is a form. Some clients send AWS JSON with the type of a form.
+/// Whether the body is a form. Some clients label AWS JSON as a form; `X-Amz-Target` reveals that.
 pub(super) fn is_form(headers: &HeaderMap) -> bool {
     has_content_type(headers, "application/x-www-form-urlencoded")
         && !headers.contains_key("x-amz-target")

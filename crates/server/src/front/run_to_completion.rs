@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use tokio_util::task::TaskTracker;
 
-/// A future that, if dropped before it completes, continues in a task of the `detached` tracker.
+/// Wraps a future. If dropped early, it spawns the future on `detached_tasks` to finish there.
 pub(super) struct RunToCompletion<F>
 where
     F: Future<Output: Send> + Send + 'static,

@@ -1,4 +1,4 @@
-//! The error responses of a sealed node. SDKs retry after them, on this node or another one.
+//! The error responses of a sealed node. SDKs retry such requests, on this node or on another.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -38,8 +38,8 @@ impl Service for SealedService {
     }
 }
 
-/// Waits for `event`. If that takes more than a second, rejects all requests with the "sealed"
-/// error until the event occurs.
+/// Waits for `event`. During the first second, new connections wait too. After that, every request
+/// gets the "sealed" error until the event occurs.
 pub async fn serve_sealed_until<T: Send>(
     listener: Listener,
     event: impl Future<Output = T> + Send,

@@ -64,8 +64,8 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias
     Ok(done())
 }
 
-/// Returns the key that an alias points to. Changing the alias also needs a permission on that key,
-/// so the key gets the same staleness check as a key that the command names.
+/// Returns the key that an alias points to. Changing the alias needs a permission on that key, so
+/// this returns `Stale` if a right on the key was removed after the command was authorised.
 fn target_unless_stale(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
     let id = alias.target;
     let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.is_multi_region() };

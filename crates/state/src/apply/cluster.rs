@@ -8,7 +8,8 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
 
-/// Takes the cluster version from the command, so that every release computes the same state.
+/// Creates the cluster's first state. The cluster starts at the command's `version`, not at this
+/// binary's, so that members with different releases compute the same state.
 pub(super) fn initialise(
     next: &mut Transition<'_>,
     version: u32,
@@ -34,13 +35,13 @@ pub(super) fn initialise(
     Ok(done())
 }
 
-/// Raises the cluster version. A version that is not higher changes nothing.
+/// Raises the cluster version to `op.version`. Does nothing if it is already that high.
 pub(super) fn raise_version(
     next: &mut Transition<'_>,
     version: u32,
     op: &proto::RaiseVersion,
 ) -> OpResult {
-    // A member that applies the command is only known to support the command's own version.
+    // `version` is the version of the command. Members are not known to support a higher one.
     if op.version > version {
         return Err(Reason::Malformed.into());
     }
@@ -70,7 +71,7 @@ pub(super) fn create_ca(next: &mut Transition<'_>, op: &proto::CreateAuthority) 
     Ok(done())
 }
 
-/// Starts replacing the certificate authority. Does nothing if a replacement is in progress.
+/// Starts a rotation of the certificate authority (CA). Does nothing if one is in progress.
 pub(super) fn start_ca_rotation(
     next: &mut Transition<'_>,
     op: &proto::RotateAuthority,
@@ -87,7 +88,8 @@ pub(super) fn start_ca_rotation(
     Ok(done())
 }
 
-/// Takes the next step of the CA replacement, unless another leader has already taken it.
+/// Takes the next step of the CA rotation: switches to the new CA, or stops trusting the old one.
+/// Does nothing if `op.step` is outdated, which means that another leader has taken this step.
 pub(super) fn advance_ca_rotation(
     next: &mut Transition<'_>,
     op: &proto::AdvanceAuthority,

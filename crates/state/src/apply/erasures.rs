@@ -1,4 +1,4 @@
-//! Records the nodes' reports of erased key material, and prunes old records.
+//! Records the nodes' reports that they erased deleted key material from disk. Prunes old records.
 
 use keystead_types::{KeyId, NodeId};
 
@@ -11,7 +11,7 @@ use crate::transition::Transition;
 /// The maximum number of records that one command prunes, which bounds the command's cost.
 const MAX_PRUNED_PER_COMMAND: usize = 1_000;
 
-/// Records a node's erasure report. Needs no permission, and makes no request stale.
+/// Records a node's erasure report. The command needs no permission, and makes no request stale.
 pub(super) fn record_report(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpResult {
     if op.through > next.index() {
         return Err(Reason::Malformed.into());
@@ -25,7 +25,7 @@ pub(super) fn record_report(next: &mut Transition<'_>, op: &proto::RecordErased)
     Ok(done())
 }
 
-/// Removes expired records of lost key material, and reports that cover no remaining record.
+/// Removes expired `DeletedMaterial` records, then the reports that predate all remaining records.
 fn prune_expired(next: &mut Transition<'_>) {
     let clock = next.view.clock;
     let lost = next.view.erasures().deletions_after(0);

@@ -32,7 +32,7 @@ impl From<Reason> for Refusal {
 
 pub(super) type OpResult = Result<OutcomeResult, Refusal>;
 
-/// Returns the named key, or `Stale` if a permission on it was removed after authorisation.
+/// Returns the key, or `Stale` if a permission on it was removed after log index `authorised_at`.
 pub(super) fn key_unless_stale(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -45,8 +45,8 @@ pub(super) fn key_unless_stale(
     Ok(Key::clone(&key))
 }
 
-/// Like [`key_unless_stale`], but rejects AWS managed keys. They cannot be changed, and their key
-/// policy should already have denied the request.
+/// Like [`key_unless_stale`], but also rejects AWS managed keys, which callers may not change. This
+/// is a second check: their key policy should already have denied the request.
 pub(super) fn customer_key_unless_stale(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -78,8 +78,8 @@ pub(super) fn refuse_pending_deletion(key: &Key) -> Result<(), Reason> {
     }
 }
 
-/// Rejects a multi-Region key while this Region is catching up after a rollback: until all peers
-/// have answered, another Region may hold the primary.
+/// Rejects a multi-Region key if this Region was rolled back to an older state and still awaits a
+/// full sync from a peer. The primary may have moved to another Region in the meantime.
 pub(super) fn refuse_until_resynced(next: &Transition<'_>, key: &Key) -> Result<(), Reason> {
     let unknown = key.multi_region.is_some() && next.view.awaits_full_sync();
     if unknown { Err(Reason::RelativesUnknown) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Replay protection for the calls with which services forward requests.
+//! Records each GetForwardAccessToken call of a service, so that the call cannot be replayed.
 
 use keystead_types::UnixMillis;
 
@@ -8,7 +8,7 @@ use crate::limits::{FORWARDED_CALL_RETENTION_MS, MAX_FORWARDED_CALLS};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// A command adds one entry and prunes up to this many, so that expired entries do not pile up.
+/// Each command adds one call and prunes up to this many expired calls, so they do not pile up.
 const MAX_PRUNED_PER_COMMAND: usize = 4;
 
 /// Records a call, and rejects a replay. Also rejects a call that is old enough to have been

@@ -30,11 +30,11 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         ImportIntent::Existing => false,
     };
     if new && key.awaits_successor() {
-        // The Region that is taking over as the primary would not receive the new key material.
+        // Another Region is taking over as the primary, and would not receive the new key material.
         return Err(Reason::KeyUpdating.into());
     }
     if new && key.as_replica().is_some() {
-        // Only the primary can add key material; a replica imports the primary's.
+        // Only the primary can add key material. A replica can import only what the primary added.
         return Err(Reason::KeyNotPrimary.into());
     }
     match known {
@@ -45,7 +45,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
     if key.state == KeyState::PendingImport && key.has_all_material() {
         key.state = KeyState::Enabled;
     }
-    // If there are replicas, the key cannot rotate to the key material until they have imported it.
+    // A primary cannot rotate to this key material until its replicas have imported it too.
     next.update_propagation(&mut key);
     next.put_key(key);
     Ok(OutcomeResult::MaterialImported(proto::MaterialImported { material_id }))
@@ -88,7 +88,7 @@ pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> 
     Ok(done())
 }
 
-/// Returns the named key without its expired key material. Rejects origins other than `EXTERNAL`.
+/// Returns a copy of the key, with expired material removed. Rejects origins other than `EXTERNAL`.
 fn external_key(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -104,7 +104,7 @@ fn external_key(
     Ok(key)
 }
 
-/// Parses the key material in the command. The result is in the state `PendingRotation`.
+/// Parses the key material in the command, and gives it the state `PendingRotation`.
 fn parse_material(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
     let record = op.material.as_ref()?;
     let origin = enum_from_code(record.origin, Origin::from_code)?;
@@ -131,7 +131,7 @@ fn reimport(known: &mut Material, again: Material, described: bool) {
     }
 }
 
-/// Adds key material. A key's first material is current at once; later ones await a rotation.
+/// Adds key material. A key's first material becomes current; later material waits for a rotation.
 fn add_material(key: &mut Key, material: Material) -> Result<(), Reason> {
     let mut materials = key.materials.to_vec();
     if materials.is_empty() {

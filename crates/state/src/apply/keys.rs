@@ -1,4 +1,4 @@
-//! Commands that create, enable, disable, describe and delete keys.
+//! Commands that create, enable, disable and delete keys, and that change their descriptions.
 
 use keystead_types::{
     AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
@@ -113,7 +113,8 @@ fn set_state(
         KeyState::Updating => return Err(Reason::KeyUpdating.into()),
         _ => {}
     }
-    // Cancelling a deletion leaves the key disabled, even if its key material is missing.
+    // CancelKeyDeletion leaves a key Disabled even if it lacks key material. Enabling such a key
+    // makes it PendingImport.
     let lacks_material = state == KeyState::Enabled && !key.has_all_material();
     let state = if lacks_material { KeyState::PendingImport } else { state };
     if key.state != state {

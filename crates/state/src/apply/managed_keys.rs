@@ -75,7 +75,7 @@ impl Key {
     }
 }
 
-/// Returns the alias of a service's key. Service names have lower-case letters, digits and hyphens.
+/// Returns `alias/aws/<service>`, or `None` unless `service` matches `[a-z0-9-]+`.
 fn alias_of(service: &str) -> Option<AliasName> {
     let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     let named = !service.is_empty() && service.bytes().all(allowed);

@@ -43,7 +43,7 @@ pub struct Applied {
     pub changes: Vec<RowChange>,
 }
 
-/// A command from a newer version. The node must stop: skipping it would make the state diverge.
+/// A command from a newer release. The node must stop, because its state would diverge otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this program supports cluster version {CLUSTER_VERSION}, but the log has a command of version \
@@ -53,8 +53,8 @@ pub struct UnknownCommand {
     version: u32,
 }
 
-/// Applies a command at a log index. Data that no other View shares is changed in place, so only
-/// the first of several consecutive commands has to copy it.
+/// Applies a command at a log index. The View is copy-on-write: data shared with another View is
+/// copied on its first change, and the following commands change that copy in place.
 ///
 /// # Errors
 /// Returns [`UnknownCommand`] and leaves the View unchanged if the command is too new. A command
@@ -79,7 +79,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     if let Some(uninitialised) = uninitialised
         && !next.view.is_initialised()
     {
-        // No row stores the clock before initialisation, so undo the change in memory too.
+        // Before initialisation, the clock cannot be stored on disk. Undo its advance in memory.
         *next.view = uninitialised;
         return Ok(Applied { outcome, changes: Vec::new() });
     }

@@ -44,8 +44,8 @@ pub(super) fn parse_trust_policy(view: &View, text: &str) -> Result<Policy, Reas
 }
 
 impl Policy {
-    /// Parses the policy of a key in another Region, and binds it to this Region's principals.
-    /// Principals that do not exist here stay unbound, because they make no requests here.
+    /// Parses the policy of another Region's key, and binds its users and roles to their unique ids
+    /// in this Region. Those that do not exist here stay unbound: they make no requests here.
     pub fn from_other_region(view: &View, text: &str) -> Self {
         let unbound = Self::new(text, BTreeMap::new());
         let known = |named| resolve_principal(view, named).flatten();
@@ -61,7 +61,8 @@ fn bind_principals(
     make: impl Fn(BTreeMap<String, String>) -> Policy,
 ) -> Result<Policy, Reason> {
     let unbound = make(BTreeMap::new());
-    // A peer Region with a newer version may offer a replica whose policy version 8 cannot parse.
+    // While the cluster is at version 8, reject a policy that version 8 cannot parse. A peer Region
+    // with a newer version may send such a policy when it replicates a key.
     let is_too_new = rules_for_cluster_version(view) == Rules::Version8
         && Document::parse_with_rules(Rules::Version8, kind, &unbound.text).is_err();
     if unbound.parse_error.is_some() || unbound.document.kind() != kind || is_too_new {
@@ -76,8 +77,8 @@ fn bind_principals(
     Ok(if ids.is_empty() { unbound } else { make(ids) })
 }
 
-/// Returns the ARN and unique id of a user or role that is named by ARN, `Some(None)` for any other
-/// valid principal, and `None` if the principal does not exist.
+/// Looks up a policy's principal. Returns `None` if it does not exist, `Some(Some((arn, id)))` for
+/// a user or role named by ARN, and `Some(None)` for a principal that needs no unique id.
 pub(super) fn resolve_principal(
     view: &View,
     named: &NamedPrincipal,
@@ -140,7 +141,7 @@ pub(super) fn refuse_lockout(
     if can_put_key_policy(&query, &policies) { Ok(()) } else { Err(Reason::PolicyLockout) }
 }
 
-/// Selects the policy rules by cluster version, so that all releases get the same result.
+/// Selects the policy rules by cluster version, so that members on different releases agree.
 fn rules_for_cluster_version(view: &View) -> Rules {
     if view.cluster_version() < AWS_POLICY_VERSION { Rules::Version8 } else { Rules::Current }
 }

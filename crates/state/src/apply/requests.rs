@@ -23,8 +23,8 @@ pub(super) fn store_result(next: &mut Transition<'_>, command: &Command, outcome
     });
 }
 
-/// Removes the oldest chunk of results if all have expired, or if too many are stored. Removing one
-/// chunk per command is fast, and enough because a command adds at most one result.
+/// Removes the oldest chunk if all its results have expired, or if the state has too many results.
+/// Removing one chunk per command is fast, and it suffices, as a command adds at most one result.
 pub(super) fn prune_expired(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
     let newest = chunk.newest_time();
@@ -35,8 +35,8 @@ pub(super) fn prune_expired(next: &mut Transition<'_>) {
     }
 }
 
-/// Returns the first 8 bytes of the request id, which identify the command in revisions and peer
-/// messages. A command without a request id gets 0; it initiates no messages to other Regions.
+/// Returns the first 8 bytes of the request id. They identify the command in key revisions and in
+/// messages to peers. Returns 0 if there is no request id: such commands initiate no messages.
 pub(super) fn short_request_id(command: &Command) -> u64 {
     command.request_id.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }

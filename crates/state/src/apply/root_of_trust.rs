@@ -78,12 +78,12 @@ pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken
     Ok(done())
 }
 
-/// The minimum time until any key is deleted after a recovery or restore. The deletion may have
-/// been cancelled in the history that was lost.
+/// After a recovery or restore, no key is deleted for this long. A scheduled deletion may have been
+/// cancelled by a change that was lost.
 const DELETION_GRACE_MS: u64 = 7 * UnixMillis::DAY_MS;
 
-/// Starts a new incarnation from the state of one node or of a backup. Later changes are lost and
-/// may include revocations, so all sessions are revoked.
+/// Starts a new incarnation from the state of one node or of a backup. Changes made after that
+/// state was saved are lost. They may have revoked sessions, so this revokes all sessions.
 pub(super) fn begin_incarnation(
     next: &mut Transition<'_>,
     op: &proto::BeginIncarnation,
@@ -106,7 +106,7 @@ pub(super) fn begin_incarnation(
     Ok(done())
 }
 
-/// Starts the next domain key epoch. Earlier domain keys are kept to unwrap data in flight.
+/// Adds a new domain key. Earlier domain keys stay, to unwrap material that is not rewrapped yet.
 pub(super) fn rotate_domain_key(
     next: &mut Transition<'_>,
     op: &proto::RotateDomainKey,
@@ -122,7 +122,8 @@ pub(super) fn rotate_domain_key(
     Ok(done())
 }
 
-/// Stores key material rewrapped under a newer domain key. Skips any that has changed meanwhile.
+/// Stores key material that was rewrapped under a newer domain key. Skips material that has since
+/// been deleted, or rewrapped under the same or a later domain key.
 pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMaterials) -> OpResult {
     for new in &op.materials {
         let known = next.view.domain_key(wrapping_epoch(&new.wrapped)).is_some();
@@ -143,7 +144,7 @@ pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMate
     Ok(done())
 }
 
-/// Returns the epoch of the root key that a seal wraps, or 0 if it has none.
+/// Returns the epoch (generation number) of a wrapped root key, or 0 if it is malformed.
 fn root_key_epoch(sealed: &WrappedRootKey) -> u32 {
     sealed.epoch().unwrap_or_default()
 }

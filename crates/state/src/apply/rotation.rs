@@ -124,7 +124,7 @@ fn check_state_allows_rotation(key: &Key) -> Result<(), Reason> {
     match key.state {
         KeyState::Disabled => Err(Reason::KeyDisabled),
         KeyState::PendingImport => Err(Reason::KeyPendingImport),
-        // The shared properties are frozen while another Region takes over as the primary.
+        // Rotation is shared by related keys, so it is frozen while a replica becomes the primary.
         KeyState::Updating if key.awaits_successor() => Err(Reason::KeyUpdating),
         _ => Ok(()),
     }
@@ -135,8 +135,8 @@ pub(super) fn schedule_from_now(next: &Transition<'_>, period_days: u32) -> Rota
     RotationSchedule { period_days, next_at: next.view.clock.plus(period) }
 }
 
-/// Makes new key material current; the old stays for decryption. If the key has replicas, the new
-/// key material stays in the state `Propagating` until every replica has it.
+/// Adds key material and makes it current. Older material stays for decryption. If the key has
+/// replicas, the new material is `Propagating` instead, until every replica has it.
 fn add_current_material(
     key: &mut Key,
     material: Option<&proto::MaterialRecord>,

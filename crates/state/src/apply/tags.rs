@@ -1,4 +1,4 @@
-//! Commands for key tags. Policies can match tags, so every change may remove a permission.
+//! Commands for key tags. Policy conditions can test tags, so any change may remove a permission.
 
 use super::{OpResult, customer_key_unless_stale, done, refuse_pending_deletion};
 use crate::proto::{self, Reason};
@@ -15,7 +15,7 @@ pub(super) fn tag(
     refuse_pending_deletion(&key)?;
     let before = key.tags.len();
     key.tags.extend(op.tags.clone());
-    // A key may have more tags from an earlier, higher quota; their values can still be changed.
+    // If the quota was lowered, a key may already exceed it. Its tags can still get new values.
     if key.tags.len() > quotas.tags_per_key.max(before) {
         return Err(Reason::TagLimit.into());
     }

@@ -1,4 +1,4 @@
-//! Records the last use of keys, access keys and roles, which nodes report in batches.
+//! Records when KMS keys, access keys and roles were last used. Nodes report uses in batches.
 
 use keystead_types::UnixMillis;
 
@@ -17,8 +17,9 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> Op
     let uses: Option<Vec<_>> = op.uses.iter().map(KeyUse::from_record).collect();
     let uses = uses.ok_or(Reason::Malformed)?;
     next.start_usage_tracking();
-    // Cap the time, or a node with a fast clock would hide all later uses. Allow some slack: the
-    // replicated clock lags until a new leader has heard the clocks of the other members.
+    // Cap the reported times, or a time from a node with a fast clock would hide all later uses.
+    // `ahead_ms` adds slack, as the replicated clock lags until a new leader has heard from the
+    // other members what time it is.
     let latest = UnixMillis(next.view.clock.0.saturating_add(op.ahead_ms));
     for reported in uses {
         let reported = KeyUse { at: reported.at.min(latest), ..reported };

@@ -5,18 +5,18 @@ use keystead_policy::{Document, Kind, NamedPrincipal};
 use crate::proto::CreateGrant;
 use crate::proto::command::Operation;
 
-/// The greatest version of commands and records that this software understands. Release 0.1.0 has
-/// version 8, and 0.2.0 has version 9.
+/// The highest cluster version that this build supports. A cluster version defines which commands
+/// and records may be used. Release 0.1.0 supports up to version 8, and 0.2.0 up to version 9.
 pub const CLUSTER_VERSION: u32 = 10;
 /// From this cluster version, policy evaluation follows the AWS documentation, including in the
-/// state machine. The version also adds AWS managed policies and federated users, and makes the tag
-/// keys of policies and OIDC providers case-sensitive.
+/// state machine. The version also adds AWS managed policies and federated users. It makes tag keys
+/// case-sensitive on policies and OIDC providers.
 pub const AWS_POLICY_VERSION: u32 = 9;
-/// The cluster version from which sessions stay invalid after their access key is reactivated or
-/// their suspended account is resumed.
+/// From this cluster version, reactivating an access key or resuming a suspended account does not
+/// make its earlier sessions valid again.
 pub(super) const SESSION_CUTOFF_VERSION: u32 = 9;
-/// From this cluster version, an operator can fail over from a lost Region. Connecting a Region
-/// then also requests a full sync from it, which does not block any key.
+/// From this cluster version, an operator can fail over from a lost Region. Also, connecting a peer
+/// Region requests a full sync from that peer. Keys stay usable during this sync.
 pub(super) const FAILOVER_VERSION: u32 = 9;
 /// The cluster version from which the members' certificate authority can be replaced.
 const CA_ROTATION_VERSION: u32 = 9;
@@ -28,8 +28,8 @@ const KEY_STORES_VERSION: u32 = 9;
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
 
-/// Returns the cluster version that a command requires. Older members would stop at the command or
-/// apply it differently. Every new command or command field must be listed here.
+/// Returns the cluster version that a command requires. A member with an older release would halt
+/// at the command or apply it differently. Every new command or command field must be listed here.
 pub fn required_version(operation: &Operation) -> u32 {
     match operation {
         Operation::RaiseVersion(op) => op.version,

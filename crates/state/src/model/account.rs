@@ -9,13 +9,13 @@ pub struct Account {
     pub created: UnixMillis,
     /// Whether the account is suspended, which blocks all requests of its principals.
     pub suspended: bool,
-    /// The log index of the last suspension.
+    /// The log index of the last suspension. Commands authorised before that index are stale.
     pub rights_removed_at: u64,
-    /// Sessions of the account root issued before this time are revoked; zero if none are.
+    /// The account root's sessions are revoked if issued before this time. Zero revokes none.
     pub sessions_valid_after: UnixMillis,
-    /// The cutoff of the last suspension: all sessions issued before this time are invalid.
+    /// The time of the last suspension. All the account's sessions issued before it stay invalid.
     pub suspension_cutoff: UnixMillis,
-    /// The service that owns the account, if any. That service is then the account root.
+    /// The service that owns the account, if any. Its principal then takes the place of the root.
     pub service: Option<ServiceName>,
 }
 
@@ -36,13 +36,14 @@ pub struct AccessKey {
     pub account: AccountId,
     /// The user that owns the access key, or `None` for the account root.
     pub user: Option<UserId>,
-    /// The secret, sealed for the purpose "credential" and bound to the id.
+    /// The secret, encrypted by the keyring for `Purpose::Credential` and bound to `id`.
     pub sealed_secret: Vec<u8>,
     pub created: UnixMillis,
     /// Whether the access key may sign requests.
     pub active: bool,
-    /// The log index of the last change that removed a permission.
+    /// The log index of the last deactivation. Commands authorised before that index are stale.
     pub rights_removed_at: u64,
-    /// The log index of creation or last deactivation; part of every cache key for the secret.
+    /// The log index of creation or last deactivation. Sessions and cached signing keys derived
+    /// from this access key are valid only for the same version.
     pub version: u64,
 }

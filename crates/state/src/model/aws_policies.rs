@@ -8,7 +8,7 @@ use keystead_types::{AccountId, IamPath, PolicyId, PolicyName, UnixMillis};
 
 use crate::model::{ManagedPolicy, Policy, PolicyVersion};
 
-/// An entry of the AWS Managed Policy Reference.
+/// A policy as AWS publishes it in its "AWS Managed Policy Reference".
 struct PublishedPolicy {
     name: &'static str,
     id: &'static str,

@@ -18,10 +18,10 @@ pub(crate) struct Cluster {
     pub(crate) used_join_tokens: Vec<UsedJoinToken>,
 }
 
-/// One epoch of the domain key, wrapped under the root key.
+/// A domain key, wrapped under the root key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomainKey {
-    /// The epoch number, starting at 1.
+    /// Numbers the Region's successive domain keys, starting at 1.
     pub epoch: u32,
     pub wrapped: Vec<u8>,
     pub created: UnixMillis,
@@ -34,12 +34,12 @@ pub struct DomainKey {
 pub struct StoredCa {
     /// The CA certificate, in DER.
     pub certificate: Vec<u8>,
-    /// The CA's private key, in PKCS#8, sealed.
+    /// The CA's private key, in PKCS#8, encrypted under a key derived from the root key.
     pub encrypted_key: Vec<u8>,
     pub created: UnixMillis,
-    /// A counter that increases with each step of a CA replacement.
+    /// A counter that increases with each step of a CA rotation.
     pub ca_rotation_step: u64,
-    /// The certificate and sealed private key of the next CA, which members already trust.
+    /// During a rotation: the next CA's `certificate` and `encrypted_key`. Members trust it too.
     pub next: Option<(Vec<u8>, Vec<u8>)>,
     /// The certificate of the previous CA, while members still trust it.
     pub previous: Option<Vec<u8>>,

@@ -33,7 +33,7 @@ pub struct GrantPrincipal {
 }
 
 impl GrantPrincipal {
-    /// Returns the index key for grants: the unique id of a user or role, otherwise the name.
+    /// Returns the value by which grants are indexed: a user's or role's unique id, else the name.
     pub(crate) fn index_key(&self) -> Arc<str> {
         match &self.resolved {
             NamedPrincipal::UniqueId(id) => id.as_str().into(),
@@ -49,13 +49,13 @@ pub struct GrantConstraints {
     pub context_equals: Option<BTreeMap<String, String>>,
     /// The encryption context must include these pairs.
     pub context_subset: Option<BTreeMap<String, String>>,
-    /// The request must be made for this resource.
+    /// The request's `aws:SourceArn` must match: the resource on whose behalf a service calls.
     pub source_arn: Option<Box<str>>,
 }
 
 impl Grant {
-    /// Returns whether two grants are equal apart from their ids, their creation times and the
-    /// names of principals that were renamed in between.
+    /// Returns whether two grants are equal, ignoring their ids and creation times. Principals are
+    /// compared by `resolved`, so a renamed principal still matches.
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let named = |principal: &GrantPrincipal| principal.resolved.clone();
         let Self { id, created, .. } = *self;

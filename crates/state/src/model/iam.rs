@@ -14,7 +14,6 @@ use crate::model::{Policy, policy_size};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Permissions {
     pub inline: BTreeMap<PolicyName, Arc<Policy>>,
-    /// The attached managed policies.
     pub attached: BTreeSet<PolicyId>,
 }
 
@@ -30,7 +29,7 @@ pub struct User {
     pub id: UserId,
     pub account: AccountId,
     pub path: IamPath,
-    /// The name, unique in the account, ignoring case.
+    /// Unique in the account, ignoring case.
     pub name: UserName,
     pub created: UnixMillis,
     /// The tags. No two tag keys differ only in case.
@@ -40,7 +39,7 @@ pub struct User {
     pub groups: BTreeSet<GroupId>,
     /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
-    /// The user's sessions issued before this time are revoked; zero if none are.
+    /// Sessions that were issued before this time are revoked. Zero means no revocation.
     pub sessions_valid_after: UnixMillis,
 }
 
@@ -57,7 +56,7 @@ pub struct Role {
     pub id: RoleId,
     pub account: AccountId,
     pub path: IamPath,
-    /// The name, unique in the account, ignoring case. It never changes.
+    /// Unique in the account, ignoring case. A role cannot be renamed.
     pub name: RoleName,
     pub description: Box<str>,
     pub max_session_seconds: u32,
@@ -69,7 +68,7 @@ pub struct Role {
     pub boundary: Option<PolicyId>,
     /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
-    /// The role's sessions issued before this time are revoked; zero if none are.
+    /// Sessions that were issued before this time are revoked. Zero means no revocation.
     pub sessions_valid_after: UnixMillis,
 }
 
@@ -92,7 +91,7 @@ pub struct OidcProvider {
     pub client_ids: Vec<String>,
     /// The certificate thumbprints. They are stored and returned, but never checked.
     pub thumbprints: Vec<String>,
-    /// The tags. Tag keys are case-sensitive from cluster version 9.
+    /// Tag keys are case-sensitive once the cluster version is 9 or higher.
     pub tags: BTreeMap<String, String>,
     pub created: UnixMillis,
     /// The log index of the last change that may have removed a permission.
@@ -110,7 +109,7 @@ pub struct Group {
     pub id: GroupId,
     pub account: AccountId,
     pub path: IamPath,
-    /// The name, unique in the account, ignoring case.
+    /// Unique in the account, ignoring case.
     pub name: GroupName,
     pub created: UnixMillis,
     /// The policies that apply to the group's members.
@@ -126,13 +125,13 @@ impl Group {
     }
 }
 
-/// A policy that users, groups and roles share, in up to five versions.
+/// A policy that can be attached to several users, groups and roles. It has up to five versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ManagedPolicy {
     pub id: PolicyId,
     pub account: AccountId,
     pub path: IamPath,
-    /// The name, unique in the account, ignoring case.
+    /// Unique in the account, ignoring case.
     pub name: PolicyName,
     pub description: Box<str>,
     pub created: UnixMillis,
@@ -144,7 +143,7 @@ pub struct ManagedPolicy {
     pub default_version: u32,
     /// The highest version number ever used.
     pub latest_version: u32,
-    /// The tags. Tag keys are case-sensitive from cluster version 9.
+    /// Tag keys are case-sensitive once the cluster version is 9 or higher.
     pub tags: BTreeMap<String, String>,
     /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
@@ -168,7 +167,7 @@ impl ManagedPolicy {
         self.versions.iter().find(|version| version.number == number)
     }
 
-    /// Returns the default version, which is the one that is evaluated.
+    /// Returns the default version. Authorisation evaluates only this version.
     pub fn default_version(&self) -> &PolicyVersion {
         self.version(self.default_version).expect("no record is read and no change made without it")
     }

@@ -1,4 +1,4 @@
-//! The last use of access keys and roles.
+//! Records when each access key and each role was last used.
 
 use std::sync::Arc;
 

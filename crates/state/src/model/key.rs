@@ -41,7 +41,6 @@ pub struct Material {
     pub rotation: Option<MaterialRotation>,
 }
 
-/// The rotation that made a key material current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaterialRotation {
     pub at: UnixMillis,
@@ -61,7 +60,7 @@ impl Material {
         !self.wrapped.is_empty()
     }
 
-    /// Returns whether the key keeps this entry permanently, because ciphertexts may depend on it.
+    /// Returns false for imported material that awaits a rotation: no ciphertext depends on it yet.
     pub fn is_permanent(&self) -> bool {
         match self.state {
             MaterialState::PendingRotation => false,
@@ -91,7 +90,8 @@ pub struct Key {
     pub tags: BTreeMap<String, String>,
     /// The end of the deletion window, while the key is pending deletion.
     pub deletion_at: Option<UnixMillis>,
-    /// In `PendingReplicaDeletion`, the window that starts once no replica is left; otherwise 0.
+    /// In `PendingReplicaDeletion`: the deletion window, which starts once no replica is left.
+    /// In all other states: 0.
     pub pending_window_days: u32,
     /// The related keys, if this is a multi-Region key.
     pub multi_region: Option<Box<MultiRegion>>,
@@ -99,7 +99,7 @@ pub struct Key {
     pub backing_key: Option<Box<StoredKey>>,
     /// The rotation schedule, while automatic rotation is enabled.
     pub rotation: Option<Box<RotationSchedule>>,
-    /// The log index of the last change that removed a permission.
+    /// The log index of the last change that makes earlier authorisations for this key stale.
     pub rights_removed_at: u64,
 }
 
@@ -108,7 +108,7 @@ impl Key {
         self.materials.get(usize::try_from(self.current_material?).ok()?)
     }
 
-    /// Returns the key material whose id starts with `prefix`, the form that ciphertexts contain.
+    /// Returns the key material whose id starts with `prefix`. Ciphertexts hold only that prefix.
     pub fn material_by_prefix(&self, prefix: &[u8; 16]) -> Option<&Material> {
         self.materials.iter().find(|material| material.id.bytes()[..16] == prefix[..])
     }
@@ -118,7 +118,7 @@ impl Key {
         Some(&self.backing_key.as_ref().filter(|_| self.origin == Origin::ExternalKeyStore)?.name)
     }
 
-    /// Returns whether the key has current key material, and all its permanent material is present.
+    /// Returns whether the key has current material and the bytes of all `is_permanent` materials.
     pub fn has_all_material(&self) -> bool {
         let mut permanent = self.materials.iter().filter(|material| material.is_permanent());
         self.current_material().is_some() && permanent.all(Material::is_present)
@@ -154,8 +154,8 @@ impl Key {
         !gone.is_empty()
     }
 
-    /// Removes key material. Its entry stays so that it can be imported again, unless it was never
-    /// used for encryption. A replica keeps every entry, because it mirrors the primary's list.
+    /// Erases the bytes of a key material. Its entry in `materials` stays, for a later reimport.
+    /// The entry of pending material is removed, except on a replica, which mirrors the primary.
     pub(crate) fn remove_material(&mut self, id: MaterialId) {
         let is_replica = self.as_replica().is_some();
         let Some(taken) = self.materials.iter_mut().find(|material| material.id == id) else {
@@ -214,7 +214,7 @@ pub struct KeyUse {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alias {
     pub account: AccountId,
-    /// The name, prefix included.
+    /// The name, including the prefix `alias/`.
     pub name: AliasName,
     /// The target key, which is in the same account.
     pub target: KeyId,

@@ -15,7 +15,7 @@ impl Key {
         self.multi_region.as_deref().filter(|related| related.offer_revision.is_some())
     }
 
-    /// Leaves the state `Updating`. Imported key material may have expired in the meantime.
+    /// Moves from `Updating` to `Enabled`, or to `PendingImport` if imported material has expired.
     pub(crate) fn leave_updating_state(&mut self) {
         if self.state == KeyState::Updating {
             self.state =
@@ -23,8 +23,8 @@ impl Key {
         }
     }
 
-    /// Starts or suspends the deletion window. The window of a primary runs only once its last
-    /// replica is deleted; the window of any other key runs at once.
+    /// Starts or suspends the waiting period before deletion. A primary's waiting period runs only
+    /// while the primary has no replicas. For any other key, it starts at once.
     pub(crate) fn update_deletion_state(&mut self, clock: UnixMillis) {
         let waits = self.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
         match (self.state, self.deletion_at) {
@@ -44,17 +44,17 @@ impl Key {
         }
     }
 
-    /// Returns whether this key is a primary that has asked another Region to take over.
+    /// Returns whether this key is a primary that has asked a replica to become the primary.
     pub(crate) fn awaits_successor(&self) -> bool {
         self.as_primary().is_some_and(|primary| primary.successor.is_some())
     }
 
-    /// Returns the id of the key material that is pending rotation, if it was imported here.
+    /// Returns the id of the key material that is pending rotation, if this Region has imported it.
     pub(crate) fn pending_import_id(&self) -> Option<MaterialId> {
         self.pending_material().filter(|pending| pending.is_present()).map(|pending| pending.id)
     }
 
-    /// Returns whether the newest key material has yet to reach all replicas.
+    /// Returns whether some replica still lacks the newest key material.
     pub fn is_propagating(&self) -> bool {
         self.materials.iter().any(|material| material.state == MaterialState::Propagating)
     }

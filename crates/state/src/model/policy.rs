@@ -7,11 +7,11 @@ use keystead_policy::{Document, Kind, PolicyError};
 /// A policy document. Keys and entities with equal documents share one instance.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The row key: a hash of the text and principals.
+    /// A hash of `text` and `principal_ids`. The document is stored under this id.
     pub id: [u8; 32],
     /// The document as it was given.
     pub text: String,
-    /// For a key or trust policy: the unique id that each ARN referred to when the policy was set.
+    /// Maps each principal's ARN in a key or trust policy to its unique id when the policy was set.
     pub principal_ids: BTreeMap<String, String>,
     /// The parsed document. If the text is invalid, this document denies everything.
     pub document: Document,
@@ -19,7 +19,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Parses a key policy or an identity policy. Only a key policy has principals in its text.
+    /// Parses `text` as a key policy or, if that fails, as an identity policy (no `Principal`).
     pub(crate) fn new(text: &str, principals: BTreeMap<String, String>) -> Self {
         let parsed = Document::parse(Kind::Key, text);
         let parsed =
@@ -39,7 +39,7 @@ impl Policy {
         text: &str,
         principal_ids: BTreeMap<String, String>,
     ) -> Self {
-        // No policy contains a zero byte, so this encoding is unambiguous.
+        // Zero bytes separate the parts to hash. That is unambiguous, as no policy contains one.
         let bound = principal_ids.iter().flat_map(|(arn, id)| [arn.as_str(), id.as_str()]);
         let mut identity = text.as_bytes().to_vec();
         for part in bound.chain((kind == Kind::Trust).then_some("trust")) {

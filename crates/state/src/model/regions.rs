@@ -5,9 +5,9 @@ use keystead_types::{ClusterId, Region, UnixMillis};
 /// The keys with which this Region authenticates itself to its peers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegionIdentity {
-    /// The public signing keys; see [`RegionKeys`](keystead_crypto::region::RegionKeys).
+    /// The public signing keys; see [`RegionPublicKeys`](keystead_crypto::region::RegionPublicKeys).
     pub public_keys: Vec<u8>,
-    /// The private signing keys, sealed for the purpose "credential".
+    /// The private signing keys, encrypted under the keyring's key for the purpose "credential".
     pub encrypted_private_keys: Vec<u8>,
     pub created: UnixMillis,
 }
@@ -26,21 +26,22 @@ pub struct RegionPeer {
     pub connected_at: UnixMillis,
 }
 
-/// The positions of the message streams to and from a peer.
+/// How far the two ordered streams of messages, to a peer and from it, have advanced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegionStream {
+    /// The id of the stream to the peer; see [`stream_name`].
     pub outgoing_name: [u8; 16],
     /// The sequence number of the last outgoing message; 0 if there is none.
     pub sent_sequence: u64,
-    /// The tag ([`Revision::tag`](crate::Revision::tag)) of the last confirmed outgoing message.
+    /// The [`command_tag`](crate::Revision::command_tag) of the last message the peer confirmed.
     pub confirmed_tag: u64,
-    /// The name of the stream from the peer, once there is one.
+    /// The id of the stream from the peer; `None` until that stream is known.
     pub incoming_name: Option<[u8; 16]>,
     /// The sequence number of the last incoming message that was applied.
     pub received_sequence: u64,
-    /// The tag of the last incoming message that was applied.
+    /// The command tag of the last incoming message that was applied.
     pub received_tag: u64,
-    /// The id of this Region's request for a full sync, until the peer has answered it.
+    /// The id of this Region's open request that the peer resend all shared state (a full sync).
     pub sync_request: Option<[u8; 16]>,
     /// Whether the full sync was requested because the peer is new, not because of a rollback.
     pub is_initial_sync: bool,
@@ -69,13 +70,13 @@ impl RegionStream {
     }
 }
 
-/// Returns a stream name's generation, which increases with each new stream to the same peer.
+/// Extracts the generation from a stream id. Each new stream to the same peer has a greater one.
 pub(crate) fn stream_generation(name: &[u8; 16]) -> u64 {
     let (generation, _) = name.split_first_chunk().unwrap_or((&[0; 8], &[]));
     u64::from_be_bytes(*generation)
 }
 
-/// Builds a stream name: `u64 generation ‖ 8 random bytes`.
+/// Builds a stream id: `u64 generation ‖ 8 random bytes`.
 pub(crate) fn stream_name(random: [u8; 16], generation: u64) -> [u8; 16] {
     let mut name = random;
     name[..8].copy_from_slice(&generation.to_be_bytes());

@@ -7,16 +7,16 @@ use keystead_types::{KeyId, MaterialId, Region, UnixMillis};
 
 use crate::proto::Reason;
 
-/// The version of a key's shared properties. Equal revisions have equal properties; otherwise the
-/// greater revision wins. A new primary starts an epoch, and each change by a primary takes the
-/// next number.
+/// The version of the properties that related keys share. Equal revisions have equal properties.
+/// If two Regions have different revisions, the greater one wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Revision {
     /// Increases with each new primary.
     pub epoch: u64,
     /// Counts the changes within the epoch.
     pub number: u64,
-    /// Identifies the command that made the change, as a rolled-back Region may reuse a number.
+    /// The short request id of the command that made the change. It tells two changes apart if a
+    /// Region was rolled back and then reused a `number`.
     pub command_tag: u64,
 }
 
@@ -37,8 +37,8 @@ impl Revision {
     }
 }
 
-/// A failover advances by three epochs to overtake the lost primary, which may have advanced by two
-/// by cancelling a takeover.
+/// The number of epochs that a failover adds. The lost primary may have added two by cancelling a
+/// takeover (a planned move of the primary), and the new primary's revision must still be greater.
 const FAILOVER_EPOCHS: u64 = 3;
 
 impl Revision {
@@ -48,14 +48,14 @@ impl Revision {
         self.after_epochs(FAILOVER_EPOCHS, tag)
     }
 
-    /// Returns whether this revision is far enough after `before` to result from a failover.
+    /// Returns whether the epoch has advanced since `before` by at least as much as in a failover.
     pub(crate) fn has_failed_over_from(self, before: Self) -> bool {
         self.epoch >= before.epoch.saturating_add(FAILOVER_EPOCHS)
     }
 }
 
-/// A secret that only related keys share; a Region uses it to prove that it has such a key. The
-/// seeded keys of a development node have no secret.
+/// A secret that only related keys share. With it, a Region proves that it has one of these keys.
+/// The keys that a development node is seeded with have no secret.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct RelatedKeysSecret(Option<[u8; 16]>);
 
@@ -96,17 +96,17 @@ pub struct Replica {
     pub offer_revision: Revision,
     /// The newest revision that the replica is known to have; `None` until it is known to exist.
     pub known_revision: Option<Revision>,
-    /// The key material that is pending rotation, if the replica has imported it.
+    /// The id of the key material that is pending rotation, once the replica has imported it.
     pub imported_material: Option<MaterialId>,
 }
 
 impl Replica {
-    /// Returns a replica that was offered but is not yet known to exist.
+    /// Returns a replica that the primary has asked `region` to create, with no answer yet.
     pub fn offered(region: Region, offer_revision: Revision) -> Self {
         Self { region, offer_revision, known_revision: None, imported_material: None }
     }
 
-    /// Returns whether the replica has yet to confirm any shared properties.
+    /// Returns whether the replica has not yet confirmed that it received the shared properties.
     pub fn is_creating(&self) -> bool {
         self.known_revision.is_none_or(|holds| holds == Revision::default())
     }
@@ -122,20 +122,20 @@ pub struct MultiRegion {
     pub revision: Revision,
     /// On a replica: the revision that created it. `None` on the primary.
     pub offer_revision: Option<Revision>,
-    /// On a primary: the revision that added the newest key material, while that material is not
-    /// current because some replica lacks it.
+    /// On a primary: the revision that added the newest key material. Set only until all replicas
+    /// have that material, which then becomes current.
     pub material_revision: Option<Revision>,
-    /// On a primary: the Region that was asked to take over, until it answers.
+    /// On a primary: the Region that was asked to become the primary and has not answered yet.
     pub successor: Option<Region>,
     /// The secret that only the related keys know.
     pub secret: RelatedKeysSecret,
     /// The changes that were discarded because a failover left the key with two primaries.
     pub discarded_changes: Option<Box<DiscardedChanges>>,
-    /// The last refused replica offer for each Region.
+    /// The Regions that refused to create a replica, each with its latest refusal.
     pub refused_offers: Vec<RefusedOffer>,
 }
 
-/// The changes discarded in a conflict between two primaries, as far as this Region saw them.
+/// The changes that the losing primary made while a key had two primaries, as far as known here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiscardedChanges {
     /// The Region that had the other primary.
@@ -156,7 +156,7 @@ impl DiscardedChanges {
     }
 }
 
-/// A replica offer that a Region refused.
+/// A Region's refusal to create a replica that the primary offered to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedOffer {
     pub region: Region,

@@ -1,4 +1,4 @@
-//! Converts grants to and from their records, which commands also carry.
+//! Converts between `Grant` and `GrantRecord`, the form of a grant on disk and in commands.
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use crate::model::{
 use crate::proto;
 use crate::records::Arc;
 
-/// Looks up a shared policy by its stored id.
+/// Looks up a policy document by id. Records hold only ids, because entities share equal documents.
 pub(crate) type PolicyLookup<'a> = dyn Fn(&[u8]) -> Option<Arc<Policy>> + 'a;
 
 pub(crate) fn encode_user(user: &User) -> Vec<u8> {

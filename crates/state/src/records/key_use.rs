@@ -1,4 +1,4 @@
-//! Converts key uses to and from their records, which commands also carry.
+//! Converts `KeyUse` to and from `KeyUseRecord`. Both rows and commands contain that record.
 
 use keystead_types::{CryptographicOperation, KeyId, RequestId, UnixMillis};
 

@@ -1,4 +1,4 @@
-//! Converts the model to and from stored records, with one function per record and direction.
+//! Converts model types to and from their stored protobuf records.
 
 mod grant;
 mod iam;

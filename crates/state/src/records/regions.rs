@@ -1,4 +1,5 @@
-//! Converts peers, streams and outgoing messages to and from their stored records.
+//! Converts the state about peer Regions to and from records: this Region's signing keys, its
+//! peers, the positions of the message streams, and the messages waiting to be sent.
 
 use keystead_types::{Region, UnixMillis};
 use prost::Message;

@@ -10,8 +10,9 @@ use crate::proto::{self, Reason};
 use crate::records;
 
 impl Key {
-    /// Returns the shared properties, with key material as wrapped in this Region, or `None` for a
-    /// single-Region key. Imported key material is left empty: each Region imports it separately.
+    /// Returns the properties that related keys share, or `None` for a single-Region key. Key
+    /// material stays wrapped under this Region's domain key. Imported key material is left empty,
+    /// because each Region imports it separately.
     pub fn shared_properties(&self) -> Option<proto::SharedKeyRecord> {
         let related = self.multi_region.as_deref()?;
         let material = |material: &Material| {
@@ -54,7 +55,7 @@ pub(crate) fn read_revision(record: proto::RevisionRecord) -> Revision {
     Revision { epoch: record.epoch, number: record.number, command_tag: record.tag }
 }
 
-/// Returns the replica's record for messages to peers, without `holds` and `imported`.
+/// Returns a replica's record for peers. Omits its known revision and its imported key material.
 pub(crate) fn shared_replica_record(replica: &Replica) -> proto::ReplicaRecord {
     let (region, since) =
         (replica.region.to_string(), Some(revision_record(replica.offer_revision)));

@@ -1,4 +1,4 @@
-//! Changes to the IAM directory, with its indices, policy reference counts and rows.
+//! Stores and removes IAM entities, and updates their rows, indexes and policy reference counts.
 
 use std::sync::Arc;
 
@@ -125,7 +125,7 @@ impl Transition<'_> {
         self.view.iam.access_keys.remove_mut(&entry);
     }
 
-    /// Updates policy reference counts. Adds first, so that a policy in both lists is not deleted.
+    /// Adds the `new` references before it drops the `old`, so a policy in both is not deleted.
     fn update_policy_refcounts(&mut self, old: Vec<[u8; 32]>, new: Vec<[u8; 32]>) {
         if old != new {
             new.iter().for_each(|id| self.adjust_policy_refcount(id, true));

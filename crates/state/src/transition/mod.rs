@@ -30,7 +30,7 @@ pub(crate) use regions::change_message;
 pub(crate) struct Transition<'v> {
     pub(crate) view: &'v mut View,
     changes: Vec<RowChange>,
-    /// Identifies the command in revisions and peer messages; unique even after a rollback.
+    /// The command's short request id. Unlike a log index, it is not reused after a rollback.
     pub(crate) command_tag: u64,
 }
 
@@ -183,7 +183,7 @@ impl<'v> Transition<'v> {
         let indexed =
             |key: &Key| (key.policy.id, key.deletion_at, key.next_rotation_at(), key.next_expiry());
         if indexed(old) != indexed(new) {
-            // Count the new policy first, so that a policy that both versions use is not deleted.
+            // Increment first: if the policy is unchanged, its count must not drop to zero.
             self.adjust_policy_refcount(&new.policy.id, true);
             self.unindex_key(old);
             self.index_dates(new);
@@ -259,7 +259,7 @@ impl<'v> Transition<'v> {
         self.view.erasures.put_deletion(lost);
     }
 
-    /// Removes the record that a key lost key material.
+    /// Removes the record that says that key material of `key` was deleted.
     pub(crate) fn remove_deleted_material(&mut self, key: &KeyId) {
         let old = self.view.erasures.last_deletion(key).map(|old| old.to_record().encode_to_vec());
         self.delete_row(rows::deleted_material(key), old);
@@ -324,7 +324,7 @@ impl<'v> Transition<'v> {
         self.view.identity_uses.insert_mut(reported.id.clone(), reported);
     }
 
-    /// Removes the last use of a deleted access key or role.
+    /// Removes the record of when an access key or role was last used, once it is deleted.
     pub(crate) fn remove_identity_use(&mut self, id: &str) {
         if let Some(old) = self.view.identity_uses.get(id) {
             self.delete_row(rows::identity_use(id), Some(old.to_record().encode_to_vec()));
@@ -410,8 +410,8 @@ impl<'v> Transition<'v> {
         self.view.grants.remove_mut(&id);
     }
 
-    /// Appends a request result. The digest covers each result instead of the chunk's row;
-    /// otherwise every command would hash its whole chunk again.
+    /// Appends a command's result to its chunk (one row that holds many results). The digest adds
+    /// each result separately; otherwise every command would hash the whole chunk again.
     pub(crate) fn put_request_result(&mut self, request: &RequestResult) {
         let number = chunk_number(request.index);
         if !self.view.request_chunks.contains_key(&number) {
@@ -435,7 +435,6 @@ impl<'v> Transition<'v> {
         self.view.request_chunks.insert_mut(number, Arc::new(chunk));
     }
 
-    /// Removes a chunk and all of its requests.
     pub(crate) fn remove_request_chunk(&mut self, number: u64) {
         let Some(chunk) = self.view.request_chunks.get(&number).cloned() else { return };
         let key = rows::request_chunk(number);

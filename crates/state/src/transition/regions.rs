@@ -1,4 +1,4 @@
-//! Changes to peers, streams and the outbox, and the messages that key changes send to peers.
+//! Updates the records of peers, streams and outboxes. Queues messages to peers when keys change.
 
 use std::sync::Arc;
 
@@ -80,7 +80,7 @@ impl Transition<'_> {
         self.requeue(region, &RegionMessage { key_id, kind, told_ms, tag });
     }
 
-    /// Adds a copy of `message` to a peer's outbox, with a new sequence number and tag.
+    /// Appends a copy of `message` to a peer's outbox, with the current command's tag.
     pub(crate) fn requeue(&mut self, region: &Region, message: &RegionMessage) {
         let Some(stream) = self.view.region_stream(region).copied() else { return };
         let sequence = stream.sent_sequence + 1;
@@ -89,8 +89,8 @@ impl Transition<'_> {
         self.put_outbox_message(region.clone(), sequence, Arc::new(message));
     }
 
-    /// Starts a new, empty stream to a peer. Returns the unconfirmed messages of the old stream,
-    /// except those that a full sync replaces.
+    /// Starts a new, empty stream to a peer. Returns the old stream's unconfirmed messages for
+    /// resending. Omits `Change` and `AllTold` messages, which a full sync sends anyway.
     pub(crate) fn begin_stream(
         &mut self,
         region: &Region,
@@ -109,9 +109,9 @@ impl Transition<'_> {
         unconfirmed
     }
 
-    /// Gives a primary a new revision and notifies its replicas if its shared properties have
-    /// changed. Every key update passes through here. Skips a primary without replicas, and a key
-    /// whose revision the caller has already changed.
+    /// Runs on every key update. If the properties that a primary shares with its replicas have
+    /// changed, gives the primary a new revision and notifies the replicas. Skips a primary without
+    /// replicas, and a key whose revision the caller has already changed.
     pub(crate) fn propagate_shared_change(&mut self, old: &Key, new: &mut Key) {
         self.report_pending_import(old, new);
         let has_replicas =
@@ -126,8 +126,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Reports a replica's pending imported key material to the primary, if that key material or
-    /// the primary has changed.
+    /// Tells the primary which imported key material is pending rotation on this replica. Does so
+    /// when that key material changes, or when another Region becomes the primary.
     fn report_pending_import(&mut self, old: &Key, new: &Key) {
         let Some(replica) = new.as_replica() else { return };
         let primary = old.multi_region.as_deref().map(|related| &related.primary);
@@ -150,11 +150,11 @@ impl Transition<'_> {
             related.material_revision = Some(related.revision);
         }
         self.notify_replicas(key);
-        // Finish at once if there is no replica to wait for.
+        // End the propagation of new key material at once if there is no replica to wait for.
         self.update_propagation(key);
     }
 
-    /// Queues the key's shared properties for each replica that is known to exist.
+    /// Queues a `Change` message about the key for each replica that is known to exist.
     pub(crate) fn notify_replicas(&mut self, key: &Key) {
         let Some(related) = key.multi_region.as_deref() else { return };
         for replica in related.replicas.iter().filter(|replica| replica.known_revision.is_some()) {
@@ -210,8 +210,8 @@ impl Key {
     }
 }
 
-/// Returns whether the shared properties differ. Ignores the replicas' progress, which only the
-/// primary tracks, and how the key material is wrapped.
+/// Returns whether the properties that related keys share differ. Ignores how the key material is
+/// wrapped. Also ignores each replica's progress, which only the primary tracks.
 fn shared_properties_differ(old: &Key, new: &Key) -> bool {
     let related = |key: &Key| {
         let regions = |related: &MultiRegion| {

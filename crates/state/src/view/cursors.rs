@@ -1,4 +1,5 @@
-//! The stream positions that Regions exchange. A Region detects its own rollback from them.
+//! The positions in the two message streams between this Region and a peer. If the peer reports
+//! positions that this Region has no record of, this Region was rolled back.
 
 use keystead_types::Region;
 
@@ -6,7 +7,7 @@ use crate::model::{RegionStream, parse_optional_id, stream_generation};
 use crate::proto::StreamCursors;
 use crate::view::View;
 
-/// The stream positions that a peer reported: a validated [`StreamCursors`].
+/// A validated [`StreamCursors`] from a peer. The fields are from the peer's point of view.
 pub(crate) struct Cursors {
     pub(crate) outgoing_stream_id: [u8; 16],
     pub(crate) confirmed_sequence: u64,
@@ -18,7 +19,7 @@ pub(crate) struct Cursors {
 }
 
 impl Cursors {
-    /// Validates a peer's stream positions. Returns `None` if they are malformed.
+    /// Returns `None` if the positions are malformed.
     pub(crate) fn from_proto(cursors: &StreamCursors) -> Option<Self> {
         let outgoing = cursors.outgoing.as_slice().try_into().ok()?;
         let incoming = parse_optional_id(&cursors.incoming)?;
@@ -46,7 +47,7 @@ impl Cursors {
 }
 
 impl View {
-    /// Returns this Region's stream positions for a peer.
+    /// Returns the stream positions that this Region reports to the peer `region`.
     pub fn stream_cursors(&self, region: &Region) -> Option<StreamCursors> {
         let stream = self.region_stream(region)?;
         let id = |id: Option<[u8; 16]>| id.map(Vec::from).unwrap_or_default();
@@ -62,7 +63,7 @@ impl View {
     }
 
     /// Returns whether the peer's positions show that this Region was rolled back, or that the peer
-    /// needs a full sync. Also returns `true` for malformed positions, for `apply` to reject.
+    /// needs a full sync. Malformed positions also return `true`, so that `apply` rejects them.
     pub fn needs_resync(&self, region: &Region, peer: &StreamCursors) -> bool {
         let read = Cursors::from_proto(peer).zip(self.region_stream(region));
         read.is_none_or(|(peer, stream)| {
@@ -94,7 +95,7 @@ impl View {
         has_got_more || has_sent_more
     }
 
-    /// Returns the tag of an outgoing message, if it is still known.
+    /// Returns the command tag of the outgoing message `sequence`, if the tag is still stored.
     fn sent_tag(&self, region: &Region, stream: &RegionStream, sequence: u64) -> Option<u64> {
         if sequence == self.last_confirmed_sequence(region) {
             return Some(stream.confirmed_tag);

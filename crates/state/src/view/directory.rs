@@ -108,7 +108,7 @@ pub(crate) trait Entity {
 
     fn id(&self) -> Self::Id;
     fn account(&self) -> AccountId;
-    /// Returns the case-folded name, for case-insensitive comparison.
+    /// Returns the name under which the entity is indexed: case-folded, except for OIDC providers.
     fn folded_name(&self) -> Arc<str>;
 }
 
@@ -157,7 +157,7 @@ impl Entity for OidcProvider {
     }
 }
 
-/// The entities of one kind, of all accounts.
+/// All entities of one kind, across all accounts.
 #[derive(Debug, Clone)]
 pub(crate) struct Table<E: Entity> {
     by_id: HashTrieMapSync<E::Id, Arc<E>>,

@@ -14,10 +14,10 @@ use crate::model::{
 };
 use crate::view::{PolicyUse, View};
 
-/// A policy and the name of its source.
+/// A policy, with a name that says where it comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedPolicy {
-    /// The source, such as `user/alice/notes` or the ARN of a managed policy.
+    /// `user/<user name>/<policy name>` or similar for an inline policy; else the policy's ARN.
     pub name: String,
     pub policy: Arc<Policy>,
 }
@@ -32,7 +32,7 @@ impl View {
         self.iam.users.get_by_name(account, name.case_folded())
     }
 
-    /// Returns an account's users whose names come after `after`, ordered by name, ignoring case.
+    /// Returns an account's users in case-insensitive order of name, starting after `after`.
     pub fn users_of(
         &self,
         account: AccountId,
@@ -152,8 +152,8 @@ impl View {
             .filter_map(|(_, user)| self.iam.users.get(*user))
     }
 
-    /// Returns the uses of a managed policy in one account: users, groups, user boundaries, roles
-    /// and role boundaries, each ordered by unique id.
+    /// Returns the account's entities that have a managed policy attached or as their boundary.
+    /// The order is: users, groups, user boundaries, roles, role boundaries; then by unique id.
     pub fn policy_uses_in_account(
         &self,
         account: AccountId,
@@ -170,7 +170,7 @@ impl View {
         }
     }
 
-    /// Returns the uses of a managed policy in all accounts, ordered like [`View::policy_uses_in_account`].
+    /// Like [`View::policy_uses_in_account`], but for all accounts.
     pub fn policy_uses(&self, policy: &PolicyId) -> impl Iterator<Item = PolicyUse> {
         let policy = *policy;
         self.iam

@@ -59,7 +59,7 @@ impl View {
         self.cluster.as_ref()?.usage_tracked_since
     }
 
-    /// Returns which keys lost key material, and which nodes have erased it.
+    /// Returns which keys had key material deleted, and which nodes have erased that material.
     pub fn erasures(&self) -> &Erasures {
         &self.erasures
     }
@@ -87,9 +87,9 @@ impl View {
         ids.filter_map(|(_, id)| self.keys.get(id))
     }
 
-    /// Returns a digest of the keys, policies, aliases and grants. It is equal on every member, and
-    /// in a cluster restored from a backup: it ignores wrapped key material and deletion times,
-    /// which such a cluster changes automatically.
+    /// Returns a digest of the keys, policies, aliases and grants, for comparing members or a
+    /// restored cluster. It ignores wrapped key material and deletion times, because a restored
+    /// cluster changes those automatically.
     pub fn keys_digest(&self) -> [u8; 32] {
         self.rows().fold([0; 32], |digest, (row, value)| {
             let value = match row.first() {
@@ -134,7 +134,7 @@ impl View {
         self.grants.get(id)
     }
 
-    /// Returns the grants on a key whose ids come after `after`, ordered by id.
+    /// Returns a key's grants, ordered by id and starting after `after`.
     pub fn grants_on(
         &self,
         key: KeyId,
@@ -150,8 +150,8 @@ impl View {
             .filter_map(|(_, id)| self.grants.get(id))
     }
 
-    /// Returns a grantee's grants on a key. `grantee` is the unique id of a user or role, otherwise
-    /// an ARN or service name.
+    /// Returns a grantee's grants on a key. `grantee` is the unique id of a user or role, or the
+    /// ARN or service name of any other principal.
     pub fn grants_for_grantee(
         &self,
         key: KeyId,
@@ -165,8 +165,8 @@ impl View {
             .filter_map(|(_, _, id)| self.grants.get(id))
     }
 
-    /// Returns the grants with this retiring principal whose ids come after `after`, ordered by id.
-    /// `retiring` is the unique id of a user or role, otherwise an ARN or service name.
+    /// Returns the grants with this retiring principal, ordered by id and starting after `after`.
+    /// `retiring` has the same form as `grantee` in [`Self::grants_for_grantee`].
     pub fn grants_retirable_by(
         &self,
         retiring: &str,

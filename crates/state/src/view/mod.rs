@@ -48,7 +48,7 @@ pub struct View {
     pub(crate) policies: HashTrieMapSync<[u8; 32], InternedPolicy>,
     pub(crate) keys: HashTrieMapSync<KeyId, Arc<Key>>,
     pub(crate) key_uses: HashTrieMapSync<KeyId, KeyUse>,
-    /// The last use of each access key and role, by id.
+    /// The last use of each access key and role, by access key id or role id.
     pub(crate) identity_uses: HashTrieMapSync<Arc<str>, IdentityUse>,
     pub(crate) keys_by_account: RedBlackTreeSetSync<(AccountId, KeyId)>,
     pub(crate) key_counts: HashTrieMapSync<AccountId, usize>,
@@ -67,9 +67,9 @@ pub struct View {
     pub(crate) grant_counts: HashTrieMapSync<KeyId, usize>,
     pub(crate) grants_by_grantee: RedBlackTreeSetSync<(KeyId, Arc<str>, GrantId)>,
     pub(crate) grants_by_retiring_principal: RedBlackTreeSetSync<(Arc<str>, GrantId)>,
-    /// The log index of each stored request result, by request id.
+    /// Results of commands are stored to answer retries. This maps a request id to its log index.
     pub(crate) request_log_indexes: HashTrieMapSync<[u8; 32], u64>,
-    /// The stored request results by chunk number, and therefore oldest first.
+    /// The stored results, in chunks of consecutive log entries, by chunk number (oldest first).
     pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<RequestChunk>>,
 }
 
@@ -79,8 +79,8 @@ pub(crate) struct InternedPolicy {
     pub(crate) refcount: u64,
 }
 
-/// The branching factor of the trie of requests, the largest map, whose keys are random. An insert
-/// copies every node on its path, so narrow nodes are cheaper despite the longer path.
+/// The branching factor of `request_log_indexes`, the largest map, whose keys are random. An insert
+/// copies every trie node on its path, so narrow nodes are cheaper despite the longer path.
 const REQUEST_TRIE_DEGREE: u8 = 8;
 
 impl Default for View {
@@ -211,7 +211,7 @@ impl View {
         self.access_keys.get(id)
     }
 
-    /// Returns the approximate number of [`View::rows`]; a few rows are not counted.
+    /// Returns about how many rows [`View::rows`] yields. A few rows are not counted.
     pub fn approx_row_count(&self) -> usize {
         let small = self.domain_keys.size() + self.accounts.size() + self.access_keys.size();
         let others = self.policies.size() + self.aliases.size() + self.request_chunks.size();

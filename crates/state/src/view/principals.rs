@@ -46,7 +46,7 @@ impl View {
         self.user_by_id(id).map(User::arn).or_else(role)
     }
 
-    /// Returns the unique id of a user or role; `None` if none has this name and path.
+    /// Returns the unique id of the user or role with this ARN. The path must match as well.
     pub fn unique_id(&self, arn: &IamArn) -> Option<String> {
         match &arn.resource {
             IamResource::User(name) => {

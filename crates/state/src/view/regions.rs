@@ -1,4 +1,4 @@
-//! Queries for peer Regions, their streams and the outbox.
+//! Reads peers, their message streams and the outbox from a View.
 
 use std::sync::Arc;
 
@@ -54,8 +54,9 @@ impl View {
         bounds.map_or(0, |((first, _), stream)| stream.sent_sequence + 1 - first)
     }
 
-    /// Fills an outbox message with the key's current shared properties, wrapped as in this Region.
-    /// An offer carries no key material, which is sent only once the replica exists.
+    /// Returns an outbox message with the key's current shared properties filled in. Key material
+    /// stays wrapped under this Region's domain key. An offer to create a replica carries no key
+    /// material: that is sent only once the replica exists.
     pub fn message_to_send(&self, message: &RegionMessage) -> RegionMessage {
         let id = message.key_id.as_slice().try_into().map(|id| KeyId::new(id, true));
         let key = id.ok().and_then(|id| self.key(&id));
@@ -67,8 +68,7 @@ impl View {
                 offer.shared = shared.map(|shared| SharedKeyRecord { materials, ..shared });
             }
             Some(Kind::Change(change)) => {
-                // The key may have changed between primary and replica since the message was
-                // queued.
+                // The key may have become a primary or a replica since the message was queued.
                 change.since =
                     key.and_then(|key| key.as_replica()?.offer_revision).map(revision_record);
                 change.shared = shared;
@@ -93,16 +93,16 @@ impl View {
         first.or(self.region_stream(region).map(|stream| stream.sent_sequence)).unwrap_or_default()
     }
 
-    /// Returns whether this Region was rolled back and awaits a full sync from a peer that has a
-    /// key related to `key`.
+    /// Returns whether this Region was rolled back and awaits a full sync from a peer that holds
+    /// one of `key`'s related keys.
     pub fn key_awaits_full_sync(&self, key: &Key) -> bool {
         let Some(related) = key.multi_region.as_deref() else { return false };
         let mut waits = self.regions.streams.iter().filter(|(_, stream)| stream.awaits_resync());
         waits.any(|(region, _)| related.has_related_key_in(region))
     }
 
-    /// Returns whether this Region was rolled back and awaits a full sync from any peer. Until
-    /// then, its keys may have related keys that it does not know.
+    /// Returns whether this Region was rolled back and awaits a full sync from any peer. Until the
+    /// sync arrives, this Region may not know all related keys of its keys.
     pub fn awaits_full_sync(&self) -> bool {
         self.regions.streams.values().any(RegionStream::awaits_resync)
     }

@@ -1,4 +1,4 @@
-//! Queries for the first result of a request, so that a retry is not executed twice.
+//! Looks up the result of a request's first execution, so that a retry is not executed again.
 
 use keystead_types::UnixMillis;
 use prost::Message;
@@ -15,14 +15,14 @@ impl View {
         matches!(self.first_result(request), Some(OutcomeResult::Done(_)))
     }
 
-    /// Returns the first result of a request that was executed within the retention time.
+    /// Returns the result of a request's first execution, unless the retention time has passed.
     pub fn first_result(&self, request: &[u8; 32]) -> Option<OutcomeResult> {
         self.first_outcome(request)?.result
     }
 
     pub(crate) fn first_outcome(&self, request: &[u8; 32]) -> Option<Outcome> {
         let remembered = self.stored_result(request)?;
-        // An expired result stays stored until its whole chunk is removed.
+        // Results are removed in chunks, so an expired result may still be stored.
         if self.is_result_expired(remembered.executed_at) {
             return None;
         }

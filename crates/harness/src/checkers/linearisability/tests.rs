@@ -190,7 +190,7 @@ fn checker_agrees_with_brute_force() {
     assert!(counts.iter().all(|count| *count > 2000), "both answers are common: {counts:?}");
 }
 
-/// Returns a correct history of 16 clients: each operation takes effect at a single instant.
+/// Returns a random history of 16 clients. It is linearisable by construction.
 fn correct_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
     let mut clients = [100; 16];
     let (mut state, mut all) = (Enabled, Vec::new());

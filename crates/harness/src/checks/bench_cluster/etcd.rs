@@ -24,7 +24,7 @@ const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
 /// The largest quota that etcd recommends. etcd keeps old values and rejects writes when full.
 const QUOTA_BYTES: &str = "8589934592";
-/// The number of key names per writer, equal to the number of tags per Keystead writer.
+/// How many etcd keys each writer updates in turn. A Keystead writer updates as many tags.
 const KEYS_PER_WRITER: usize = 8;
 
 /// The fields of `etcdserverpb.PutRequest` that the benchmark uses.
@@ -150,7 +150,7 @@ impl Cluster for Etcd {
     fn writer(&self, number: usize, node: usize, mut rng: Rng) -> LoadClient {
         let mut names = (0..KEYS_PER_WRITER).cycle();
         let message = move || {
-            // The name is as long as a KMS key id plus a tag name.
+            // Pad the etcd key to the length of a KMS key id plus a tag name.
             let key = format!("{number:036}/tag-{}", names.next().unwrap_or_default());
             PutRequest { key: key.into_bytes(), value: random_value(&mut rng).into_bytes() }
         };
@@ -173,7 +173,7 @@ fn node_arguments(node: usize, client: u16, peer: u16) -> Vec<OsString> {
     let switches = [
         "--client-cert-auth",
         "--peer-client-cert-auth",
-        // The gateway would connect to the node with its own certificate, so turn it off.
+        // Unused. etcd's HTTP gateway would present the server certificate as a client's.
         "--enable-grpc-gateway=false",
     ];
     settings.as_flattened().iter().chain(&switches).map(OsString::from).collect()

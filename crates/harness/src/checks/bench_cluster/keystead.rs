@@ -19,7 +19,7 @@ use crate::kms::KmsClient;
 use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
 use crate::process::Process;
 
-/// The number of tags per key that a writer updates in turn.
+/// A writer cycles through this many tags on its key.
 const TAGS_PER_KEY: usize = 8;
 
 const PLAINTEXT: &[u8] = &[7; 32];
@@ -68,7 +68,7 @@ impl Keystead {
         Ok(started)
     }
 
-    /// Returns a client that calls Encrypt on `node`.
+    /// Returns a client that calls Encrypt on `node`. The client's `number` selects the key.
     pub(super) fn encrypter(&self, number: usize, node: usize) -> LoadClient {
         let message = kms::EncryptRequest {
             key_id: Some(self.keys[number % self.keys.len()].clone()),

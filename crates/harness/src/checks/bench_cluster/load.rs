@@ -43,7 +43,7 @@ pub(super) struct Percentiles {
 }
 
 impl LoadClient {
-    /// Creates a client that calls the gRPC method `path` with successive results of `message`.
+    /// Creates a client for the gRPC method `path`. It calls `message` to build each request.
     pub(super) fn new<M: Message>(
         (node, target): (usize, &Target),
         path: String,

@@ -12,10 +12,10 @@ use crate::checks::bench::median;
 #[derive(Default)]
 pub(super) struct Measurements {
     fdatasync_ms: Vec<f64>,
-    /// The read barrier latency of the leader and of a follower when idle, in milliseconds.
+    /// The read barrier latency in an idle cluster, in milliseconds: (leader, follower).
     read_barrier_ms: Option<(f64, f64)>,
     mutations_per_sec: BTreeMap<(System, WriteRoute), Vec<f64>>,
-    /// Encrypt latencies without writers (`false`) and with writers (`true`).
+    /// Encrypt latencies. The map key says whether other clients were writing at the same time.
     latencies: BTreeMap<bool, Vec<Latency>>,
 }
 
@@ -45,7 +45,7 @@ impl Measurements {
         self.latencies.entry(busy).or_default().push(latency);
     }
 
-    /// Formats the medians over all rounds, and the medians of the per-round ratios.
+    /// Formats the median of each measurement. Ratios to etcd are computed per round first.
     pub(super) fn summary(&self, options: &Options, etcd: Option<&str>) -> String {
         let Options { writers, connections, rounds, seconds, .. } = options;
         let mut parts = vec![format!(
@@ -72,7 +72,7 @@ impl Measurements {
         parts.join("; ")
     }
 
-    /// Adds a violation for each ratio that is below its minimum.
+    /// Adds a violation for each route on which Keystead's rate, relative to etcd's, is too low.
     pub(super) fn report_violations(&self, options: &Options, outcome: &mut Outcome) {
         for (route, least) in
             [(WriteRoute::Leader, options.least_leader), (WriteRoute::All, options.least_all)]
@@ -159,7 +159,7 @@ mod tests {
         Options::from_arg_matches(&matches).unwrap()
     }
 
-    /// Returns three rounds with equal rates through the leader and through all nodes.
+    /// Returns three rounds of Keystead's (`ours`) and etcd's (`theirs`) rates, on both routes.
     fn measurements_with_rates(ours: [f64; 3], theirs: [f64; 3]) -> Measurements {
         let mut measured = Measurements::default();
         for route in [WriteRoute::Leader, WriteRoute::All] {

@@ -24,7 +24,7 @@ const SETTINGS: ClientSettings = ClientSettings {
 #[derive(Default)]
 pub(super) struct FinalCheckResult {
     pub(super) log: ClientLog,
-    /// The DescribeKey results of all keys on all nodes, from before the keys were enabled again.
+    /// The DescribeKey results from all nodes, read before this check enables the disabled keys.
     pub(super) final_reads: Vec<Operation>,
     pub(super) key_count: usize,
     /// The number of successful decryptions, summed over all nodes.
@@ -32,7 +32,6 @@ pub(super) struct FinalCheckResult {
     pub(super) violations: Vec<String>,
 }
 
-/// The state needed to run the final check and to create its clients.
 pub(super) struct FinalChecker<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) run_start: Instant,
@@ -87,8 +86,9 @@ impl FinalChecker<'_> {
         lists.into_iter().flatten().collect()
     }
 
-    /// Describes each key on each node and checks that no two keys share a description. Reads of a
-    /// key whose creation was not acknowledged are left out of the history.
+    /// Describes each key on each node. Each CreateKey used a unique description, so two keys with
+    /// the same description mean that a retry created a second key. The history keeps only the
+    /// reads of keys whose creation was acknowledged.
     async fn describe_keys(
         &mut self,
         keys: &Keys,

@@ -16,7 +16,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// election timeout, 400 ms; a brief one does not.
 const LONG_FAULT_MS: (u64, u64) = (600, 4000);
 const BRIEF_FAULT_MS: (u64, u64) = (100, 400);
-/// The ranges of a killed leader's downtime and of the pause between faults, in milliseconds.
+/// The minimum and maximum time for which a killed leader stays down, in milliseconds.
 const DOWNTIME_MS: (u64, u64) = (0, 1500);
 const FAULT_INTERVAL_MS: (u64, u64) = (600, 1200);
 /// The minimum number of leader kills per minute: 20 in 5 minutes.
@@ -47,7 +47,7 @@ pub(super) enum Victim {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fault(FaultKind, Victim);
 
-/// The faults injected between leader kills. Every run must include the first `REQUIRED_FAULT_COUNT`.
+/// The faults between leader kills. Every run must inject the first `REQUIRED_FAULT_COUNT` of them.
 const FAULTS: [Fault; 13] = [
     Fault(FaultKind::Pause, Victim::Follower),
     Fault(FaultKind::Isolate, Victim::Leader),
@@ -69,7 +69,7 @@ const REQUIRED_FAULT_COUNT: usize = 3;
 /// The injected faults and the cluster's reaction to them.
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    /// Counts of the faults that exceeded the election timeout. `brief_faults` counts the others.
+    /// How often each fault outlasted the election timeout. `brief_faults` counts shorter faults.
     long_faults: BTreeMap<Fault, usize>,
     brief_faults: usize,
     /// The time from each leader kill to the next successful mutation.
@@ -85,7 +85,7 @@ pub(super) struct Nemesis<'a> {
     cluster: &'a mut Cluster,
     probe: Probe,
     rng: Rng,
-    /// The remaining faults, in reverse order.
+    /// The faults that are still to be injected. The last element comes next.
     pending: Vec<Fault>,
     report: Report,
 }
@@ -214,7 +214,8 @@ impl<'a> Nemesis<'a> {
 }
 
 impl Report {
-    /// Lists the required faults that a run of `minutes` missed. A run with gaps proves little.
+    /// Describes what a run of `minutes` missed: required faults, or enough leader kills. A run
+    /// that missed any proves little.
     pub(super) fn coverage_gaps(&self, minutes: u64) -> Vec<String> {
         let required = FAULTS[..REQUIRED_FAULT_COUNT]
             .iter()

@@ -14,7 +14,7 @@ use crate::kms::KmsClient;
 
 /// The interval at which a mutation is sent to each surviving node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
-/// The timeout of each mutation. It keeps the calls in flight below one connection's limit.
+/// The timeout of each mutation. It keeps pending calls below a connection's HTTP/2 stream limit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an outage may last before the probe gives up.
 const MAX_OUTAGE: Duration = Duration::from_secs(15);

@@ -30,7 +30,7 @@ pub(super) struct ClientSettings {
     pub(super) wire: Wire,
     /// How long the client waits for one response.
     pub(super) request_timeout: Duration,
-    /// How long the client retries a call whose outcome it must know.
+    /// How long the client keeps retrying a call that gets no definite response.
     pub(super) retry_timeout: Duration,
 }
 
@@ -38,9 +38,9 @@ pub(super) struct ClientSettings {
 #[derive(Default)]
 pub(super) struct ClientLog {
     pub(super) history: Vec<Operation>,
-    /// Every ciphertext that was acknowledged.
+    /// Every ciphertext that Encrypt returned.
     pub(super) ciphertexts: Vec<Arc<Ciphertext>>,
-    /// Errors that neither a fault nor a key state explains, with their counts.
+    /// The count of each error that is not explained by an injected fault or by the key's state.
     pub(super) unexpected_errors: BTreeMap<String, usize>,
 }
 
@@ -62,7 +62,8 @@ impl ClientLog {
 }
 
 impl RecordingClient {
-    /// Creates client `number` for `nodes`. All clients measure time from `run_start`.
+    /// Creates a client that calls `nodes`. `number` identifies the client in the history. All
+    /// clients measure time from `run_start`.
     pub(super) fn new(
         cluster: &Cluster,
         nodes: impl IntoIterator<Item = usize>,

@@ -24,7 +24,6 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a client retries a mutation whose outcome is unknown.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The running clients.
 pub(super) struct Workload {
     shared: Arc<Shared>,
     clients: Vec<JoinHandle<ClientLog>>,
@@ -103,7 +102,7 @@ impl Client {
                 self.recorder.enable(&key.id).await;
             }
             20..40 => {
-                // A request straight after DisableKey returns is most likely to see stale state.
+                // A read straight after DisableKey has the best chance to catch an outdated View.
                 if self.recorder.disable(&key.id).await && self.recorder.rng().bool() {
                     self.decrypt(key).await;
                 }

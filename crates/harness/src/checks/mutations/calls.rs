@@ -9,7 +9,7 @@ use http_body_util::Full;
 use crate::client::Target;
 use crate::grpc::{SERVICE_PATH, request};
 
-/// Unusual headers. The first two are harmless; the others change the meaning of a call.
+/// The first two of these headers are harmless; the others change the meaning of a call.
 const UNUSUAL_HEADERS: &[(&str, &str)] = &[
     ("grpc-timeout", "99999999H"),
     ("grpc-accept-encoding", "gzip,zstd,\u{7f}"),

@@ -1,4 +1,4 @@
-//! Counts and checks the responses to mutated and damaged requests.
+//! Counts and checks the responses to mutated requests (invalid fields) and damaged HTTP bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::grpc::GrpcResponse;
 
 const MAX_FAILURES_SHOWN: usize = 10;
 
-/// Errors that the service returns before it decodes the body, or to an unauthorised caller.
+/// Errors that do not show whether the service could decode the body.
 const ERRORS_BEFORE_DECODING: &[&str] = &[
     "IncompleteSignature",
     "IncompleteSignatureException",
@@ -43,8 +43,9 @@ pub(super) struct Counts {
 #[derive(Default)]
 struct MutatedRequestCounts {
     codes: BTreeMap<String, usize>,
-    /// Operations for which decoding failed at least once; `decoded_ops` is the same for success.
+    /// Operations whose decoder rejected at least one body.
     decode_failed_ops: BTreeSet<String>,
+    /// Operations whose decoder accepted at least one body.
     decoded_ops: BTreeSet<String>,
 }
 
@@ -119,7 +120,8 @@ impl Counts {
         self.failures.entry(kind).or_insert((0, describe)).0 += 1;
     }
 
-    /// Adds a violation for each kind of failure and for each decoder that was not exercised.
+    /// Adds a violation for each kind of failure, and for each operation whose decoder never
+    /// accepted a body or never rejected one.
     pub(super) fn report_violations(&self, operations: &[&str], outcome: &mut Outcome) {
         for (kind, (count, example)) in self.failures.iter().take(MAX_FAILURES_SHOWN) {
             outcome.add_violation(format!("{kind}, {count} times, such as for {example}"));

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-/// Nanoseconds since the run began.
+/// Measures the time since the run began.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Clock(Instant);
 

@@ -29,7 +29,7 @@ pub(super) struct IamFixture {
     /// A user that has no permissions of its own and only assumes roles.
     pub(super) assuming_user: String,
     pub(super) assuming_user_access_key: AccessKey,
-    /// A role that `assumer` may assume. It has no permissions except those that a race gives it.
+    /// A role that `assuming_user` may assume. It has only the permissions that a race gives it.
     pub(super) role: String,
     /// A role that `allowed_user` may assume. The role may always use the key.
     pub(super) allowed_role: String,

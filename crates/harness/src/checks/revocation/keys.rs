@@ -1,4 +1,4 @@
-//! Creates the keys that the races use, with their policies and grants.
+//! Creates the keys, key policies and grants for the races between key use and revocation.
 
 use anyhow::{Context, Result};
 use keystead_api::kms;
@@ -7,7 +7,7 @@ use serde_json::json;
 use super::owner::AccountOwner;
 use crate::node::ACCOUNT;
 
-/// A second account, without keys. Its root user needs no permission but the key owner's.
+/// A second account, which owns no keys. Its root user needs only the key owner's permission.
 pub(super) const OTHER_ACCOUNT: &str = "444455556666";
 
 /// The actions that the races allow and then revoke.
@@ -34,7 +34,7 @@ pub(super) fn root_arn(account: &str) -> String {
     format!("arn:aws:iam::{account}:root")
 }
 
-/// Creates a key with the result of [`key_policy`] as its policy, and returns its ARN.
+/// Creates a key whose policy is built by [`key_policy`], and returns the key's ARN.
 pub(super) async fn create_key(
     owner: &mut AccountOwner,
     principal_arn: &str,

@@ -1,4 +1,4 @@
-//! Forces repeated leader changes while the races run.
+//! Forces repeated leader changes while the test races uses of a key against revocations.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,13 +10,13 @@ use tokio::sync::watch;
 use super::clock::Clock;
 use crate::cluster::{Cluster, Leadership};
 
-/// How long the cluster may take, after a disruption ends, until all nodes serve again.
+/// How long to wait after a disruption for all nodes to serve again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum and maximum time between two disruptions, in milliseconds.
 const FAULT_INTERVAL_MS: (u64, u64) = (600, 2000);
-/// The ranges of how long a leader stays killed or paused, in milliseconds. A pause exceeds the
-/// longest election timeout, 400 ms.
+/// The minimum and maximum time before a killed leader is restarted.
 const DOWNTIME_MS: (u64, u64) = (0, 1000);
+/// The minimum and maximum length of a pause. Both exceed the longest election timeout, 400 ms.
 const PAUSE_MS: (u64, u64) = (600, 1500);
 /// How long to wait for a new term after a disruption.
 const NEW_TERM_TIMEOUT: Duration = Duration::from_secs(3);
@@ -36,11 +36,11 @@ const DISRUPTIONS: [Disruption; 3] = [Disruption::Kill, Disruption::Transfer, Di
 pub(super) struct LeaderChanges {
     /// The number of disruptions of each kind that led to a new term.
     pub(super) by_disruption: BTreeMap<Disruption, usize>,
-    /// The number of elections without a disruption.
+    /// The number of elections that no disruption caused.
     pub(super) unforced_elections: u64,
     /// The time intervals in which the leader may have changed.
     intervals: Vec<(u64, u64)>,
-    /// Why the cluster did not recover, if it did not.
+    /// The error, if the cluster did not recover from a disruption.
     pub(super) failure: Option<String>,
 }
 
@@ -95,7 +95,7 @@ impl LeaderDisruptor<'_> {
         Ok(())
     }
 
-    /// Waits until all nodes serve in a new term. Accepts the old term after `NEW_TERM_TIMEOUT`.
+    /// Waits until all nodes serve in a new term, or in any term after `NEW_TERM_TIMEOUT`.
     async fn wait_for_new_term(&mut self, before: Leadership) -> Result<Leadership> {
         let start = Instant::now();
         loop {

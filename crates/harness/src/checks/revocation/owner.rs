@@ -1,5 +1,5 @@
-//! The account owner, which gives and revokes rights. It retries each call through random nodes
-//! until the call is acknowledged, so the outcome is always known.
+//! The client that acts as the account's owner and gives and revokes rights. It retries each call
+//! on random nodes until the call is acknowledged, so the outcome is always known.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ pub(super) struct AccountOwner {
 /// The output and the timing of an acknowledged call.
 pub(super) struct AcknowledgedCall<O> {
     pub(super) output: O,
-    /// When the first attempt began.
+    /// When the first attempt began, in nanoseconds on the check's [`Clock`].
     pub(super) invoked_at: u64,
     pub(super) acknowledged_at: u64,
     pub(super) log_index: Option<u64>,
@@ -59,7 +59,7 @@ struct PendingCall<'a> {
 }
 
 impl AccountOwner {
-    /// Creates the owner: the root of the cluster's account, which calls KMS over `wire`.
+    /// Creates a client that signs as the root of the test account and calls KMS over `wire`.
     pub(super) fn new(cluster: &Cluster, wire: Wire, clock: Clock, rng: Rng) -> Self {
         let kms = |node| KmsClient::new(cluster.target(node, wire), wire, REQUEST_TIMEOUT);
         let query = |service| {
@@ -140,7 +140,7 @@ impl AccountOwner {
         }
     }
 
-    /// Revokes the sessions of a role of the cluster's account, through any node's admin API.
+    /// Revokes the sessions of a role in the test account, through the admin API of a random node.
     pub(super) async fn revoke_sessions(&mut self, role: &str) -> Result<AcknowledgedCall<()>> {
         let request = proto::RevokeSessionsRequest {
             region: REGION.into(),

@@ -1,4 +1,5 @@
-//! A lane runs revocation races one after the other. Several lanes run concurrently.
+//! Runs races between using a key and revoking the right to use it. Each `RaceRunner` is one
+//! "lane": it runs its races one after the other, concurrently with the other lanes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::client::AccessKey;
 use crate::cluster::{Cluster, NODES};
 use crate::kms::KmsClient;
 
-/// How long a user waits for a response: longer than most elections take.
+/// How long a client waits for a response. Most leader elections take less time.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long to wait for the first successful use of a newly given right.
 const FIRST_USE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -53,7 +54,7 @@ pub(super) struct Results {
 }
 
 impl RaceRunner {
-    /// Creates lane `lane_index`, which runs races until the shared counter `races_left` reaches zero.
+    /// Creates a runner that runs races until the shared counter `races_left` reaches zero.
     pub(super) fn new(
         cluster: &Cluster,
         lane_index: usize,
@@ -181,7 +182,7 @@ struct FirstUse {
     log: UseLog,
 }
 
-/// Returns one worker per node. All workers use the key that `right` allows.
+/// Returns one worker per node. All workers use the KMS key that `right` applies to.
 fn workers<'a>(
     users: &'a mut [KmsClient],
     rng: &'a mut Rng,
@@ -200,7 +201,7 @@ fn workers<'a>(
     })
 }
 
-/// Revokes a right after a random delay, and notifies the workers when that succeeds or fails.
+/// Revokes a right after a random delay. Then notifies the workers, even if the revocation failed.
 async fn revoke_after_delay(
     owner: &mut AccountOwner,
     right: &Right,

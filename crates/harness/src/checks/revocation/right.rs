@@ -8,7 +8,6 @@ use super::worker::Mutation;
 use crate::checks::revocation::owner::IamAction;
 use crate::client::AccessKey;
 
-/// The way in which a right is revoked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RevocationKind {
     /// The new key policy no longer names the user.
@@ -22,13 +21,14 @@ pub(super) enum RevocationKind {
     DeletedUserPolicy,
     RemovedFromGroup,
     DetachedPolicy,
-    /// Deactivates the access key that issued a session. Sessions hold all later kinds too.
+    /// In this and all following kinds, the holder of the right is a session.
+    /// This kind deactivates the access key with which the session was obtained.
     InactiveIssuingAccessKey,
     DeletedIssuingAccessKey,
     DeletedUser,
     DeletedRole,
     DeletedRolePolicy,
-    /// A policy of the role denies everything to sessions issued before a given time.
+    /// A new role policy denies all actions to sessions that were issued before a given time.
     DenyOlderSessions,
     /// An operator revokes all sessions of the role.
     RevokedSessions,
@@ -53,7 +53,6 @@ pub(super) const KINDS: [RevocationKind; 16] = [
     RevocationKind::RevokedSessions,
 ];
 
-/// A principal's right to use a key.
 pub(super) struct Right {
     pub(super) key_arn: String,
     /// The mutating operation that the holder may call.
@@ -62,6 +61,7 @@ pub(super) struct Right {
     pub(super) revocation: Revocation,
 }
 
+/// The call that revokes a right, with its arguments.
 pub(super) enum Revocation {
     PutKeyPolicy(String),
     RevokeGrant(String),

@@ -20,7 +20,7 @@ const DENY_POLICY_NAME: &str = "older-sessions";
 const PAST_DATE: &str = "1970-01-01T00:00:00Z";
 const FUTURE_DATE: &str = "2099-12-31T00:00:00Z";
 
-/// Creates a session with a right that a revocation of this `kind` removes.
+/// Creates a session that may use a key, and prepares a revocation of this `kind` for it.
 pub(super) async fn set_up_right(
     kind: RevocationKind,
     owner: &mut AccountOwner,

@@ -1,4 +1,4 @@
-//! Gives a principal the right to use a key, and prepares the revocation for a race.
+//! Sets up one race: gives a principal the right to use a key, and builds the call that revokes it.
 
 use anyhow::Result;
 
@@ -16,13 +16,13 @@ use crate::client::AccessKey;
 
 /// The principals that can be given rights.
 pub(super) struct Principals {
-    /// The root of the account [`OTHER_ACCOUNT`].
+    /// The access key of the root user of [`OTHER_ACCOUNT`].
     pub(super) tenant_root_key: AccessKey,
     pub(super) iam_fixture: IamFixture,
 }
 
 impl RevocationKind {
-    /// Gives a principal a right that this kind of revocation removes.
+    /// Gives a principal the right to use a key, in a way that this kind of revocation can undo.
     pub(super) async fn set_up_right(
         self,
         owner: &mut AccountOwner,

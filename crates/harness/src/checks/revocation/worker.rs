@@ -1,4 +1,4 @@
-//! A worker that uses a key until its right is revoked, and a few more times afterwards.
+//! A worker that uses a key until the right to do so is revoked, and a few more times afterwards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,14 +35,14 @@ pub(super) enum Mutation {
     TagResource,
 }
 
-/// A user of a key that calls one node.
+/// A client that repeatedly uses one key through one node.
 pub(super) struct Worker<'a> {
     pub(super) node: usize,
     pub(super) client: &'a mut KmsClient,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
     pub(super) key: &'a str,
-    /// The latest ciphertext under the key, if there is one.
+    /// The ciphertext of the latest successful Encrypt, as input for Decrypt.
     pub(super) ciphertext: Option<Bytes>,
     pub(super) mutation: Mutation,
     pub(super) log: UseLog,
@@ -51,7 +51,7 @@ pub(super) struct Worker<'a> {
 #[derive(Debug, Default)]
 pub(super) struct UseLog {
     pub(super) uses: Vec<KeyUse>,
-    /// Errors that neither a fault nor the revocation explains, with their counts.
+    /// Errors that neither an injected fault nor the revocation explains, with their counts.
     pub(super) unexpected_errors: BTreeMap<String, usize>,
 }
 
@@ -67,7 +67,7 @@ impl Worker<'_> {
                 continue;
             }
             let pause = Duration::from_millis(self.rng.u64(..=MAX_PAUSE_MS));
-            // Wake on the acknowledgement: an immediate request is most likely to see stale state.
+            // Wake when the revocation is acknowledged: a node is most likely to lag just then.
             let _ = tokio::time::timeout(pause, revoked.changed()).await;
         }
         self.log
@@ -114,7 +114,7 @@ impl Worker<'_> {
             Mutation::CreateGrant => {
                 let input = kms::CreateGrantRequest {
                     key_id: Some(self.key.to_owned()),
-                    // A grant to the user itself would let it keep the right after the revocation.
+                    // Grant to root: a grant to the calling user would outlast the revocation.
                     grantee_principal: Some(root_arn(ACCOUNT)),
                     operations: vec![kms::GrantOperation::Encrypt.into()],
                     ..Default::default()

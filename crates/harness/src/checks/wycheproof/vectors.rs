@@ -32,7 +32,7 @@ pub(super) struct KeyVectors {
 
 /// One test vector. Each of its calls must give the expected result.
 pub(super) struct Vector {
-    /// The name that identifies the vector in a violation.
+    /// Identifies the vector in failure messages.
     pub(super) name: String,
     pub(super) expected: Expected,
     pub(super) calls: Vec<Call>,
@@ -42,11 +42,11 @@ pub(super) struct Vector {
 pub(super) enum Expected {
     /// The result that Wycheproof specifies.
     Result(TestResult),
-    /// A rejection, even if the vector is valid, because AWS KMS lacks the named feature.
+    /// KMS must reject even a valid vector, because AWS KMS lacks the feature that the text names.
     Unsupported(&'static str),
 }
 
-/// A request without its key id.
+/// A KMS request, and the check of its response. The runner adds the `KeyId` to `input`.
 pub(super) struct Call {
     pub(super) operation: &'static str,
     pub(super) input: Value,
@@ -55,13 +55,13 @@ pub(super) struct Call {
 
 /// How a call's response shows whether the vector is valid.
 pub(super) enum Assertion {
-    /// The call succeeds if and only if the vector is valid; the named member then has these bytes.
+    /// The call succeeds exactly for valid vectors. `Some` has a response field and its bytes.
     Success(Option<(&'static str, Vec<u8>)>),
-    /// The call succeeds; the named member has these bytes if and only if the vector is valid.
+    /// The call always succeeds. The named field has these bytes exactly for valid vectors.
     Equality(&'static str, Vec<u8>),
 }
 
-/// The jobs to run, and the numbers of skipped vectors by suite and reason.
+/// The keys to test with their vectors, and the numbers of skipped vectors by suite and reason.
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) keys: Vec<KeyVectors>,
@@ -71,20 +71,20 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Loads the vectors of all keys that can be imported.
+    /// Loads all vectors that KMS operations can run, and counts the others as skipped.
     pub(super) fn new() -> Result<Self> {
         let mut plan = Self::default();
         plan.add_hmac_vectors()?;
         plan.add_ecdh_vectors()?;
         plan.add_oaep_vectors()?;
         plan.skip_signature_vectors()?;
-        // No operation takes an AES key and an IV: both are derived for each message, and
-        // ciphertexts have their own format. `crates/crypto` tests the library directly.
+        // No KMS operation lets the caller choose the AES key and IV: Keystead derives both, and
+        // has its own ciphertext format. `crates/crypto` tests the AES-GCM library directly.
         plan.skip("AES-GCM", "the ciphertext format is Keystead's own", aes_gcm_vector_count()?);
         Ok(plan)
     }
 
-    /// Samples at most `keys` of the keys with fewer than `min_vectors` vectors. Keeps all others.
+    /// Keeps every key that has at least `min_vectors` vectors, and up to `keys` random other keys.
     pub(super) fn sample_keys(&mut self, keys: usize, min_vectors: usize, rng: &mut Rng) {
         let all = std::mem::take(&mut self.keys);
         let (mut with_few, kept): (Vec<_>, Vec<_>) =
@@ -100,7 +100,7 @@ impl Plan {
         *self.skipped.entry((suite, reason)).or_default() += count;
     }
 
-    /// Finds or creates the job of a key, so that it is imported once for all its vectors.
+    /// Finds or adds a key's entry. Vectors are grouped by key, so that each key is imported once.
     fn vectors_for_key(
         &mut self,
         suite: &'static str,

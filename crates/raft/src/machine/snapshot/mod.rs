@@ -5,15 +5,15 @@
 //! | part | bytes |
 //! |---|---|
 //! | magic | `KSTDSNAP` |
-//! | header | u32 length, then version and message: cluster id, last log id, membership, seals |
-//! | each record, in order of the row keys | u32 length, u16 key length, row key, sealed value |
+//! | header | u32 length, format version, and a `HeaderProto` |
+//! | each record, in order of the row keys | u32 length, u16 key length, row key, encrypted value |
 //! | end of the records | u32 0 |
 //! | how many records | u64 |
 //! | digest of the plain records | 32 |
 //! | digest of everything before | 32 |
 //!
-//! Both digests are SHA-256 chained over the parts. Encryption is randomised, so the bytes differ
-//! from node to node. The digest of the plaintext records is the same on every replica.
+//! Both digests are a `ChainedDigest`. Encryption is randomised, so the bytes of a snapshot differ
+//! from node to node, but the digest of the plaintext records is the same on every member.
 
 mod store;
 
@@ -120,7 +120,7 @@ pub(super) fn write_to(
     view: &View,
     codec: &Codec,
 ) -> io::Result<()> {
-    // The root key may have been rotated since the View was taken.
+    // Encrypt with the View's root key, even if a rotation has replaced that key since.
     let codec = codec.for_wrapped_roots(&header.wrapped_root_keys);
     let mut writer = DigestWriter::new(output);
     writer.write_part(&MAGIC)?;
@@ -215,7 +215,7 @@ impl PartReader<BufReader<Reader>> {
 }
 
 impl<R: Read> PartReader<R> {
-    /// Reads the next part, without its length. An empty part marks the end of the records.
+    /// Reads a length-prefixed part: the header or a record. An empty part ends the records.
     fn next_part(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
         self.reader.read_exact(&mut length)?;
@@ -344,7 +344,7 @@ fn part_len(part: &[u8]) -> io::Result<u32> {
         .ok_or_else(|| damage_error("a part is too long for it".into()))
 }
 
-/// Reads a part. The length comes from the stream, so no memory is allocated for it in advance.
+/// Reads `length` bytes. The length is untrusted, so the buffer grows only as the bytes arrive.
 fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     if length > MAX_PART_BYTES {
         return Err(damage_error("a part is too long".into()));

@@ -14,12 +14,11 @@ use crate::types::{LogId, Snapshot, SnapshotMeta};
 const EXTENSION: &str = "snapshot";
 const DRAFT_FILE: &str = "draft.tmp";
 
-/// Keeps the current snapshot of a node.
 #[derive(Debug)]
 pub struct SnapshotStore {
     dir: Option<PathBuf>,
     current: Mutex<Option<StoredSnapshot>>,
-    // Allows one draft at a time, because building and installing use the same file name.
+    // Allows one draft (a snapshot being written) at a time, because all drafts use `DRAFT_FILE`.
     draft_lock: Mutex<()>,
 }
 
@@ -68,7 +67,7 @@ impl SnapshotStore {
     }
 
     /// Returns the last log index of the current snapshot, and the digest of its plaintext records.
-    /// The digest is the same on every replica.
+    /// The digest is the same on every member.
     pub fn current_digest(&self) -> Option<(u64, [u8; 32])> {
         let current = self.lock();
         let kept = current.as_ref()?;
@@ -79,8 +78,8 @@ impl SnapshotStore {
         self.lock().as_ref().map(|kept| kept.snapshot.clone())
     }
 
-    /// Discards a snapshot that does not reach `index`, where the log begins. Such a snapshot
-    /// belongs to an earlier node that used this directory.
+    /// Discards the current snapshot if it ends before `index`, up to which the log is purged. Such
+    /// a snapshot was left by an earlier node that used this directory.
     pub(crate) fn discard_if_before(&self, index: u64) -> io::Result<()> {
         let mut current = self.lock();
         if current
@@ -98,7 +97,7 @@ impl SnapshotStore {
         self.dir.is_some()
     }
 
-    /// Stores a received snapshot. Nothing is copied if it already is the current one.
+    /// Stores a received snapshot. Does nothing if `data` is already the current snapshot.
     pub(crate) fn store_received(&self, meta: SnapshotMeta, data: &SnapshotData) -> io::Result<()> {
         if self.current().is_some_and(|current| current.snapshot.ptr_eq(data)) {
             return Ok(());
@@ -108,8 +107,8 @@ impl SnapshotStore {
         self.commit_draft(draft, meta).map(|_| ())
     }
 
-    /// Creates a buffer for receiving a snapshot. Its file is unnamed, so an incomplete transfer
-    /// leaves nothing behind.
+    /// Creates a buffer for receiving a snapshot. Its file is unlinked at once, so an incomplete
+    /// transfer leaves nothing behind.
     pub(crate) fn new_incoming_snapshot(&self) -> io::Result<IncomingSnapshot> {
         let Some(folder) = &self.dir else { return Ok(IncomingSnapshot::Memory(Vec::new())) };
         let number = INCOMING_COUNTER.fetch_add(1, Ordering::Relaxed);
@@ -138,7 +137,7 @@ impl SnapshotStore {
         Ok(Draft { target, _draft_lock: turn })
     }
 
-    /// Makes a finished draft the current snapshot, durably, unless there is a newer one.
+    /// Durably stores a finished draft. It becomes the current snapshot unless that one is newer.
     pub(super) fn commit_draft(
         &self,
         draft: Draft<'_>,
@@ -203,8 +202,8 @@ impl StoredSnapshot {
     }
 }
 
-/// Opens a snapshot file, or returns `None` if it is unreadable. The state does not depend on the
-/// file, so damage does not prevent a start: a new snapshot is built when needed.
+/// Opens a snapshot file, or returns `None` if it is unreadable. The node can start without it,
+/// because the state is stored separately. A new snapshot is built when needed.
 fn open_file(path: &Path) -> Option<StoredSnapshot> {
     let read = || {
         let data = SnapshotData::from_file(File::open(path)?)?;
@@ -233,7 +232,6 @@ fn file_name(last: Option<LogId>) -> String {
     }
 }
 
-/// A counter that makes the file names of incoming snapshots unique.
 static INCOMING_COUNTER: AtomicU64 = AtomicU64::new(0);
 
 /// A snapshot being written.

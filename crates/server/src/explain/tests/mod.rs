@@ -1,5 +1,5 @@
-//! Compares the explanations for random states with a naive implementation, which evaluates all
-//! policies for each principal in turn.
+//! Tests `explain` and `who-can` on random states. The expected answers come from a naive
+//! implementation, which evaluates all policies for each principal in turn.
 
 mod random_state;
 
@@ -234,7 +234,7 @@ async fn report_lists_old_and_root_access_keys() {
     let users = users.map(|(id, active)| (id.to_owned(), user.to_string(), active, false));
     let all: BTreeSet<_> = roots.iter().cloned().chain(users).collect();
 
-    // The state's clock is years behind the test's clock.
+    // Every access key counts as old, because the state's clock is years behind the real time.
     let report = explainer.report(365 * 24 * 60 * 60 * 1000);
     assert_eq!(told(&report.old_access_keys), all);
     assert_eq!(told(&report.root_access_keys), roots);

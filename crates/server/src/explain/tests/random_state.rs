@@ -51,7 +51,7 @@ impl Rng {
     }
 }
 
-/// A random state, and the facts about it that the test tracks independently.
+/// A random View, and the test's own record of what the View should contain.
 pub(super) struct TestState {
     pub(super) view: View,
     pub(super) key: KeyId,
@@ -267,7 +267,7 @@ impl TestState {
     }
 }
 
-/// Returns a random action and a random value for the encryption context.
+/// Returns a random action, and a random value for the encryption context key `dept`.
 pub(super) fn random_request(rng: &mut Rng) -> (&'static str, Option<&'static str>) {
     (rng.pick(&ACTIONS), rng.pick(&[None, Some("finance"), Some("sales")]))
 }

@@ -40,7 +40,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAcces
     if key.active != op.active {
         if !op.active {
             key.rights_removed_at = next.index();
-            // Sessions contain `version`; changing it keeps them invalid after reactivation.
+            // Sessions record `version`, so a new one keeps them invalid if the key is reactivated.
             if next.view.cluster_version() >= SESSION_CUTOFF_VERSION {
                 key.version = next.index();
             }

@@ -15,7 +15,7 @@ pub(crate) fn set_suspended(
     let mut account = next.view.account(id).ok_or(Reason::AccountNotFound)?.clone();
     if account.suspended != op.suspended {
         if !op.suspended {
-            // New sessions must be issued after the suspension cutoff, even if a clock was wrong.
+            // Move the clock up to the cutoff, or new sessions would count as ended too.
             next.advance_clock(account.suspension_cutoff);
         } else {
             account.rights_removed_at = next.index();

@@ -18,7 +18,7 @@ pub(super) fn parse<T: FromStr>(text: &str) -> Result<T, Reason> {
     text.parse().map_err(|_| Reason::Malformed)
 }
 
-/// Returns `Stale` if a permission was removed after the request was authorised.
+/// Compares two log indexes. Returns `Stale` if a right was removed after the authorisation.
 pub(super) fn check_not_stale(rights_removed_at: u64, authorised_at: u64) -> Result<(), Refusal> {
     if rights_removed_at > authorised_at { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! Checks that a command's author (the calling principal) lost no permission since authorisation.
+//! Checks that a command's author (the caller) has lost no permission since it was authorised.
 
 use std::str::FromStr;
 
@@ -13,8 +13,8 @@ use crate::proto::{Command, Reason};
 use crate::transition::Transition;
 
 /// Returns `Stale` if the command's author lost a permission after the request was authorised.
-/// Checks the access key, the user or role, the session with its managed session policies and its
-/// OIDC provider, and the accounts of all these.
+/// Checks the access key, the user or role, the session, the session's managed policies and OIDC
+/// provider, and the accounts that own these.
 pub(in crate::apply) fn check_author(
     next: &Transition<'_>,
     command: &Command,
@@ -42,7 +42,7 @@ pub(in crate::apply) fn check_author(
     if let Some(id) = parse_optional_id::<OidcProviderId>(&command.provider_id)? {
         next.view.oidc_provider(&id).ok_or(Refusal::Stale)?;
     }
-    // Callers with a client certificate have no access key, but they do have an ARN.
+    // Take the account from the ARN, because callers with a client certificate have no access key.
     let account = Arn::parse(&command.principal).and_then(|arn| arn.account.parse().ok());
     let Some(account) = account else { return Ok(()) };
     if user.is_none() && role.is_none() {
@@ -66,9 +66,10 @@ fn check_credential(
     }
     let id = parse(&command.access_key_id)?;
     let key = next.view.access_key(&id).ok_or(Refusal::Stale)?;
-    // A role session may have been issued to the access key of any principal.
+    // In a role session, the access key belongs to whoever assumed the role, so any owner is valid.
     let owned = key.user == user || !command.role_id.is_empty();
-    // Ids can be reused, so reject a request that was authorised before this access key's version.
+    // `version` is the log index at which the access key was created or last deactivated. Ids can
+    // be reused, so a request authorised before that index may have used an earlier access key.
     if !key.active || !owned || key.version > command.authorised_at {
         return Err(Refusal::Stale);
     }

@@ -1,5 +1,5 @@
-//! Permissions boundaries of users and roles. Deleting a boundary adds permissions, but still makes
-//! earlier authorisations stale, because other policies may depend on that boundary.
+//! Permissions boundaries of users and roles. Deleting a boundary also makes earlier authorisations
+//! stale: another principal's policy may require it with `iam:PermissionsBoundary`.
 
 use super::entity::{self, put_role, put_user};
 use super::{OpResult, done};

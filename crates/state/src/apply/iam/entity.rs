@@ -1,5 +1,6 @@
-//! Looks up the IAM entities that a command names. A lookup returns `Stale` if the entity lost a
-//! permission after the command was authorised.
+//! Looks up and stores the IAM entities that a command names. The `put_*` functions record the log
+//! index of each change. A lookup returns `Stale` if that index is later than `at`, the log index
+//! at which the command was authorised.
 
 use keystead_types::{
     AccountId, GroupName, IamArn, Issuer, PolicyId, PolicyName, RoleName, UserName,
@@ -84,7 +85,7 @@ pub(super) fn managed_policy_unless_stale(
     Ok(ManagedPolicy::clone(policy))
 }
 
-/// Resolves a managed policy: by name in the account, or by ARN if it is an AWS managed policy.
+/// Returns a managed policy's id. `named` is a name in the account, or an AWS managed policy's ARN.
 pub(super) fn attachable_policy(
     next: &Transition<'_>,
     at: u64,

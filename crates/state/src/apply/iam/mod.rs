@@ -1,6 +1,7 @@
-//! IAM commands, and the staleness check of a command's author. Commands refer to entities by name,
-//! as requests do. Every change to an entity updates its `rights_removed_at`, because changing a
-//! policy, or a tag, name or path that policies match, may remove a permission.
+//! Applies IAM commands, and checks whether a command's caller must be authorised again.
+//!
+//! Commands refer to entities by name, as requests do. Every change to an entity updates its
+//! `rights_removed_at`. Even a new tag, name or path may remove a permission: policies match them.
 
 pub(super) mod access_keys;
 pub(super) mod accounts;

@@ -1,5 +1,5 @@
-//! Commands for OIDC providers. The issuer never changes. Tokens are checked against the provider's
-//! settings only when a session is created. Deleting a provider ends its sessions.
+//! Commands for OIDC providers. A provider's issuer never changes. Its other settings are checked
+//! only when a token is exchanged for a session. Deleting a provider ends its sessions.
 
 use keystead_types::{Issuer, OidcProviderId};
 

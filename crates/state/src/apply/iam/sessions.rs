@@ -10,7 +10,7 @@ use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
 pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessions) -> OpResult {
-    // Add 1 so that a session issued in this millisecond also ends.
+    // Add 1 ms, so that a session that was issued in this millisecond is revoked too.
     let from = UnixMillis(next.view.clock.0.saturating_add(1));
     match (op.user.as_str(), op.role.as_str()) {
         ("", "") => {
@@ -50,7 +50,7 @@ pub(crate) fn revoke_all(next: &mut Transition<'_>) {
     }
 }
 
-/// Returns `Stale` if the request's session was revoked. An `issued_ms` of 0 means no session.
+/// Returns `Stale` if the caller's session was revoked. `issued_ms` is 0 if it has no session.
 pub(super) fn refuse_revoked(valid_after: UnixMillis, issued_ms: u64) -> Result<(), Refusal> {
     if issued_ms != 0 && issued_ms < valid_after.0 { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -1,5 +1,5 @@
-//! Tags of users, roles, managed policies and OIDC providers. Tag keys keep their case, but a user
-//! or role cannot have two that differ only in case.
+//! Tags of users, roles, managed policies and OIDC providers. Tag keys are stored as given. Those
+//! of users and roles are compared without regard to case.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! Failover: an operator declares a Region lost, and the others continue without it. If the lost
-//! Region returns, it sees a greater epoch and its primaries become replicas.
+//! Failover: an operator declares a Region lost, and the others continue without it. If that Region
+//! returns, its primary keys become replicas, because the new primaries have a greater epoch.
 
 use keystead_types::{KeyId, Region};
 
@@ -11,7 +11,7 @@ use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::transition::{self, Transition};
 
-/// Fails over the named keys or, if none are named, all keys related to the lost Region.
+/// Fails over the keys in `op`. If it names none, fails over all keys shared with the lost Region.
 pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOver) -> OpResult {
     let lost: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     let own = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
@@ -43,7 +43,7 @@ fn promote_replica(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Re
     let mut new = key.clone();
     let tag = next.command_tag;
     let Some(related) = new.multi_region.as_deref_mut() else { return false };
-    // A replica that never received the shared properties has no key material.
+    // Do not promote a replica at the default revision: it has not received any key material yet.
     if related.primary != *lost || related.revision == Revision::default() {
         return false;
     }
@@ -51,7 +51,7 @@ fn promote_replica(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Re
     related.primary = own.clone();
     (related.offer_revision, related.material_revision, related.successor) = (None, None, None);
     related.replicas.retain(|replica| replica.region != *own && replica.region != *lost);
-    // Reset the known revisions: the other replicas will report theirs.
+    // The other replicas' revisions are unknown here, so assume the lowest until they report.
     let holds = Some(Revision::default());
     related.replicas.iter_mut().for_each(|replica| replica.known_revision = holds);
     related.replicas.push(Replica::offered(lost.clone(), related.revision));
@@ -68,7 +68,7 @@ fn stop_waiting_for_replica(next: &mut Transition<'_>, key: &Key, lost: &Region)
     let mut new = key.clone();
     let Some(related) = new.multi_region.as_deref_mut() else { return };
     let moves = related.successor.as_ref() == Some(lost);
-    // Nothing to do if the lost Region has not accepted the replica offer yet.
+    // Without a known revision, the replica is not known to exist, so there is no wait to end.
     let Some(replica) =
         related.replica_mut(lost).filter(|replica| replica.known_revision.is_some())
     else {
@@ -79,7 +79,7 @@ fn stop_waiting_for_replica(next: &mut Transition<'_>, key: &Key, lost: &Region)
         cancel_take_over(&mut new, next.command_tag);
         next.notify_replicas(&new);
     } else if !new.awaits_successor() {
-        // After a takeover, stop waiting for the old primary, which may be in the lost Region.
+        // A new primary stays `Updating` until the old one answers. A lost Region never answers.
         new.leave_updating_state();
     }
     next.update_propagation(&mut new);

@@ -13,8 +13,8 @@ use crate::proto::{self, Command, Reason};
 use crate::records::read_revision;
 use crate::transition::{self, Transition};
 
-/// Applies a batch of messages from a peer. No message can block the stream: one that is invalid in
-/// the current state is skipped.
+/// Applies a batch of messages from a peer. Skips a message that is invalid in the current state,
+/// so that no message can block the stream.
 pub(in crate::apply) fn receive(
     next: &mut Transition<'_>,
     command: &Command,
@@ -44,8 +44,8 @@ pub(in crate::apply) fn receive(
             (stream.received_sequence, stream.received_tag) = (sequence, message.tag);
         }
         match &message.kind {
-            // Skip duplicates, except `Change`: it has the key's state when sent, so a rolled-back
-            // peer may resend it with other contents. The greater revision then wins.
+            // Skip duplicates, except `Change`. A peer fills in the key's state at each send, so
+            // after a rollback it may resend other contents. The greater revision then wins.
             Some(kind) if is_known && !matches!(kind, Kind::Change(_)) => {}
             Some(Kind::AllTold(sync)) => {
                 stream.sync_request = stream.sync_request.filter(|wanted| sync.wanted != *wanted);
@@ -60,7 +60,7 @@ pub(in crate::apply) fn receive(
     // Confirm only this batch: a rolled-back peer may reuse later numbers for new messages.
     received.through =
         stream.received_sequence.min(op.first.saturating_add(op.messages.len() as u64) - 1);
-    // Applying the messages may have queued replies to this peer.
+    // Read `sent_sequence` again: applying the messages may have queued replies to this peer.
     let sent =
         next.view.region_stream(&region).map_or(stream.sent_sequence, |now| now.sent_sequence);
     next.put_region_stream(&region, RegionStream { sent_sequence: sent, ..stream });
@@ -122,7 +122,7 @@ fn revision_of(next: &Transition<'_>, id: KeyId) -> Option<Revision> {
     Some(next.key(&id)?.multi_region.as_deref()?.revision)
 }
 
-/// Removes the messages that the peer has applied from the outbox.
+/// Handles a peer's confirmation: removes the confirmed messages from the outbox.
 pub(in crate::apply) fn confirm(
     next: &mut Transition<'_>,
     op: &proto::ConfirmMessages,
@@ -152,7 +152,8 @@ pub(in crate::apply) fn confirm(
     Ok(done())
 }
 
-/// Records a replica's revision. New key material becomes current once all replicas have it.
+/// Records that the replica in `region` has reached `revision`. New key material becomes current
+/// once all replicas have it.
 pub(super) fn record_replica_revision(
     next: &mut Transition<'_>,
     id: KeyId,
@@ -164,7 +165,7 @@ pub(super) fn record_replica_revision(
     let Some(related) = key.multi_region.as_deref_mut() else { return };
     let newest = related.revision;
     let Some(replica) = related.replica_mut(region) else { return };
-    // While its Region was declared lost, the replica was sent no changes.
+    // A replica gets no changes while a failover marks its Region as lost, so it may be behind.
     let is_back =
         replica.known_revision.is_none() && next.view.cluster_version() >= FAILOVER_VERSION;
     replica.known_revision = replica.known_revision.max(Some(revision));

@@ -40,8 +40,8 @@ pub(super) fn create_identity(
     Ok(done())
 }
 
-/// Connects a Region and sends it all keys that have a related key there, because it may have been
-/// connected before. For a Region that is already connected, only updates the endpoints.
+/// Adds a peer. It may have been a peer before and still hold related keys, so their state is sent
+/// to it again. If the Region is already a peer, only its endpoints are updated.
 pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> OpResult {
     let peer = op.peer.clone().and_then(records::read_peer).ok_or(Reason::Malformed)?;
     let peer = RegionPeer { connected_at: next.view.clock, ..peer };
@@ -71,8 +71,9 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
     Ok(done())
 }
 
-/// Disconnects a Region. Its replicas remain related keys, but no primary waits for them. A pending
-/// takeover by that Region is cancelled (before version 9, the command is rejected).
+/// Removes a peer. Its replicas stay listed as related keys, but primaries stop waiting for them to
+/// confirm changes. If a primary is being moved to that peer, the move is cancelled. Before
+/// `FAILOVER_VERSION`, such a move makes this command fail instead.
 pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPeer) -> OpResult {
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     if next.view.region_peer(&region).is_none() {

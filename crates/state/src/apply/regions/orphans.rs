@@ -1,5 +1,5 @@
-//! Replicas that lost their primary, because its Region was rolled back to before the key existed.
-//! All replicas have the same list of Regions, so they pick the same new primary without a vote.
+//! Picks a new primary for a multi-Region key after the primary's Region was rolled back to a state
+//! without the key. All replicas list the same Regions, so they pick the same one without a vote.
 
 use keystead_types::{KeyId, Region};
 
@@ -8,8 +8,9 @@ use crate::proto;
 use crate::records::read_revision;
 use crate::transition::{self, Transition};
 
-/// Handles the report that the primary's Region has no such key. The key in the alphabetically
-/// first remaining Region becomes the primary. If that key is missing too, the step repeats.
+/// Handles the report from `from`, the primary's Region, that it lacks the key. The replica in the
+/// alphabetically first Region becomes the primary. If that Region also lacks the key, it sends the
+/// same report, and the next Region is picked.
 pub(super) fn handle_primary_missing(
     next: &mut Transition<'_>,
     from: &Region,
@@ -20,11 +21,11 @@ pub(super) fn handle_primary_missing(
     let Some(key) = next.key(&id) else { return };
     let Some(replica) = key.as_replica().filter(|replica| replica.primary == *from) else { return };
     if end.revision.map(read_revision) != Some(replica.revision) {
-        // The report is about an older revision.
+        // The report answers a message about another revision than this replica now has.
         return;
     }
     if replica.revision == Revision::default() {
-        // This replica never received the shared properties, and never will.
+        // The primary offered this replica but never sent the key's data, and now it never will.
         return next.remove_key(&key);
     }
     let reached = |region: &&Region| next.view.region_peer(region).is_some();
@@ -39,7 +40,7 @@ pub(super) fn handle_primary_missing(
     related.replicas.retain(|replica| replica.region != *from && replica.region != heir);
     if heir == own {
         related.offer_revision = None;
-        // Reset the known revisions: the replicas will report theirs.
+        // The new primary does not know which revision each replica has until they report it.
         let holds = Some(Revision::default());
         related.replicas.iter_mut().for_each(|replica| replica.known_revision = holds);
         let spreads = new.is_propagating();

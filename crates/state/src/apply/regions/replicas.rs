@@ -15,8 +15,8 @@ use crate::quotas::Quotas;
 use crate::records::{enum_from_code, read_revision, revision_record};
 use crate::transition::{self, Transition};
 
-/// Offers a replica to a peer. The primary lists the replica at once, but sends the shared
-/// properties only after the peer has accepted the offer.
+/// Asks a peer to create a replica, by sending an offer. The primary lists the replica at once, but
+/// sends the properties that related keys share only after the peer has accepted.
 pub(in crate::apply) fn replicate(
     next: &mut Transition<'_>,
     command: &Command,
@@ -70,13 +70,14 @@ pub(super) fn handle_offer(
 ) -> bool {
     let known = next.key(&id).filter(|key| matches_offer(key, from, offer));
     let new = match &known {
-        // A repeated offer means that a Region was rolled back. Our revision tells the sender which.
+        // An offer repeats only if this Region or the sender was rolled back. The revision that we
+        // report below tells the sender which of the two it was.
         Some(known) => Ok(Key::clone(known)),
         None => new_replica_key(next, Quotas::from_command(command), from, id, offer),
     };
     match new {
         Ok(key) => {
-            // Report the replica's revision (empty at first), so that the primary sends its own.
+            // Report the replica's revision (zero if new). The primary answers with its own.
             let own = key.multi_region.as_deref().map(transition::change_message);
             next.put_key(key);
             own.into_iter().for_each(|own| next.enqueue(from, id, own));
@@ -91,7 +92,7 @@ pub(super) fn handle_offer(
     known.is_none()
 }
 
-/// Returns whether `key` is the offered replica, or is related to the key that makes the offer.
+/// Returns whether the local `key` was created by this offer, or is related to the sender's key.
 fn matches_offer(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
     let Some(related) = key.multi_region.as_deref() else { return false };
     let since = offer.since.map(read_revision);
@@ -171,7 +172,7 @@ pub(super) fn handle_refusal(
     if next.view.cluster_version() >= FAILOVER_VERSION
         && let Some(related) = key.multi_region.as_deref_mut()
     {
-        // Store the refusal, because the caller may not have waited for the answer.
+        // Store the refusal, because the caller of ReplicateKey may not have waited for it.
         let reason = Reason::try_from(reason).unwrap_or(Reason::Unspecified);
         related.refused_offers.push(RefusedOffer { region: from.clone(), reason, at });
     }
@@ -190,7 +191,7 @@ pub(super) fn handle_replica_deleted(
     }
 }
 
-/// Returns the primary key, if its replica in `from` is the one that `since` identifies.
+/// Returns the primary key, if it lists a replica in `from` whose offer revision is `since`.
 fn primary_with_replica(
     next: &Transition<'_>,
     from: &Region,
@@ -207,7 +208,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     let Some(related) = key.multi_region.as_deref_mut() else { return };
     related.replicas.retain(|replica| replica.region != *region);
     if related.successor.as_ref() == Some(region) {
-        // The replica that was to become the primary is gone, and cannot answer the takeover.
+        // Cancel the takeover: the replica that was to become the primary is gone.
         cancel_take_over(&mut key, next.command_tag);
         next.notify_replicas(&key);
     }
@@ -217,14 +218,15 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     next.put_key(key);
 }
 
-/// Returns whether any primary here is waiting for `region` to take over.
+/// Returns whether a primary key in this Region waits for its replica in `region` to take over.
 pub(super) fn is_takeover_target(next: &Transition<'_>, region: &Region) -> bool {
     next.view.multi_region_keys().filter_map(|id| next.view.key(&id)).any(|key| {
         key.as_primary().is_some_and(|primary| primary.successor.as_ref() == Some(region))
     })
 }
 
-/// Withdraws open offers to a disconnected Region, and stops all primaries from waiting for it.
+/// Updates the primary keys after an operator disconnected `region`. Withdraws unanswered replica
+/// offers, and stops waiting for that Region to confirm a takeover or new key material.
 pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
@@ -243,7 +245,7 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
         }
         next.update_propagation(&mut new);
         if !new.awaits_successor() {
-            // After a takeover, stop waiting for the old primary, which may be in this peer.
+            // A new primary is `Updating` until the old one answers, which may be in `region`.
             new.leave_updating_state();
         }
         if new != *key {

@@ -1,4 +1,4 @@
-//! After a rollback, a Region requests a full sync from its peers and sends them its own keys.
+//! After a rollback, a Region and its peers resend all shared properties to each other (full sync).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(in crate::apply) fn resynchronise(
     let peer = op.peer.as_ref().and_then(Cursors::from_proto).ok_or(Reason::Malformed)?;
     if next.view.is_rolled_back(&region, &peer) && peer_stream(next, &op.region)?.1.is_initial_sync
     {
-        // Not a rollback: the peer was reconnected, and still has streams from the old connection.
+        // Not a rollback: the peer was added again, and still has its streams from before.
         restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
             next.put_region_stream(&region, RegionStream { sync_request: Some(wanted), ..stream });
@@ -56,8 +56,8 @@ pub(in crate::apply) fn resynchronise(
     Ok(done())
 }
 
-/// Starts a new outgoing stream with a full sync. The incoming stream continues from the peer's
-/// position; the caller requests a full sync to cover the earlier messages.
+/// Starts a new outgoing stream with a full sync. The incoming stream skips to the peer's position,
+/// so the caller must request a full sync to make up for the skipped messages.
 fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random: [u8; 16]) {
     let Some(old) = next.view.region_stream(region).copied() else { return };
     let known = peer.incoming_stream_id.as_ref().map_or(0, stream_generation);
@@ -69,7 +69,7 @@ fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, ra
         answered_sync_request: None,
         ..old
     };
-    // The peer may have been rolled back too, so never continue an older stream of the peer.
+    // If the peer was rolled back too, it reports an older stream than we know. Do not adopt that.
     if stream_generation(&peer.outgoing_stream_id)
         >= old.incoming_name.as_ref().map_or(0, stream_generation)
     {
@@ -82,7 +82,8 @@ fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, ra
     enqueue_full_sync(next, region);
 }
 
-/// Queues an inquiry for each key that has no known related key in `region`.
+/// Asks `region` about each key that is not known to have a related key there: a rollback may have
+/// lost that knowledge.
 fn enqueue_inquiries(next: &mut Transition<'_>, region: &Region) {
     let Some(own) = next.view.region().cloned() else { return };
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();

@@ -13,7 +13,8 @@ use crate::proto::{self, SharedKeyRecord};
 use crate::records::{self, enum_from_code, read_material, read_revision, read_rotation};
 use crate::transition::{self, Transition};
 
-/// Adopts a related key's shared properties if they are newer; replies with ours if they are older.
+/// Adopts a related key's shared properties if they are newer. Otherwise replies with ours, if
+/// they differ.
 pub(super) fn handle_change(
     next: &mut Transition<'_>,
     from: &Region,
@@ -45,7 +46,8 @@ pub(super) fn handle_change(
     } else if received.revision != related.revision {
         next.enqueue(from, id, transition::change_message(related));
     } else if related.revision == Revision::default() {
-        // Neither key has a revision. The local key may be a rolled-back primary: note the sender.
+        // Neither key has received shared properties yet. The local key may have been the primary
+        // before a rollback, so record the sender as a replica.
         let mut new = Key::clone(&key);
         if let Some(related) = new.multi_region.as_deref_mut() {
             record_replica(related, replica);
@@ -54,7 +56,7 @@ pub(super) fn handle_change(
     }
 }
 
-/// Answers a rolled-back Region that asks for related keys, if its proof is valid.
+/// Sends a key's shared properties to a rolled-back Region that proves that it has a related key.
 pub(super) fn handle_inquiry(
     next: &mut Transition<'_>,
     from: &Region,
@@ -80,15 +82,15 @@ fn report_missing_key(
         let revision = shared.revision;
         next.enqueue(from, id, Kind::PrimaryEnd(proto::PrimaryEnd { revision }));
     } else if let Some(since) = replica.map(|replica| replica.since)
-        // Reply only to the primary: another replica may list an offer that has not arrived yet.
+        // Reply only to the primary. A replica may list us before our offer has arrived.
         && shared.primary_region == from.as_str()
     {
         next.enqueue(from, id, Kind::End(proto::ReplicaEnd { since }));
     }
 }
 
-/// Makes the local key the primary, because a newer revision names this Region as the primary. That
-/// means that this Region was rolled back. The key continues from the newer revision.
+/// Makes the local key the primary again after a rollback, which is the only case in which a newer
+/// revision names this Region as the primary. The key continues from that revision.
 fn become_primary(
     next: &mut Transition<'_>,
     key: &Key,
@@ -98,7 +100,7 @@ fn become_primary(
     let mut new = key.clone();
     received.apply_to(&mut new);
     let Some(related) = new.multi_region.as_deref_mut() else { return };
-    // Keep the replicas that are known here; a deleted one will be reported by its Region.
+    // Keep replicas that only this Region knows of. If one was deleted, its Region reports that.
     let follows = |own: &&Replica| key.as_primary().is_some() || own.known_revision.is_some();
     let is_received = |own: &&Replica| received.replicas.iter().any(|one| one.region == own.region);
     let others = related.replicas.iter().filter(follows).filter(|own| !is_received(own));
@@ -162,7 +164,7 @@ fn become_replica(
     }
 }
 
-/// Returns the changes of this primary that are discarded because another Region failed over.
+/// If the local key was the primary and another Region failed over: returns its lost changes.
 fn discarded_changes(
     next: &Transition<'_>,
     key: &Key,
@@ -195,8 +197,8 @@ fn discarded_changes(
     (given_up != nothing).then(|| Box::new(given_up))
 }
 
-/// Handles a change that the local primary does not adopt: records an unknown replica and missing
-/// key material, and replies with the current shared properties if the sender's differ.
+/// Handles a change that the local primary does not adopt. Records the sender's replica, and adds
+/// key material that only the sender has. Replies with our shared properties if theirs differ.
 fn answer_as_primary(
     next: &mut Transition<'_>,
     from: &Region,
@@ -225,7 +227,7 @@ fn answer_as_primary(
     }
 }
 
-/// Records the sender's replica, if it has one, and the revision that it holds.
+/// Adds or updates the entry for the sender of a message, if the sender is a replica.
 fn record_replica(related: &mut MultiRegion, replica: Option<Replica>) {
     let Some(replica) = replica else { return };
     let (region, since) = (&replica.region, replica.offer_revision);
@@ -282,8 +284,8 @@ impl<'a> ReceivedProperties<'a> {
         })
     }
 
-    /// Returns whether these properties can belong to `key`: spec, usage, origin and family secret
-    /// must match. Without a secret, the sender must also be known to have a related key.
+    /// Returns whether these properties can belong to `key`: spec, usage, origin and the related
+    /// keys' secret must match. If `key` has no secret, `from` must be known to have a related key.
     pub(super) fn matches_key(&self, key: &Key, from: &Region) -> bool {
         let Some(related) = key.multi_region.as_deref() else { return false };
         let is_trusted = related.secret.is_set() || related.has_related_key_in(from);
@@ -299,7 +301,7 @@ impl<'a> ReceivedProperties<'a> {
             && current.is_none_or(|at| at < self.materials.len())
     }
 
-    /// Returns whether the message includes all key material. Imported key material is never sent.
+    /// Returns whether all key material was sent. Always true for imported keys, which send none.
     pub(super) fn includes_material(&self, key: &Key) -> bool {
         key.origin == Origin::External || self.materials.iter().all(Material::is_present)
     }
@@ -321,7 +323,7 @@ impl<'a> ReceivedProperties<'a> {
         lacks
     }
 
-    /// Returns the local form of received key material. Imports are separate in each Region.
+    /// Returns the entry to store for `received`. Imported material keeps this Region's own import.
     fn local_material(&self, key: &Key, received: &Material) -> Material {
         if key.origin != Origin::External {
             return received.clone();

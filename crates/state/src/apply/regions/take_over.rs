@@ -1,6 +1,6 @@
-//! A replica becomes the primary in two steps: the old primary sends a request, and the new one
-//! answers. After the request, the old primary changes no shared properties; after the answer, it
-//! is a replica. Every message of a primary is fenced by its epoch.
+//! A takeover makes a replica the primary (UpdatePrimaryRegion). The old primary sends a request,
+//! and from then on changes no shared properties. When the new primary answers, the old one becomes
+//! a replica. Each primary has its own epoch, and messages from an earlier epoch have no effect.
 
 use keystead_types::{KeyId, KeyState, Region};
 
@@ -91,7 +91,7 @@ pub(super) fn handle_take_over(
     false
 }
 
-/// Returns the replica changed into the new primary, or `None` if it cannot take over.
+/// Returns a copy of the replica `key` as the new primary, or `None` if it cannot take over.
 fn promoted_key(
     next: &Transition<'_>,
     from: &Region,
@@ -129,8 +129,8 @@ fn promoted_key(
     Some(new)
 }
 
-/// Handles a refused takeover. The old primary continues in a later epoch, in which the refused
-/// request can no longer be accepted.
+/// Handles a replica's refusal to take over. This key stays the primary. It moves to an epoch after
+/// the one in the request, so that the replica cannot accept a late copy of the request.
 pub(super) fn handle_refusal(
     next: &mut Transition<'_>,
     from: &Region,
