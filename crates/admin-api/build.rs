@@ -2,7 +2,7 @@
 
 const PROTO_DIR: &str = "../../proto";
 
-/// Messages that contain secrets. `src/secret.rs` implements `Debug` for them.
+/// Messages that contain secrets. `src/redacted_debug.rs` implements `Debug` for them.
 const SECRET_MESSAGES: [&str; 14] = [
     "keystead.admin.v1.CreateAccountResponse",
     "keystead.admin.v1.IssueNodeCertificateResponse",

@@ -26,7 +26,7 @@ pub fn set_caller(event: &mut Event, caller: &Caller) {
     };
     event.recipient_account_id = Some(AsText(principal.account()));
     if let Some(uri) = session.as_ref().and_then(Session::certificate_uri) {
-        event.additional_data().keystead_certificate_uri = Some(uri.to_owned());
+        event.additional_data_mut().keystead_certificate_uri = Some(uri.to_owned());
     }
 }
 

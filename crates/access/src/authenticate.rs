@@ -11,17 +11,16 @@ use keystead_sigv4::{
 };
 use keystead_state::{AccessKey, View};
 use keystead_types::{
-    AccessKeyId, AccountId, IamArn, Principal, PrincipalArn, ServiceName, UnixMillis, UserId,
+    AccessKeyId, AccountId, IamArn, Principal, RootOrUserArn, ServiceName, UnixMillis, UserId,
 };
 use zeroize::Zeroizing;
 
 use crate::caller::Caller;
-use crate::certificate_session;
 use crate::context::RequestContext;
 use crate::credentials::{AuthenticationError, Credentials, ROLE_ARN_METADATA};
 use crate::sessions::{self, Session};
-use crate::token_proof;
 use crate::web_identity::WebIdentityContext;
+use crate::{certificate_session, token_proof};
 
 /// Clients may sign a request to a global service (IAM, STS) for these Regions too. `us-east-1` is
 /// the home of those services. `aws-global` is `Region.AWS_GLOBAL` in the AWS SDK for Java.
@@ -40,7 +39,7 @@ pub fn authenticate(
     identify_caller(request, region, view, service, &[]).map_err(|denied| match denied {
         AuthenticationError::Failed(error) => error,
         AuthenticationError::Rejected(rejection) => {
-            let name = rejection.codes().json;
+            let name = rejection.protocol_codes().json;
             let code = ErrorCode::ALL.iter().find(|code| code.as_str() == name).copied();
             Error::new(code.unwrap_or(ErrorCode::InvalidSignatureException), rejection.to_string())
         }
@@ -169,8 +168,8 @@ impl SignerLookup<'_> {
             verify(&SigningKey::derive(&secret, scope_date, region, service))?;
             return Ok(session_caller(self.time, self.view, session)?);
         }
-        let credential = active_credential(self.view, authorization.access_key_id)?;
-        let secret = || self.region.decrypt_secret(credential);
+        let credential = active_access_key(self.view, authorization.access_key_id)?;
+        let secret = || self.region.decrypt_access_key_secret(credential);
         let key =
             self.region.signing_keys.get(credential, [scope_date, region, service], secret)?;
         verify(&key)?;
@@ -184,8 +183,8 @@ fn verify_access_key(
     id: &str,
     secret: &str,
 ) -> Result<Caller, AuthenticationError> {
-    let credential = active_credential(view, id)?;
-    let expected = region.decrypt_secret(credential)?;
+    let credential = active_access_key(view, id)?;
+    let expected = region.decrypt_access_key_secret(credential)?;
     if constant_time_eq(&expected, secret.as_bytes()) {
         Ok(access_key_caller(view, credential)?)
     } else {
@@ -280,9 +279,9 @@ fn verify_certificate(
     Ok(Caller { access_key_id: None, ..caller })
 }
 
-fn root_or_user_caller(view: &View, named: &PrincipalArn) -> Result<Caller, AuthenticationError> {
+fn root_or_user_caller(view: &View, named: &RootOrUserArn) -> Result<Caller, AuthenticationError> {
     let user = view.user_id_by_arn(named);
-    if matches!(named, PrincipalArn::User(_)) && user.is_none() {
+    if matches!(named, RootOrUserArn::User(_)) && user.is_none() {
         return Err(Rejection::InvalidToken.into());
     }
     let principal = active_principal(view, named.account(), user.as_ref())?;
@@ -306,7 +305,7 @@ fn session_caller(time: UnixMillis, view: &View, session: Session) -> Result<Cal
     Ok(Caller { principal, access_key_id, session: Some(session) })
 }
 
-fn active_credential<'a>(view: &'a View, id: &str) -> Result<&'a AccessKey, Rejection> {
+fn active_access_key<'a>(view: &'a View, id: &str) -> Result<&'a AccessKey, Rejection> {
     let id: AccessKeyId = id.parse().map_err(|_| Rejection::InvalidToken)?;
     match view.access_key(&id) {
         Some(credential) if credential.active => Ok(credential),

@@ -6,7 +6,7 @@ use keystead_state::{Command, View, required_version};
 use crate::caller::Caller;
 
 /// A state change that a request may propose.
-pub struct Operation(command::Operation);
+pub struct StateChange(command::Operation);
 
 /// The caller who proposes a command, and the View on which the caller was authorised.
 pub struct Author<'a> {
@@ -14,7 +14,7 @@ pub struct Author<'a> {
     pub view: &'a View,
 }
 
-impl Operation {
+impl StateChange {
     /// Builds the command on behalf of an operator, to whom no policy applies. `authorised_at` is
     /// the log index of the View that was checked. Later changes can make the command stale.
     pub fn into_operator_command(
@@ -40,7 +40,7 @@ impl Author<'_> {
     pub fn command(
         &self,
         request_id: impl Into<Vec<u8>>,
-        operation: impl Into<Operation>,
+        operation: impl Into<StateChange>,
     ) -> Command {
         let operation = operation.into();
         let Caller { principal, session, .. } = self.caller;
@@ -74,7 +74,7 @@ impl Author<'_> {
 
 macro_rules! operations {
     ($($name:ident),+ $(,)?) => {
-        $(impl From<proto::$name> for Operation {
+        $(impl From<proto::$name> for StateChange {
             fn from(message: proto::$name) -> Self {
                 Self(command::Operation::$name(message))
             }

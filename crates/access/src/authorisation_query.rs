@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::{
-    Caller, ExplanationEntry, Grant, MissingPermission, NamedDocument, Policies, Query, Rules,
-    Verdict,
+    Caller, ExplanationEntry, Grant, ImplicitDenyReason, NamedDocument, Policies, Query,
+    RulesVersion, Verdict,
 };
 use keystead_state::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View};
 use keystead_types::{AccountId, Principal};
@@ -84,7 +84,7 @@ impl<'a> Requester<'a> {
             grants: &grants,
         };
         let context =
-            needs_context(&policies).then(|| self.condition_context.context_for(resource));
+            uses_condition_keys(&policies).then(|| self.condition_context.context_for(resource));
         let query = Query {
             caller: self.caller_for_owner(owner),
             action: resource.action,
@@ -92,7 +92,7 @@ impl<'a> Requester<'a> {
             owner,
             context: &context.unwrap_or_default(),
             encryption_context: &resource.condition_values.encryption_context(),
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         let grant_to_retire = match &resource.resolved_target {
             ResolvedTarget::Grant { grant, .. } => Some((&**grant, PreparedGrant::new(grant))),
@@ -159,8 +159,8 @@ impl<'p> AuthorisationQuery<'_, 'p> {
 
     /// Returns a denial if the evaluation would exceed the step limit.
     fn deny_if_too_complex(&self) -> Option<Verdict<'p>> {
-        let steps = policy::decision_steps(&self.query, &self.policies);
-        steps.is_none().then_some(Verdict::ImplicitDeny(MissingPermission::StepBudget))
+        let steps = policy::decision_step_bound(&self.query, &self.policies);
+        steps.is_none().then_some(Verdict::ImplicitDeny(ImplicitDenyReason::TooExpensive))
     }
 }
 
@@ -203,7 +203,7 @@ fn grants_to_grantees<'v>(
 }
 
 /// Returns whether any policy or grant uses condition keys. Most do not.
-fn needs_context(policies: &Policies<'_>) -> bool {
+fn uses_condition_keys(policies: &Policies<'_>) -> bool {
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
     policies.resource.is_some_and(policy::Document::needs_context)
         || attached.into_iter().any(|attached| attached.document.needs_context())

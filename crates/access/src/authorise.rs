@@ -1,7 +1,7 @@
 //! Authorises requests, and builds denial messages that reveal nothing about the resource.
 
 use keystead_api::{Error, messages};
-use keystead_policy::{DecidedBy, MissingPermission, Policies, PolicySource, Query, Verdict};
+use keystead_policy::{DecidedBy, ImplicitDenyReason, Policies, PolicySource, Query, Verdict};
 use keystead_types::{GrantId, Principal};
 
 use crate::authorisation_query::{AuthorisationQuery, Requester};
@@ -53,7 +53,7 @@ impl<'a> Authoriser<'a> {
             Verdict::Allow { by: DecidedBy::Grant(id), .. } => Ok(id.parse().ok()),
             Verdict::Allow { .. } => Ok(None),
             denied => {
-                event.additional_data().keystead_decision = Some(denied.to_string());
+                event.additional_data_mut().keystead_decision = Some(denied.to_string());
                 Err(self.opaque_denial(resource, auth_query, &denied))
             }
         });
@@ -70,13 +70,13 @@ impl<'a> Authoriser<'a> {
         auth_query: &AuthorisationQuery<'_, '_>,
         denied: &Verdict<'_>,
     ) -> Error {
-        let context = self.requester.condition_context.context_for(&resource.to_not_found());
+        let context = self.requester.condition_context.context_for(&resource.as_if_missing());
         let name = resource.display_name().unwrap_or_default();
         let query = Query { resource: &name, context: &context, ..auth_query.query };
         let policies = Policies { resource: None, grants: &[], ..auth_query.policies };
-        let verdict_if_missing = match policy::decision_steps(&query, &policies) {
+        let verdict_if_missing = match policy::decision_step_bound(&query, &policies) {
             Some(_) => policy::decide(&query, &policies),
-            None => Verdict::ImplicitDeny(MissingPermission::StepBudget),
+            None => Verdict::ImplicitDeny(ImplicitDenyReason::TooExpensive),
         };
         let verdict = if verdict_if_missing.is_allow() { denied } else { &verdict_if_missing };
         denial_error(self.principal, resource, Some(verdict))
@@ -97,7 +97,7 @@ fn denial_error(
     }
     let missing = match verdict {
         Some(Verdict::ImplicitDeny(missing)) => missing_policy_text(*missing),
-        _ => missing_policy_text(MissingPermission::Identity),
+        _ => missing_policy_text(ImplicitDenyReason::Identity),
     };
     match &resource.requested_name {
         RequestedName::Ciphertext => messages::access_denied_ciphertext(principal, action),
@@ -125,13 +125,15 @@ fn denying_policy_text(source: PolicySource) -> Option<&'static str> {
 }
 
 /// Returns AWS's wording for the type of policy that lacks an allow.
-fn missing_policy_text(missing: MissingPermission) -> &'static str {
+fn missing_policy_text(missing: ImplicitDenyReason) -> &'static str {
     match missing {
-        MissingPermission::Key | MissingPermission::Trust => "resource-based policy",
-        MissingPermission::Identity
-        | MissingPermission::SameAccount
-        | MissingPermission::StepBudget => "identity-based policy",
-        MissingPermission::Boundary => "permissions boundary",
-        MissingPermission::Session => "session policy",
+        ImplicitDenyReason::ResourcePolicyOrGrant | ImplicitDenyReason::Trust => {
+            "resource-based policy"
+        }
+        ImplicitDenyReason::Identity
+        | ImplicitDenyReason::SameAccount
+        | ImplicitDenyReason::TooExpensive => "identity-based policy",
+        ImplicitDenyReason::Boundary => "permissions boundary",
+        ImplicitDenyReason::Session => "session policy",
     }
 }

@@ -14,7 +14,9 @@ use crate::condition_values::ConditionValues;
 use crate::conditions::{ConditionInputs, RequestSource};
 use crate::context::RequestContext;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
-use crate::sessions::{CERTIFICATE_SESSION_ID, CERTIFICATE_URI_TAG, Holder, Session, SessionTag};
+use crate::sessions::{
+    CERTIFICATE_SESSION_ID, CERTIFICATE_URI_TAG, Session, SessionHolder, SessionTag,
+};
 
 /// The service principal that a trust policy names to allow certificates, as in AWS.
 pub const SERVICE_PRINCIPAL: &str = "rolesanywhere.amazonaws.com";
@@ -42,7 +44,7 @@ pub fn start_session(
         action: ASSUME_ROLE_ACTION,
         condition_values,
         authorising_grant: None,
-        unused_days: None,
+        days_without_key_usage: None,
         requested_name: RequestedName::Role(named.role.to_string()),
         owner: Some(role.account),
         resolved_target: ResolvedTarget::Role(role.clone()),
@@ -71,7 +73,7 @@ fn new_session(
     Session {
         id: CERTIFICATE_SESSION_ID,
         account: role.account,
-        holder: Holder::Role { id: role.id, session: named.session.clone() },
+        holder: SessionHolder::Role { id: role.id, session: named.session.clone() },
         source_access_key: None,
         issued_at: now,
         // Use at least the role's revocation time, so that the new session is not seen as revoked.

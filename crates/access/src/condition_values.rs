@@ -67,7 +67,7 @@ impl<'a> ConditionValues<'a> {
     }
 
     /// Returns an owned copy that keeps the values from `add` and `add_flag` and drops the rest.
-    pub fn to_static(&self) -> ConditionValues<'static> {
+    pub fn clone_simple_values(&self) -> ConditionValues<'static> {
         let values = self.values.iter().map(|(key, value, given)| {
             let value: Cow<'static, str> = value.clone().into_owned().into();
             (*key, value, *given)

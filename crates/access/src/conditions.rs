@@ -61,7 +61,7 @@ impl ConditionInputs<'_> {
     pub fn context_for(&self, resource: &Resource<'_>) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.add_principal_keys(principal, &mut context);
+            self.add_principal_conditions(principal, &mut context);
             // AWS KMS sets this key even for requests that name no KMS key.
             if resource.action.starts_with("kms:") {
                 context.add("kms:CallerAccount", principal.account().to_string());
@@ -70,7 +70,7 @@ impl ConditionInputs<'_> {
                 }
             }
         }
-        self.add_request_keys(&mut context);
+        self.add_request_conditions(&mut context);
         match &resource.resolved_target {
             ResolvedTarget::Key(key) => {
                 self.add_key_properties(&KeyProperties::from(&**key), &mut context)
@@ -97,7 +97,7 @@ impl ConditionInputs<'_> {
         if let Some(owner) = resource.owner {
             context.add("aws:ResourceAccount", owner.to_string());
         }
-        if let Some(days) = resource.unused_days {
+        if let Some(days) = resource.days_without_key_usage {
             context.add("kms:TrailingDaysWithoutKeyUsage", days.to_string());
         }
         if let RequestedName::Arn(KmsArn::Alias(alias)) = &resource.requested_name
@@ -116,7 +116,7 @@ impl ConditionInputs<'_> {
     pub fn caller_context(&self) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.add_principal_keys(principal, &mut context);
+            self.add_principal_conditions(principal, &mut context);
             context.add("kms:CallerAccount", principal.account().to_string());
         }
         context
@@ -127,15 +127,22 @@ impl ConditionInputs<'_> {
         Some(&self.session?.via_service.as_ref()?.service)
     }
 
-    fn add_principal_keys(&self, principal: &Principal, context: &mut Context) {
+    fn add_principal_conditions(&self, principal: &Principal, context: &mut Context) {
         match principal {
-            Principal::Service { account, name } => self.add_service_keys(*account, name, context),
-            _ => self.add_iam_principal_keys(principal, context),
+            Principal::Service { account, name } => {
+                self.add_service_conditions(*account, name, context)
+            }
+            _ => self.add_iam_principal_conditions(principal, context),
         }
     }
 
     /// Adds the condition keys of a service principal, and the source ARN and account that it sent.
-    fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
+    fn add_service_conditions(
+        &self,
+        account: AccountId,
+        name: &ServiceName,
+        context: &mut Context,
+    ) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
         context.add("aws:PrincipalAccount", account.to_string());
@@ -151,7 +158,7 @@ impl ConditionInputs<'_> {
     }
 
     /// Adds the condition keys of a root user, user or session, and of any service acting for it.
-    fn add_iam_principal_keys(&self, principal: &Principal, context: &mut Context) {
+    fn add_iam_principal_conditions(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);
         context.add("aws:PrincipalAccount", principal.account().to_string());
@@ -200,7 +207,7 @@ impl ConditionInputs<'_> {
         }
     }
 
-    fn add_request_keys(&self, context: &mut Context) {
+    fn add_request_conditions(&self, context: &mut Context) {
         let time = match self.source {
             RequestSource::Request(request) => request.arrived_at,
             RequestSource::Simulation(simulation) => simulation.time,
@@ -226,7 +233,7 @@ impl ConditionInputs<'_> {
     /// that comes from the same caller and client and has only the required parameters.
     pub fn lockout_check_context(&self, key: &KeyProperties<'_>, owner: AccountId) -> Context {
         let mut context = self.caller_context();
-        self.add_request_keys(&mut context);
+        self.add_request_conditions(&mut context);
         self.add_key_properties(key, &mut context);
         context.add("aws:ResourceAccount", owner.to_string());
         context.add_default("kms:PolicyName", "default");

@@ -95,7 +95,7 @@ pub trait ServiceError: From<Error> + Send + Sync {
     fn audit_fields(&self) -> (&'static str, Option<&str>);
 
     /// Returns the error for a request whose audit record could not be written.
-    fn audit_failure() -> Self;
+    fn audit_write_error() -> Self;
 }
 
 impl ServiceError for Error {
@@ -111,7 +111,7 @@ impl ServiceError for Error {
         (if self.is_denial() { "AccessDenied" } else { self.code_name() }, self.message())
     }
 
-    fn audit_failure() -> Self {
+    fn audit_write_error() -> Self {
         messages::internal()
     }
 }
@@ -129,7 +129,7 @@ impl ServiceError for Fault {
         (self.code_name(), Some(self.message()))
     }
 
-    fn audit_failure() -> Self {
+    fn audit_write_error() -> Self {
         Self::new(FaultCode::InternalFailure, "The request could not be recorded.")
     }
 }
@@ -204,7 +204,7 @@ async fn run_attempt<H: RequestHandler>(
     let caller = handler.authenticate(&view)?;
     if let Some(caller) = &caller {
         audit_identity::set_caller(event, caller);
-        record_identity_use(caller, region, request, event.service());
+        record_identity_use(caller, region, request, event.service_name());
         request.connection.set_account(caller.principal.account());
         if is_first && matches!(request.credentials, Credentials::SessionToken { proof: None, .. })
         {
@@ -255,7 +255,7 @@ async fn audit_and_finish<F: ServiceError>(
             %error,
             "cannot write the audit trail; all requests fail until it can be written"
         );
-        F::audit_failure()
+        F::audit_write_error()
     });
     let error = written.as_ref().err().or(error);
     if error.is_some_and(F::is_denial) {
@@ -264,7 +264,7 @@ async fn audit_and_finish<F: ServiceError>(
     // Report after the delay, so that metrics and traces do not reveal the real duration.
     let code = error.map(F::code_name);
     metrics::record_request(event.event_name, code, request.started.elapsed());
-    request.trace.end(event.service(), event.event_name, request.request_id, code);
+    request.trace.end(event.service_name(), event.event_name, request.request_id, code);
     written
 }
 

@@ -85,9 +85,9 @@ impl Resolver<'_> {
             }
         };
         let Target { action, condition_values, .. } = target;
-        let unused_days = match &resolved {
+        let days_without_key_usage = match &resolved {
             ResolvedTarget::Key(key) if DISABLING_ACTIONS.contains(&action) => {
-                self.unused_days(&key.id)
+                self.days_since_last_use(&key.id)
             }
             _ => None,
         };
@@ -98,12 +98,12 @@ impl Resolver<'_> {
             requested_name: requested,
             owner,
             resolved_target: resolved,
-            unused_days,
+            days_without_key_usage,
         })
     }
 
     /// Returns the whole days since the key was last used, or `None` if this node knows of no use.
-    fn unused_days(&self, key: &KeyId) -> Option<u64> {
+    fn days_since_last_use(&self, key: &KeyId) -> Option<u64> {
         let last = self.region.last_use(self.view, key)?;
         Some(self.now.0.saturating_sub(last.at.0) / DAY_MS)
     }

@@ -24,7 +24,7 @@ pub struct Resource<'a> {
     pub owner: Option<AccountId>,
     pub resolved_target: ResolvedTarget,
     /// The value of `kms:TrailingDaysWithoutKeyUsage`, for actions that set this condition key.
-    pub unused_days: Option<u64>,
+    pub days_without_key_usage: Option<u64>,
 }
 
 impl Resource<'_> {
@@ -61,7 +61,7 @@ impl Resource<'_> {
     }
 
     /// Returns a copy that describes the resource as if it did not exist.
-    pub fn to_not_found(&self) -> Self {
+    pub fn as_if_missing(&self) -> Self {
         Self {
             action: self.action,
             condition_values: self.condition_values.clone(),
@@ -69,7 +69,7 @@ impl Resource<'_> {
             requested_name: self.requested_name.clone(),
             owner: self.owner,
             resolved_target: ResolvedTarget::NotFound(messages::internal()),
-            unused_days: None,
+            days_without_key_usage: None,
         }
     }
 

@@ -11,7 +11,9 @@ use keystead_types::{AccountId, PolicyId, Principal, SessionName, UnixMillis};
 
 use crate::caller::Caller;
 use crate::condition_values::ConditionValues;
-use crate::sessions::{Holder, MAX_PACKED_POLICY_BYTES, Session, SessionTag, SourceAccessKey};
+use crate::sessions::{
+    MAX_PACKED_POLICY_BYTES, Session, SessionHolder, SessionTag, SourceAccessKey,
+};
 
 pub const DEFAULT_DURATION_SECONDS: i32 = 3600;
 
@@ -44,7 +46,7 @@ pub fn condition_values<'a>(
 pub fn holder_and_principal(
     role: &Role,
     request: &sts::AssumeRoleRequest,
-) -> Result<(Holder, Principal), Fault> {
+) -> Result<(SessionHolder, Principal), Fault> {
     let name = request.role_session_name();
     let session: SessionName = name.parse().map_err(|_| messages::internal())?;
     let principal = Principal::Session {
@@ -53,7 +55,7 @@ pub fn holder_and_principal(
         id: role.id.to_string().into(),
         session: session.as_str().into(),
     };
-    Ok((Holder::Role { id: role.id, session }, principal))
+    Ok((SessionHolder::Role { id: role.id, session }, principal))
 }
 
 /// Returns the requested session duration. Rejects a duration above the role's maximum.
@@ -161,7 +163,7 @@ impl<'a> SessionBuilder<'a> {
     /// sessions were last revoked.
     pub fn build(
         self,
-        holder: Holder,
+        holder: SessionHolder,
         valid_after: UnixMillis,
         seconds: u64,
     ) -> Result<Session, Fault> {

@@ -67,7 +67,7 @@ impl<'a> Target<'a> {
     /// # Errors
     /// `InvalidCiphertextException` if there is no `reference` and the ciphertext is malformed;
     /// `ValidationException` for the request field `member` if both are missing.
-    pub fn ciphertext(
+    pub fn key_of_ciphertext(
         blob: Option<&[u8]>,
         reference: Option<&'a str>,
         member: &'static str,
@@ -107,7 +107,7 @@ impl<'a> Target<'a> {
         self
     }
 
-    pub fn with_encryption(
+    pub fn with_algorithm_and_context(
         self,
         algorithm: EncryptionAlgorithm,
         context: &'a BTreeMap<String, String>,
@@ -123,7 +123,7 @@ impl<'a> Target<'a> {
     }
 
     /// Sets the keys of the tags that the request removes.
-    pub fn with_tag_keys(mut self, keys: &'a [String]) -> Self {
+    pub fn with_removed_tag_keys(mut self, keys: &'a [String]) -> Self {
         self.condition_values.set_removed_tag_keys(keys);
         self
     }

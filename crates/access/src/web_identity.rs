@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use keystead_api::query::{Fault, messages};
 use keystead_api::{query as wire, sts};
-use keystead_oidc::{Claims, Token, TokenError};
+use keystead_oidc::{Claims, TokenError, UnverifiedToken};
 use keystead_policy::{Caller, Verdict};
 use keystead_region::region::RegionServer;
 use keystead_state::{OidcProvider, Role, View};
@@ -20,7 +20,7 @@ use crate::role_session::{
     condition_values, holder_and_principal, inline_policy, managed_policies, session_seconds,
     session_tags,
 };
-use crate::sessions::{Provider, Session, SessionTag};
+use crate::sessions::{Session, SessionOidcProvider, SessionTag};
 
 const ASSUME_ROLE_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
 
@@ -72,7 +72,7 @@ impl<'a> WebIdentity<'a> {
             TokenError::Expired => messages::identity_token_expired(),
             other => messages::invalid_identity_token(other),
         };
-        let token = Token::parse(token).map_err(refused)?;
+        let token = UnverifiedToken::parse(token).map_err(refused)?;
         let issuer = token.issuer().clone();
         let provider =
             context.view.oidc_provider_by_issuer(role.account, &issuer).ok_or_else(|| {
@@ -145,7 +145,7 @@ impl<'a> WebIdentity<'a> {
             source_identity: claimed.source_identity,
             ..Default::default()
         };
-        wire::check(&request)?;
+        wire::validate_message(&request)?;
         Ok(request)
     }
 }
@@ -189,7 +189,7 @@ fn authorise(
             action,
             condition_values,
             authorising_grant: None,
-            unused_days: None,
+            days_without_key_usage: None,
             requested_name: RequestedName::Role(arn.to_string()),
             owner: Some(arn.account),
             resolved_target: ResolvedTarget::Role(role.clone()),
@@ -227,7 +227,7 @@ fn build_session(
     let seconds = session_seconds(request, role)?;
     let session = Session {
         source_identity: request.source_identity().to_owned(),
-        oidc_provider: Some(Provider { id: provider.id, arn: provider.arn() }),
+        oidc_provider: Some(SessionOidcProvider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),
         inline_policy: inline_policy(request)?,
         managed_policies: managed_policies(context.view, request, role.account)?,

@@ -67,7 +67,7 @@ pub enum AdminClientError {
     NoAnswer(String),
     /// The request was based on state that has changed since.
     #[error("the node refused: {0}")]
-    Outdated(String),
+    StateChanged(String),
     /// The node returned an error.
     #[error("the node refused: {0}")]
     Refused(String),
@@ -128,7 +128,7 @@ pub struct AdminClient {
 }
 
 impl AdminClient {
-    pub fn connect(path: &Path) -> BoxFuture<'_, Result<Self, AdminClientError>> {
+    pub fn connect_local(path: &Path) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let stream = UnixStream::connect(path).await.map_err(|cause| match cause.kind() {
                 io::ErrorKind::PermissionDenied => {
@@ -216,7 +216,7 @@ fn status_to_error(status: &tonic::Status) -> AdminClientError {
     // A status that the node sent has no error source. So a source means the connection failed.
     match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
-        (None, tonic::Code::Aborted) => AdminClientError::Outdated(status.message().into()),
+        (None, tonic::Code::Aborted) => AdminClientError::StateChanged(status.message().into()),
         (None, tonic::Code::Unimplemented) if status.message().is_empty() => {
             AdminClientError::Refused("its version does not have this command".into())
         }

@@ -3,7 +3,7 @@
 
 pub mod client;
 pub mod first_byte;
-mod secret;
+mod redacted_debug;
 
 /// The messages, the server and the client, generated from `proto/keystead/admin/v1`.
 #[allow(unused_qualifications, clippy::all, clippy::pedantic)]

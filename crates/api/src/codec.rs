@@ -1,9 +1,8 @@
 //! Decodes request bodies and encodes response bodies.
 
-use crate::Wire;
+use crate::{Message, Wire};
 use bytes::Bytes;
 
-use crate::Message;
 use crate::error::{Error, ErrorCode};
 use crate::value::{self, normalise, read_object};
 use crate::violations::Violations;

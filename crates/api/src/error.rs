@@ -11,23 +11,23 @@ use serde::Serialize;
 pub struct Error {
     code: ErrorCode,
     message: Option<Cow<'static, str>>,
-    cause: Option<&'static str>,
+    fallback_message: Option<&'static str>,
 }
 
 impl Error {
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
-        Self { code, message: Some(message.into()), cause: None }
+        Self { code, message: Some(message.into()), fallback_message: None }
     }
 
     /// Creates an error without a message, for cases in which AWS sends none.
     pub fn without_message(code: ErrorCode) -> Self {
-        Self { code, message: None, cause: None }
+        Self { code, message: None, fallback_message: None }
     }
 
     /// Sets the text that gRPC sends if the error has no message. AWS JSON never sends this text.
     #[must_use]
-    pub fn with_cause(self, cause: &'static str) -> Self {
-        Self { cause: Some(cause), ..self }
+    pub fn with_fallback_message(self, cause: &'static str) -> Self {
+        Self { fallback_message: Some(cause), ..self }
     }
 
     pub fn code(&self) -> ErrorCode {
@@ -38,10 +38,10 @@ impl Error {
         self.message.as_deref()
     }
 
-    /// Returns the message, or else the text from `with_cause`, or else the code's description.
-    pub fn message_or_cause(&self) -> &str {
+    /// Returns the message, or else the text from `with_fallback_message`, or else the code's description.
+    pub fn message_or_fallback(&self) -> &str {
         let text = self.message().filter(|text| !text.is_empty());
-        text.or(self.cause).unwrap_or_else(|| self.code.description())
+        text.or(self.fallback_message).unwrap_or_else(|| self.code.description())
     }
 
     pub fn http_status(&self) -> u16 {

@@ -185,12 +185,20 @@ pub fn alias_reserved() -> Error {
 }
 
 /// The key usage does not allow the operation, such as `SIGN_VERIFY` for `Encrypt`.
-pub fn usage_not_valid(arn: impl Display, usage: impl Display, operation: &str) -> Error {
+pub fn usage_not_valid_for_operation(
+    arn: impl Display,
+    usage: impl Display,
+    operation: &str,
+) -> Error {
     let text = format!("{arn} key usage is {usage} which is not valid for {operation}.");
     Error::new(ErrorCode::InvalidKeyUsageException, text)
 }
 
-pub fn spec_not_valid(arn: impl Display, spec: impl Display, operation: &str) -> Error {
+pub fn spec_not_valid_for_operation(
+    arn: impl Display,
+    spec: impl Display,
+    operation: &str,
+) -> Error {
     let text = format!("{arn} key spec is {spec} which is not valid for {operation}.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
@@ -213,7 +221,7 @@ pub fn no_pending_material(arn: impl Display) -> Error {
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-pub fn usage_incompatible(usage: impl Display, spec: impl Display) -> Error {
+pub fn usage_incompatible_with_spec(usage: impl Display, spec: impl Display) -> Error {
     let text = format!("KeyUsage {usage} is not compatible with KeySpec {spec}");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -247,7 +255,7 @@ pub fn plaintext_too_long(algorithm: impl Display, spec: impl Display, max: usiz
     Error::new(ErrorCode::ValidationException, text)
 }
 
-pub fn context_not_supported(algorithm: impl Display) -> Error {
+pub fn encryption_context_not_supported(algorithm: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take an encryption context.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -341,7 +349,7 @@ pub fn node_sealed() -> Error {
     Error::new(ErrorCode::ServiceUnavailableException, text)
 }
 
-pub fn members_too_old() -> Error {
+pub fn cluster_version_too_old() -> Error {
     let text = "Some nodes of this region run an older version, which does not know this change. \
                 Upgrade them first.";
     Error::new(ErrorCode::UnsupportedOperationException, text)

@@ -68,7 +68,7 @@ impl Violations {
         Some(format!("{count} validation error{plural} detected: {texts}"))
     }
 
-    pub(crate) fn enter(&mut self, member: &'static str) {
+    pub(crate) fn enter_member(&mut self, member: &'static str) {
         self.path.push(Segment::Member(member));
     }
 
@@ -85,15 +85,15 @@ impl Violations {
     }
 
     /// Records a name that is not in the enumeration.
-    pub(crate) fn reject_enum_name(&mut self, shape: &EnumShape, text: &str) {
+    pub(crate) fn record_unknown_enum_name(&mut self, shape: &EnumShape, text: &str) {
         let texts = shape.value_names.join(", ");
         self.record(&quote_value(text), format_args!("satisfy enum value set: [{texts}]"));
     }
 
     /// Records a number that is not in the enumeration, unless the decoder has reported it.
-    pub(crate) fn reject_enum_number(&mut self, shape: &EnumShape, number: i32) {
+    pub(crate) fn record_unknown_enum_number(&mut self, shape: &EnumShape, number: i32) {
         if !self.decoder_checks_enums {
-            self.reject_enum_name(shape, &number.to_string());
+            self.record_unknown_enum_name(shape, &number.to_string());
         }
     }
 
@@ -104,7 +104,7 @@ impl Violations {
     }
 
     /// Whether `items` exceeds `max`. If so, records the field; the caller can stop checking it.
-    pub(crate) fn exceeds_item_limit(&mut self, items: usize, max: usize) -> bool {
+    pub(crate) fn record_if_too_many_items(&mut self, items: usize, max: usize) -> bool {
         let member = self.path.iter().find_map(|segment| match segment {
             Segment::Member(name) => Some(*name),
             Segment::Item(_) => None,
@@ -139,7 +139,7 @@ impl Violations {
     }
 
     /// Records that a timestamp is out of range.
-    pub(crate) fn reject_timestamp(&mut self) {
+    pub(crate) fn record_invalid_timestamp(&mut self) {
         self.record("Value", format_args!("be a timestamp of the years 1 to 9999"));
     }
 

@@ -186,7 +186,7 @@ impl Event {
     }
 
     /// Returns the name of the service, such as `kms`.
-    pub fn service(&self) -> &'static str {
+    pub fn service_name(&self) -> &'static str {
         self.event_source.split('.').next().unwrap_or_default()
     }
 
@@ -198,16 +198,16 @@ impl Event {
         self.response_elements = Some(elements);
     }
 
-    pub fn additional_data(&mut self) -> &mut AdditionalData {
+    pub fn additional_data_mut(&mut self) -> &mut AdditionalData {
         self.additional_event_data.get_or_insert_default()
     }
 
     pub fn set_log_index(&mut self, index: u64) {
-        self.additional_data().keystead_index = Some(index);
+        self.additional_data_mut().keystead_index = Some(index);
     }
 
     pub fn add_warning(&mut self, text: &str) {
-        let warning = &mut self.additional_data().keystead_warning;
+        let warning = &mut self.additional_data_mut().keystead_warning;
         let earlier = warning.take();
         *warning = Some(earlier.map_or_else(|| text.to_owned(), |first| format!("{first} {text}")));
     }

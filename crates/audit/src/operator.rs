@@ -44,7 +44,7 @@ impl Operator {
 
     /// Creates the audit event for an admin API call by this operator. CloudTrail has no such
     /// event, but the fields use CloudTrail's names where they mean the same.
-    pub fn call_event(&self, operation: &'static str, time: UnixMillis) -> io::Result<Event> {
+    pub fn admin_call_event(&self, operation: &'static str, time: UnixMillis) -> io::Result<Event> {
         let (process_id, address) = match self {
             Self::Local { pid: process, .. } => (*process, SourceAddress::Local),
             Self::Remote { address, .. } => (None, SourceAddress::Ip(address.to_canonical())),
@@ -62,7 +62,7 @@ impl Operator {
     }
 
     /// Creates the event of a change that this operator makes in `account`.
-    pub fn change_event(
+    pub fn account_change_event(
         &self,
         operation: &'static str,
         time: UnixMillis,
@@ -72,7 +72,7 @@ impl Operator {
         Ok(Event {
             recipient_account_id: Some(AsText(account)),
             request_parameters: Some(parameters),
-            ..self.call_event(operation, time)?
+            ..self.admin_call_event(operation, time)?
         })
     }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use crate::profile;
-use crate::sts::Role;
+use crate::sts::RoleToAssume;
 use crate::transport::json_string_field;
 
 /// A long-term access key, or the temporary credentials of a session.
@@ -37,7 +37,7 @@ impl Credentials {
         if let Some((role_arn, file)) =
             non_empty_env_var("AWS_ROLE_ARN").zip(non_empty_env_var("AWS_WEB_IDENTITY_TOKEN_FILE"))
         {
-            let role = Role::from_environment(role_arn, endpoint.clone())?;
+            let role = RoleToAssume::from_environment(role_arn, endpoint.clone())?;
             return Self::from_json(&role.assume_with_token_file(Path::new(&file)).await?);
         }
         let name =

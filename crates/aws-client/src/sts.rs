@@ -15,14 +15,14 @@ use crate::transport::{ServiceError, encode_form, send};
 pub const DEFAULT_SESSION_NAME: &str = "keystead";
 
 /// A role to assume, and the STS endpoint to ask.
-pub struct Role {
+pub struct RoleToAssume {
     pub role_arn: String,
     pub endpoint: Uri,
     pub session_name: String,
     pub duration_seconds: Option<u32>,
 }
 
-impl Role {
+impl RoleToAssume {
     /// Reads the session name from the environment. `AWS_ENDPOINT_URL_STS` overrides `endpoint`.
     pub fn from_environment(role_arn: String, endpoint: Uri) -> Result<Self> {
         let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();

@@ -93,7 +93,7 @@ pub async fn run(command: AccountCommand) -> Result<()> {
         AccountCommand::Create(AccountArguments { node, account }) => {
             let request = proto::CreateAccountRequest { region, account: account.to_string() };
             let made = node.connect().await?.api().create_account(request).await.into_message()?;
-            show_access_key(account, &made.access_key_id, &made.secret_access_key)
+            print_root_access_key(account, &made.access_key_id, &made.secret_access_key)
         }
         AccountCommand::Suspend(arguments) => arguments.set_suspended(true).await,
         AccountCommand::Resume(arguments) => arguments.set_suspended(false).await,
@@ -113,15 +113,15 @@ pub async fn run(command: AccountCommand) -> Result<()> {
 }
 
 /// Prints the root access keys of accounts that this process created.
-pub fn show_new_accounts(accounts: &[NewAccount]) -> Result<()> {
+pub fn print_root_access_keys(accounts: &[NewAccount]) -> Result<()> {
     for new in accounts {
-        show_access_key(new.account, new.access_key_id.as_str(), &new.secret)?;
+        print_root_access_key(new.account, new.access_key_id.as_str(), &new.secret)?;
     }
     Ok(())
 }
 
 /// Prints the access key of a new account's root user, as shell `export` commands.
-pub fn show_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
+pub fn print_root_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
     // The notice goes to standard error, so that a shell can evaluate standard output.
     eprint_line(&format!("The root access key of account {account}, which is shown only once:"));
     print_line(&format!("export AWS_ACCESS_KEY_ID='{id}'"))?;

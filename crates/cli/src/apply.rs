@@ -12,7 +12,7 @@ use keystead_admin_api::proto::{
 };
 use keystead_config::declared;
 
-use crate::account::show_access_key;
+use crate::account::print_root_access_key;
 use crate::arguments::NodeArguments;
 use crate::output::{print_escaped, print_line};
 use crate::secret::warn;
@@ -58,7 +58,7 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
         }
         match arguments.mass_deletion_count(&plan) {
             Some(deleted) if arguments.deletions == Some(deleted) => {}
-            Some(deleted) => confirm_deletions(deleted, plan.entities).await?,
+            Some(deleted) => confirm_mass_deletion(deleted, plan.entities).await?,
             None if arguments.yes || confirm_plan().await? => {}
             None => bail!("nothing was changed"),
         }
@@ -110,7 +110,7 @@ impl ApplyArguments {
         };
         let answer = client.api().apply_declared(request).await.into_message();
         let mut steps = match answer {
-            Err(AdminClientError::Outdated(_)) => return Ok(false),
+            Err(AdminClientError::StateChanged(_)) => return Ok(false),
             answer => answer?,
         };
         let (mut taken, all) = (0, plan.steps.len());
@@ -120,7 +120,7 @@ impl ApplyArguments {
             let Some(step) = next else { break };
             if let (Some(key), Some(shown)) = (step.created, plan.steps.get(taken)) {
                 let account = shown.account.parse().context("the node named no account")?;
-                show_access_key(account, &key.access_key_id, &key.secret_access_key)?;
+                print_root_access_key(account, &key.access_key_id, &key.secret_access_key)?;
             }
             taken += 1;
         }
@@ -175,7 +175,7 @@ fn show_step(step: &PlannedStep) -> Result<()> {
 }
 
 /// Asks the operator to type the number of entities that the plan deletes.
-async fn confirm_deletions(deleted: usize, of: u32) -> Result<()> {
+async fn confirm_mass_deletion(deleted: usize, of: u32) -> Result<()> {
     let much = format!("this plan deletes {deleted} of {of} entities");
     if !std::io::stdin().is_terminal() {
         bail!("{much}; if the file is complete, confirm with --deletions {deleted}");

@@ -48,7 +48,7 @@ impl NodeArguments {
         if let Some(node) = self.remote_node() {
             return Ok(AdminClient::connect_remote(&node).await?);
         }
-        Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::FILE_NAME)).await?)
+        Ok(AdminClient::connect_local(&self.data_dir()?.join(AdminSocket::FILE_NAME)).await?)
     }
 
     fn remote_node(&self) -> Option<RemoteNode> {
@@ -92,7 +92,7 @@ impl RegionArguments {
     }
 
     /// Returns the Region's name. An empty name means the node's only Region.
-    pub fn name(&self) -> String {
+    pub fn region_name(&self) -> String {
         self.region.as_ref().map(ToString::to_string).unwrap_or_default()
     }
 }

@@ -15,7 +15,7 @@ use keystead_crypto::seal::{Seal, WrappedRootKey};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{RecoveredNode, RecoverySource};
-use keystead_lifecycle::test_restore;
+use keystead_lifecycle::restore_check;
 use keystead_node::setup::{ensure_join_secret, local_member};
 use keystead_server::admin::DataDirectoryLock;
 use keystead_server::reinterpreted_statements;
@@ -147,7 +147,7 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
         bail!("{} exists already; nothing was written", path.display());
     }
     let mut client = region.connect().await?;
-    let request = proto::CreateBackupRequest { region: region.name(), local };
+    let request = proto::CreateBackupRequest { region: region.region_name(), local };
     let parts = client.root_of_trust().create_backup(request).await.into_message()?;
     let draft = path.with_added_extension("part");
     let written = write_parts(parts, &draft).await;
@@ -183,7 +183,7 @@ async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) 
 }
 
 async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
-    let request = proto::BackupScheduleRequest { region: region.name() };
+    let request = proto::BackupScheduleRequest { region: region.region_name() };
     let mut client = region.connect().await?;
     let found = client.root_of_trust().backup_schedule(request).await.into_message()?;
     if found.folder.is_empty() {
@@ -207,7 +207,7 @@ async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArgumen
 }
 
 async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()> {
-    let config = arguments.load_for_secrets()?;
+    let config = arguments.harden_and_load()?;
     let scratch = path.with_added_extension("rehearsal");
     // Remove the leftovers of an interrupted test restore.
     drop(fs::remove_dir_all(&scratch));
@@ -220,7 +220,7 @@ async fn run_test_restore(arguments: &ConfigArguments, path: &Path) -> Result<()
         std::process::exit(1);
     });
     let samples = path.with_extension("samples");
-    let used = test_restore::restore_and_verify(path, &samples, &scratch, &config.seals).await;
+    let used = restore_check::restore_and_verify(path, &samples, &scratch, &config.seals).await;
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
     match used? {
         0 => print_line(&format!("{} can be restored.", path.display())),
@@ -241,7 +241,7 @@ fn open_with_seal(
     opening: &RootKeyArguments,
     path: &Path,
 ) -> Result<(Backup<BufReader<File>>, Seal)> {
-    let config = opening.config.load_for_secrets()?;
+    let config = opening.config.harden_and_load()?;
     let backup = open_backup(path)?;
     let about = backup.info();
     let seal = opening.secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
@@ -315,7 +315,7 @@ fn check_policies(arguments: &ReadBackupArguments) -> Result<()> {
 }
 
 async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<()> {
-    let config = opening.config.load_for_secrets()?;
+    let config = opening.config.harden_and_load()?;
     fs::create_dir_all(&config.data_dir)?;
     let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
     if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
@@ -334,13 +334,13 @@ async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
     );
     confirm(yes, "Restore it?")?;
-    restore_data_dir(&config, source)
+    recover_into_data_dir(&config, source)
 }
 
 /// Runs `keystead cluster recover`.
 pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     let RecoverArguments { root_key_args: opening, yes } = arguments;
-    let config = opening.config.load_for_secrets()?;
+    let config = opening.config.harden_and_load()?;
     let _hold = DataDirectoryLock::acquire(&config.data_dir)?;
     let format = boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?;
     let format = format.with_context(|| {
@@ -359,7 +359,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     );
     eprint_line("again only with empty data directories.");
     confirm(*yes, "Make this node the only member of the cluster?")?;
-    restore_data_dir(&config, source)
+    recover_into_data_dir(&config, source)
 }
 
 async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Result<()> {
@@ -422,7 +422,7 @@ fn usable_seals(config: &Config, roots: &[WrappedRootKey]) -> Result<Vec<Seal>> 
     Ok(seals)
 }
 
-fn restore_data_dir(config: &Config, source: RecoverySource) -> Result<()> {
+fn recover_into_data_dir(config: &Config, source: RecoverySource) -> Result<()> {
     let clock: UnixMillis = source.view().clock();
     let seals = usable_seals(config, source.view().wrapped_root_keys())?;
     ensure_join_secret(config)?;

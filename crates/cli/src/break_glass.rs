@@ -7,7 +7,7 @@ use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_types::AccountId;
 
-use crate::account::show_access_key;
+use crate::account::print_root_access_key;
 use crate::arguments::RegionArguments;
 use crate::output::print_line;
 use crate::secret::SecretArguments;
@@ -48,14 +48,15 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
     };
     let mut client = region.connect().await?;
     let secrets = secrets.read_or_ask()?.iter().map(|secret| secret.to_string()).collect();
-    let request = proto::BreakGlassRequest { region: region.name(), secrets, what: Some(what) };
+    let request =
+        proto::BreakGlassRequest { region: region.region_name(), secrets, what: Some(what) };
     let done = client.root_of_trust().break_glass(request).await.into_message()?;
     match command {
         BreakGlassCommand::KeyPolicy { locked, .. } => print_line(&format!(
             "{locked} has the default key policy again, which gives control to its account."
         )),
         BreakGlassCommand::AccountRoot { account, .. } => {
-            show_access_key(account, &done.access_key_id, &done.secret_access_key)
+            print_root_access_key(account, &done.access_key_id, &done.secret_access_key)
         }
     }
 }

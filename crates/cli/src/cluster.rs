@@ -14,7 +14,9 @@ use keystead_config::{Config, parse_duration};
 use keystead_crypto::seal::{WrappedRootKey, passphrase, shares};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
-use keystead_node::setup::{build_setup, ensure_join_secret, open_audit, read_join_credential};
+use keystead_node::setup::{
+    build_node_setup, ensure_join_secret, open_audit, read_join_credential,
+};
 use keystead_node::{declared, serve};
 use keystead_raft::peer::join::Admission;
 use keystead_raft::peer::{ClusterIdentity, GrpcTransport};
@@ -23,7 +25,7 @@ use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
 use serde_json::{Value, json};
 
-use crate::account::show_new_accounts;
+use crate::account::print_root_access_keys;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
 use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{self, eprint_line};
@@ -130,7 +132,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Recover(arguments) => backup::recover(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Join(arguments) => join(arguments).await,
-        ClusterCommand::Status(ShowNodeArguments { node, output }) => status(&node, output).await,
+        ClusterCommand::Status(ShowNodeArguments { node, output }) => {
+            print_status(&node, output).await
+        }
         ClusterCommand::Promote(MemberArguments { node, member }) => {
             let request = proto::PromoteRequest { region, node: member };
             node.connect().await?.api().promote(request).await.into_message()?;
@@ -166,7 +170,7 @@ async fn init(
     shares: Option<(u8, u8)>,
     passphrase: bool,
 ) -> Result<()> {
-    let config = arguments.load_for_secrets()?;
+    let config = arguments.harden_and_load()?;
     let declared = match declared {
         Some(path) => {
             let state = keystead_config::declared::read(path)?;
@@ -205,7 +209,7 @@ async fn init(
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
     seal::print_shares(texts.iter().map(|text| text.as_str()))?;
     seal::confirm_shares(shares.map_or(0, |(needed, _)| needed), &divided)?;
-    let setup = build_setup(
+    let setup = build_node_setup(
         &config,
         &place,
         &seals,
@@ -217,7 +221,7 @@ async fn init(
     let founding = async {
         bootstrap_cluster(&config, &server, account).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
-        show_new_accounts(&declared::apply(&server, audit, state, path).await?)?;
+        print_root_access_keys(&declared::apply(&server, audit, state, path).await?)?;
         print_line(&format!("Applied {}.", path.display()))
     };
     let outcome = founding.await;
@@ -259,11 +263,11 @@ async fn bootstrap_cluster(
         eprint_line("the data is lost; with it, anyone can read the data.");
     }
     eprint_line("");
-    show_new_accounts(&[new])
+    print_root_access_keys(&[new])
 }
 
 async fn join(arguments: JoinArguments) -> Result<()> {
-    let config = arguments.config.load_for_secrets()?;
+    let config = arguments.config.harden_and_load()?;
     if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
@@ -290,7 +294,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
     print_line(&format!("  keystead server --config {}", arguments.config.path().display()))
 }
 
-async fn status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
+async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
     let request = proto::MembersRequest::default();
     let mut client = node.connect().await?;
     let found = client.api().members(request).await.into_message()?;
@@ -404,7 +408,7 @@ fn parse_admission(text: &str) -> Result<cluster::IssuedAdmission> {
             seal_id: text(root, "SealId")?,
             parameters: bytes(root, "Parameters")?,
             check_value: bytes(root, "CheckValue")?,
-            blob: bytes(root, "Blob")?,
+            ciphertext: bytes(root, "Blob")?,
         })
     });
     let number =

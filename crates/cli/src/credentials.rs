@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use http::Uri;
-use keystead_aws_client::sts::{DEFAULT_SESSION_NAME, Role};
+use keystead_aws_client::sts::{DEFAULT_SESSION_NAME, RoleToAssume};
 
 use crate::output;
 
@@ -26,7 +26,7 @@ pub struct RoleArguments {
     duration: Option<u32>,
 }
 
-impl From<RoleArguments> for Role {
+impl From<RoleArguments> for RoleToAssume {
     fn from(RoleArguments { role_arn, endpoint, session_name, duration }: RoleArguments) -> Self {
         Self { role_arn, endpoint, session_name, duration_seconds: duration }
     }
@@ -45,6 +45,6 @@ pub struct CredentialsArguments {
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
     output::print_object(
         true,
-        &Role::from(arguments.role).assume_with_token_file(&arguments.token_file).await?,
+        &RoleToAssume::from(arguments.role).assume_with_token_file(&arguments.token_file).await?,
     )
 }

@@ -7,11 +7,11 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_config::{ExternalConfig, declared};
 use keystead_node::dev::{self, DevConfig, seed};
-use keystead_node::signals::Signals;
+use keystead_node::signals::ShutdownSignals;
 use keystead_region::accounts::NewAccount;
 use keystead_types::Region;
 
-use crate::account::show_new_accounts;
+use crate::account::print_root_access_keys;
 use crate::logging;
 use crate::output::print_line;
 use crate::secret::harden_process;
@@ -55,7 +55,7 @@ pub struct DevArguments {
 
 pub async fn run(arguments: DevArguments) -> Result<()> {
     logging::install(false);
-    let signals = Signals::watch()?;
+    let signals = ShutdownSignals::watch()?;
     harden_process();
     check_address(&arguments)?;
     if !arguments.ephemeral {
@@ -78,7 +78,7 @@ fn load_config(arguments: DevArguments) -> Result<DevConfig> {
         declared_state: arguments.apply.zip(declared),
         external_config: ExternalConfig::load(arguments.config.as_deref())
             .context("read --config")?,
-        show_accounts: show_new_accounts,
+        show_accounts: print_root_access_keys,
     })
 }
 

@@ -88,7 +88,7 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
     };
     let response = arguments.node.connect().await?.api().explain(request).await.into_message()?;
     let decision = response.decision.context("the node returned no decision")?;
-    let others: Vec<Value> = response.others.iter().map(other_statement_as_json).collect();
+    let others: Vec<Value> = response.others.iter().map(non_deciding_statement_as_json).collect();
     if arguments.output.is_json() {
         let answer = json!({
             "Allowed": decision.allowed,
@@ -108,10 +108,10 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
         output::print_escaped(&format!("  {} on {}", response.action, response.key))?;
         if !others.is_empty() {
             output::print_escaped("")?;
-            let rows: Vec<Value> = response.others.iter().map(other_statement_row).collect();
+            let rows: Vec<Value> = response.others.iter().map(non_deciding_statement_row).collect();
             output::print_table(&["Effect", "Of", "Why it did not decide"], &rows)?;
         }
-        show_notes(&response.notes)?;
+        print_notes(&response.notes)?;
     }
     Ok(decision.allowed)
 }
@@ -134,7 +134,7 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
     }
     let rows: Vec<Value> = response.able.iter().map(principal_row).collect();
     output::print_table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
-    show_notes(&response.notes)
+    print_notes(&response.notes)
 }
 
 fn principal_as_json(able: &proto::Able) -> Value {
@@ -288,7 +288,7 @@ fn effect(step: &proto::Step) -> &'static str {
     if step.denies { "Deny" } else { "Allow" }
 }
 
-fn other_statement_as_json(step: &proto::Step) -> Value {
+fn non_deciding_statement_as_json(step: &proto::Step) -> Value {
     let of = step.source.clone().unwrap_or_default();
     let mut shown = source_as_json(&of);
     shown["Effect"] = effect(step).into();
@@ -297,7 +297,7 @@ fn other_statement_as_json(step: &proto::Step) -> Value {
     shown
 }
 
-fn other_statement_row(step: &proto::Step) -> Value {
+fn non_deciding_statement_row(step: &proto::Step) -> Value {
     let of = describe_source(&step.source.clone().unwrap_or_default());
     let why = step.miss.as_deref().unwrap_or("it applies, and something else decides");
     json!({ "Effect": effect(step), "Of": of, "Why it did not decide": why })
@@ -322,7 +322,7 @@ pub(crate) fn print_section(title: &str, columns: &[&str], rows: &[Value]) -> Re
     output::print_table(columns, rows)
 }
 
-fn show_notes(notes: &[String]) -> Result<()> {
+fn print_notes(notes: &[String]) -> Result<()> {
     for note in notes {
         output::print_escaped("")?;
         output::print_escaped(&format!("Note: {note}"))?;

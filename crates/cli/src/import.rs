@@ -14,8 +14,8 @@ use keystead_aws_client::{Client, json_string_field};
 use keystead_crypto::OperationError;
 use keystead_crypto::import::{self, WrappingAlgorithm};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
-use keystead_crypto::public::PublicKey;
-use keystead_crypto::spec::{self, MAX_HMAC_KEY_LEN, Usage};
+use keystead_crypto::public_key::PublicKey;
+use keystead_crypto::spec::{self, MAX_HMAC_KEY_LEN, UsageAlgorithms};
 use keystead_types::{KeySpec, UnixMillis};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -168,7 +168,7 @@ fn pkcs8_from_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
 fn expected_format(spec: KeySpec, len: usize) -> String {
     let raw = |lengths| format!("it must be {lengths} raw bytes, not hex or base64, and has {len}");
     match spec::lookup(spec).usages {
-        [Usage::GenerateVerifyMac([mac, ..])] => {
+        [UsageAlgorithms::GenerateVerifyMac([mac, ..])] => {
             raw(format!("{} to {MAX_HMAC_KEY_LEN}", mac.key_len))
         }
         _ if spec == KeySpec::SymmetricDefault => raw("32".into()),

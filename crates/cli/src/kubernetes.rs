@@ -10,7 +10,7 @@ use http::Uri;
 use keystead_aws_client::transport::is_https;
 use keystead_config::parse_duration;
 use keystead_gateways::kubernetes::{ClientCredentials, FailoverClient, Plugin, socket};
-use keystead_node::signals::{Signals, watch_sighup};
+use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
 use crate::logging;
@@ -28,7 +28,7 @@ pub enum KubernetesCommand {
 #[derive(Args)]
 pub struct KmsArguments {
     /// Symmetric key for new data keys: its id, ARN, alias name or alias ARN.
-    #[arg(long, value_parser = parse_key_name)]
+    #[arg(long, value_parser = parse_key_identifier)]
     key: String,
     /// URL of a node or of a load balancer; repeat it or separate URLs with commas.
     #[arg(
@@ -59,7 +59,7 @@ pub struct KmsArguments {
 
 pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
     logging::install(true);
-    let (mut signals, _ignored) = (Signals::watch()?, watch_sighup()?);
+    let (mut signals, _ignored) = (ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
     let identity = client_credentials(&arguments)?;
     let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
@@ -87,7 +87,7 @@ fn arn_region(arn: &str) -> Option<Region> {
     of_key.or_else(|| arn.parse().map(|arn: AliasArn| arn.region).ok())
 }
 
-fn parse_key_name(text: &str) -> Result<String> {
+fn parse_key_identifier(text: &str) -> Result<String> {
     let key = text.trim();
     ensure!(
         key.parse::<KeyId>().is_ok()

@@ -6,6 +6,7 @@ mod arguments;
 mod backup;
 mod break_glass;
 mod cluster;
+mod completions_and_man;
 mod config_check;
 mod credentials;
 mod deletion;
@@ -18,7 +19,6 @@ mod key;
 mod kubernetes;
 mod logging;
 mod login;
-mod manual;
 mod output;
 mod region;
 mod repair;
@@ -119,9 +119,9 @@ enum Command {
     /// Sign in with an OIDC provider in a browser and save a role's credentials to an AWS profile.
     Login(login::LoginArguments),
     /// Print a script that completes these commands in a shell.
-    Completions(manual::CompletionsArguments),
+    Completions(completions_and_man::CompletionsArguments),
     /// Write a man page for each command.
-    ManPages(manual::ManPagesArguments),
+    ManPages(completions_and_man::ManPagesArguments),
 }
 
 mod exit {
@@ -190,10 +190,10 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Login(arguments) => login::run(arguments).await,
             Command::Diagnose(arguments) => diagnose::run(arguments, VERSION).await,
             Command::Completions(arguments) => {
-                manual::print_completions(&arguments, Arguments::command())
+                completions_and_man::print_completions(&arguments, Arguments::command())
             }
             Command::ManPages(arguments) => {
-                manual::write_man_pages(&arguments, Arguments::command())
+                completions_and_man::write_man_pages(&arguments, Arguments::command())
             }
         }
         .map(|()| ExitCode::SUCCESS)

@@ -42,7 +42,7 @@ pub enum RootKeyCommand {
 pub async fn run(command: RootKeyCommand) -> Result<()> {
     match command {
         RootKeyCommand::Status(ShowRegionArguments { region, output }) => {
-            let request = proto::DomainKeyStatusRequest { region: region.name() };
+            let request = proto::DomainKeyStatusRequest { region: region.region_name() };
             let mut client = region.connect().await?;
             let found = client.root_of_trust().domain_key_status(request).await.into_message()?;
             let status = json!({
@@ -59,7 +59,7 @@ pub async fn run(command: RootKeyCommand) -> Result<()> {
             rotate(&region, shares, new, yes).await
         }
         RootKeyCommand::RotateDomainKey { region } => {
-            let request = proto::RotateDomainKeyRequest { region: region.name() };
+            let request = proto::RotateDomainKeyRequest { region: region.region_name() };
             let mut client = region.connect().await?;
             client.root_of_trust().rotate_domain_key(request).await.into_message()?;
             Ok(())
@@ -81,7 +81,7 @@ async fn rotate(
     let division =
         |(needed, count): (u8, u8)| proto::Division { needed: needed.into(), count: count.into() };
     let request = proto::PrepareRootRequest {
-        region: region.name(),
+        region: region.region_name(),
         shares: shares.map(division),
         passphrase: passphrase.map(|text| text.to_string()),
     };
@@ -100,7 +100,7 @@ async fn rotate(
     if !yes && !ask_yes_no(question)? {
         bail!("the root key was not changed; discard the new shares");
     }
-    let request = proto::RotateRootRequest { region: region.name(), id: next.id };
+    let request = proto::RotateRootRequest { region: region.region_name(), id: next.id };
     let answer = client.root_of_trust().rotate_root(request).await.into_message();
     if let Err(error @ AdminClientError::NoAnswer(_)) = answer {
         bail!(

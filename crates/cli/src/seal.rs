@@ -195,7 +195,7 @@ async fn wait_for_start(client: &mut AdminClient) {
 }
 
 async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
-    let request = proto::SealStatusRequest { region: region.name() };
+    let request = proto::SealStatusRequest { region: region.region_name() };
     let found =
         region.connect().await?.root_of_trust().seal_status(request).await.into_message()?;
     let rows = found.seals.into_iter().map(|seal| {
@@ -229,7 +229,7 @@ async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> 
 async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     let needed = new.shares.map_or(0, |(needed, _)| needed);
     let kind = Some(new.into_kind()?);
-    let request = proto::AddSealRequest { region: region.name(), kind, prepare: true };
+    let request = proto::AddSealRequest { region: region.region_name(), kind, prepare: true };
     let mut client = region.connect().await?;
     let made = client.root_of_trust().add_seal(request).await.into_message()?;
     let message = format!("The root key is under {}, too.", made.seal);
@@ -240,8 +240,11 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
         warn(&made.warnings);
         return Ok(());
     }
-    let mut confirmation =
-        proto::ConfirmSealRequest { region: region.name(), seal: made.seal, shares: Vec::new() };
+    let mut confirmation = proto::ConfirmSealRequest {
+        region: region.region_name(),
+        seal: made.seal,
+        shares: Vec::new(),
+    };
     if !is_interactive() {
         // The shares are printed first, so the seal is never activated if printing fails.
         print_line(&message)?;
@@ -272,7 +275,7 @@ fn is_interactive() -> bool {
 async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
     let gone = seals.join(", ");
     let mut request = proto::RemoveSealsRequest {
-        region: region.name(),
+        region: region.region_name(),
         seals,
         careful: is_interactive(),
         secrets: Vec::new(),

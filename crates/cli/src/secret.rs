@@ -71,7 +71,7 @@ impl SecretArguments {
         if self.has_files() {
             bail!("these secrets do not open the root key; its seals: {}", ids.join(", "));
         }
-        let (known, failures) = automatic.open(roots);
+        let (known, failures) = automatic.open_with_errors(roots);
         let opens = |seal: &Seal| seal::unseal(std::slice::from_ref(seal), roots, cluster).is_ok();
         if let Some(seal) = known.into_iter().find(opens) {
             return Ok(seal);

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use futures::FutureExt;
 use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
-use keystead_node::signals::{Signals, watch_sighup};
+use keystead_node::signals::{ShutdownSignals, watch_sighup};
 
 use crate::logging;
 use crate::secret::harden_process;
@@ -29,7 +29,7 @@ impl ConfigArguments {
 
     /// Sets up logging, hardens the process, and loads the configuration. For commands that handle
     /// the root key.
-    pub fn load_for_secrets(&self) -> Result<Config> {
+    pub fn harden_and_load(&self) -> Result<Config> {
         logging::install(false);
         harden_process();
         Config::load(self.path())
@@ -40,10 +40,12 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     logging::install(true);
     // Nothing awaits `signals` while the node is being sealed. `late` catches a stop signal that
     // arrives then, so that the process exits instead of restarting.
-    let (signals, mut late, hangups) = (Signals::watch()?, Signals::watch()?, watch_sighup()?);
+    let (signals, mut late, hangups) =
+        (ShutdownSignals::watch()?, ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
     let config = Config::load(arguments.path())?;
-    let sealed = keystead_node::server::run(&config, arguments.path(), signals, hangups).await?;
+    let sealed =
+        keystead_node::production::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.recv().now_or_never().is_some();
     if sealed && !signalled { restart_sealed() } else { Ok(()) }
 }

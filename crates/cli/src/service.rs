@@ -46,7 +46,7 @@ pub struct ServiceArguments {
 pub async fn run(command: ServiceCommand) -> Result<()> {
     match command {
         ServiceCommand::Add(ServiceArguments { region: at, service }) => {
-            let (region, name) = (at.name(), service.to_string());
+            let (region, name) = (at.region_name(), service.to_string());
             let request = proto::AddServiceRequest { region, service: name };
             print_access_key(
                 &service,
@@ -57,13 +57,13 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
         ServiceCommand::Suspend(arguments) => set_suspended(arguments, true).await,
         ServiceCommand::Resume(arguments) => set_suspended(arguments, false).await,
         ServiceCommand::NewKey(ServiceArguments { region: at, service }) => {
-            let (region, name) = (at.name(), service.to_string());
+            let (region, name) = (at.region_name(), service.to_string());
             let request = proto::CreateServiceKeyRequest { region, service: name };
             let made = at.connect().await?.api().create_service_key(request).await;
             print_access_key(&service, &made.into_message()?)
         }
         ServiceCommand::DeleteKey { service: at, access_key_id } => {
-            let (region, service) = (at.region.name(), at.service.to_string());
+            let (region, service) = (at.region.region_name(), at.service.to_string());
             let request = proto::DeleteServiceKeyRequest { region, service, access_key_id };
             at.region.connect().await?.api().delete_service_key(request).await.into_message()?;
             Ok(())
@@ -72,14 +72,14 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
 }
 
 async fn set_suspended(arguments: ServiceArguments, suspended: bool) -> Result<()> {
-    let (region, service) = (arguments.region.name(), arguments.service.to_string());
+    let (region, service) = (arguments.region.region_name(), arguments.service.to_string());
     let request = proto::SetServiceSuspendedRequest { region, service, suspended };
     arguments.region.connect().await?.api().set_service_suspended(request).await.into_message()?;
     Ok(())
 }
 
 async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
-    let request = proto::ListServicesRequest { region: region.name() };
+    let request = proto::ListServicesRequest { region: region.region_name() };
     let found = region.connect().await?.api().list_services(request).await.into_message()?;
     let rows = found.services.into_iter().map(|service| {
         json!({

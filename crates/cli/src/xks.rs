@@ -11,7 +11,7 @@ use clap::Args;
 use keystead_gateways::xks::{Credentials, Kms, XksApi, XksService};
 use keystead_net::listener::Listener;
 use keystead_net::tls::TlsIdentity;
-use keystead_node::signals::{Signals, watch_sighup};
+use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::{KeyArn, KeyId};
 
 use crate::logging;
@@ -51,7 +51,7 @@ pub struct XksArguments {
 
 pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     logging::install(true);
-    let (mut signals, mut hangups) = (Signals::watch()?, watch_sighup()?);
+    let (mut signals, mut hangups) = (ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
     let listener = Listener::bind(arguments.listen, load_tls(&arguments)?).await?;
     let mut key_ids = BTreeMap::new();

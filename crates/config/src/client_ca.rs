@@ -6,9 +6,9 @@ use keystead_net::workloads::WorkloadMapping;
 use keystead_types::{AccountId, IamArn};
 use toml::{Table, Value};
 
-use super::read::{Reader, parse_string_list};
+use super::read::{SettingsReader, parse_string_list};
 
-pub fn read_client_cas(read: &Reader) -> Result<Vec<ClientCaConfig>> {
+pub fn read_client_cas(read: &SettingsReader) -> Result<Vec<ClientCaConfig>> {
     read.tables("client_ca").map(parse_client_ca).collect()
 }
 

@@ -17,7 +17,9 @@ use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{Reader, Setting, env_var, expand_home, parse_duration, parse_string_list};
+use super::read::{
+    Setting, SettingsReader, env_var, expand_home, parse_duration, parse_string_list,
+};
 use super::settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
@@ -33,7 +35,7 @@ pub struct ExternalConfig {
 }
 
 impl ExternalConfig {
-    pub(super) fn read(read: &Reader) -> Result<Self> {
+    pub(super) fn read(read: &SettingsReader) -> Result<Self> {
         Ok(Self {
             proxies: read.tables("xks_proxy").cloned().collect(),
             hsms: read.tables("hsm").cloned().collect(),
@@ -47,18 +49,25 @@ impl ExternalConfig {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
         };
         let text = path.map(std::fs::read_to_string).transpose()?.unwrap_or_default();
-        Self::read(&Reader::new(&text, &own(SETTINGS), &own(TABLE_ARRAY_SETTINGS), env_var)?)
+        Self::read(&SettingsReader::new(
+            &text,
+            &own(SETTINGS),
+            &own(TABLE_ARRAY_SETTINGS),
+            env_var,
+        )?)
     }
 
     /// Builds the XKS proxies and HSMs for the key stores of a Region.
     pub fn key_store_backends(&self, region: &Region) -> Result<Backends> {
-        let proxies =
-            self.proxies.iter().map(|table| parse_proxy(&NamedTable("xks_proxy", table), region));
+        let proxies = self
+            .proxies
+            .iter()
+            .map(|table| parse_proxy(&TableArrayEntry("xks_proxy", table), region));
         let proxies: Vec<_> = proxies.collect::<Result<_>>()?;
         let hsms: Vec<_> = self
             .hsms
             .iter()
-            .map(|table| parse_hsm(&NamedTable("hsm", table)))
+            .map(|table| parse_hsm(&TableArrayEntry("hsm", table)))
             .collect::<Result<_>>()?;
         ensure_unique("xks_proxy.endpoint", proxies.iter().map(|proxy| &proxy.host))?;
         ensure_unique(
@@ -76,7 +85,7 @@ impl ExternalConfig {
     }
 }
 
-fn parse_proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
+fn parse_proxy(entry: &TableArrayEntry<'_>, region: &Region) -> Result<Proxy> {
     let endpoint = entry.required_text("endpoint")?.to_ascii_lowercase();
     let host = endpoint.trim_end_matches('/').strip_prefix("https://").unwrap_or_default();
     // The error does not quote the endpoint, because a URL may contain a password.
@@ -103,7 +112,7 @@ fn parse_proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
     })
 }
 
-fn parse_hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
+fn parse_hsm(entry: &TableArrayEntry<'_>) -> Result<Hsm> {
     let cluster_id = entry.required_text("cluster_id")?;
     let name = cluster_id.strip_prefix("cluster-").unwrap_or_default();
     let allowed = |letter: char| letter.is_ascii_alphabetic() || ('2'..='7').contains(&letter);
@@ -139,9 +148,9 @@ fn ensure_unique<'a>(setting: &str, values: impl Iterator<Item = &'a String>) ->
 }
 
 /// One table of a TOML array of tables, with the array's name for error messages.
-struct NamedTable<'a>(&'static str, &'a Table);
+struct TableArrayEntry<'a>(&'static str, &'a Table);
 
-impl NamedTable<'_> {
+impl TableArrayEntry<'_> {
     fn text(&self, name: &str) -> Result<Option<&str>> {
         let Some(value) = self.1.get(name) else { return Ok(None) };
         let text = value.as_str().with_context(|| format!("{}.{name} must be a text", self.0))?;

@@ -13,7 +13,7 @@ mod proxies;
 mod quotas;
 mod read;
 pub mod redact;
-mod redacted;
+mod redacted_config;
 mod seals;
 mod settings;
 #[cfg(test)]
@@ -35,12 +35,12 @@ use keystead_region::security::SecuritySettings;
 use keystead_telemetry::OtlpSettings;
 use keystead_types::{AccountId, Region};
 
-use read::{Reader, env_var, expand_home, misspelt_variables, parse_size};
+use read::{SettingsReader, env_var, expand_home, misspelt_env_vars, parse_size};
 use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 pub use external::ExternalConfig;
 pub use read::{is_plausible_path, parse_duration};
-pub use redacted::RedactedConfig;
+pub use redacted_config::RedactedConfig;
 
 /// The configuration file that commands look for first.
 pub const LOCAL_CONFIG: &str = "keystead.toml";
@@ -150,7 +150,7 @@ impl Config {
     /// Returns warnings about likely mistakes that do not prevent the node from starting.
     pub fn warnings(&self) -> Vec<String> {
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-        let mut warnings: Vec<_> = misspelt_variables(SETTINGS, names)
+        let mut warnings: Vec<_> = misspelt_env_vars(SETTINGS, names)
             .into_iter()
             .map(|(name, known)| format!("{name} is not a setting; did you mean {known}?"))
             .collect();
@@ -179,7 +179,7 @@ impl Config {
     }
 
     fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let read = Reader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
+        let read = SettingsReader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
         let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let tls = read_cert_and_key_paths(&read, "tls")?;
         let clients = read.address("listen", "clients")?.unwrap_or_else(|| loopback(9470));
@@ -210,13 +210,18 @@ impl Config {
             seals: seals::read_seals(&read)?,
             backups: read_backups(&read)?,
             audit_file: expand_home(&read.required_text("audit", "path")?)?,
-            usage_report_interval: read_keys_duration(
+            usage_report_interval: read_duration_in_keys_section(
                 &read,
                 "use_interval",
                 1,
                 DEFAULT_USAGE_INTERVAL,
             )?,
-            erase_within: read_keys_duration(&read, "erase_within", 4, DEFAULT_ERASE_WITHIN)?,
+            erase_within: read_duration_in_keys_section(
+                &read,
+                "erase_within",
+                4,
+                DEFAULT_ERASE_WITHIN,
+            )?,
             min_free_bytes: read.parse_with("storage", "min_free", parse_size)?,
             quotas: quotas::read_quotas(&read)?,
             oidc_issuers: oidc::read_issuers(&read)?,
@@ -237,7 +242,7 @@ pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }
 
-fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
+fn read_backups(read: &SettingsReader) -> Result<Option<BackupConfig>> {
     let every =
         read.parse_with("backup", "every", parse_duration)?.unwrap_or(DEFAULT_BACKUP_INTERVAL);
     let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_BACKUPS_KEPT);
@@ -278,7 +283,7 @@ fn read_backups(read: &Reader) -> Result<Option<BackupConfig>> {
     }))
 }
 
-fn read_cluster(read: &Reader) -> Result<ClusterConfig> {
+fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {
     let cluster = ClusterConfig {
         advertise: read.text("cluster", "advertise")?,
         seeds: read.string_list("cluster", "seeds")?,
@@ -296,7 +301,7 @@ fn read_cluster(read: &Reader) -> Result<ClusterConfig> {
     Ok(cluster)
 }
 
-fn read_consistency(read: &Reader) -> Result<ReadConsistency> {
+fn read_consistency(read: &SettingsReader) -> Result<ReadConsistency> {
     let bound = read.parse_with("reads", "bound", parse_duration)?;
     match read.text("reads", "mode")?.as_deref() {
         None | Some("strict") if bound.is_none() => Ok(ReadConsistency::Strict),
@@ -307,8 +312,8 @@ fn read_consistency(read: &Reader) -> Result<ReadConsistency> {
 }
 
 /// Reads a duration setting of the `[keys]` section. It must be from `least` seconds to one day.
-fn read_keys_duration(
-    read: &Reader,
+fn read_duration_in_keys_section(
+    read: &SettingsReader,
     name: &str,
     least: u64,
     default: Duration,
@@ -320,7 +325,10 @@ fn read_keys_duration(
     Ok(given)
 }
 
-fn read_cert_and_key_paths(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
+fn read_cert_and_key_paths(
+    read: &SettingsReader,
+    section: &str,
+) -> Result<Option<(PathBuf, PathBuf)>> {
     match (read.path(section, "certificate")?, read.path(section, "key")?) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
@@ -328,7 +336,10 @@ fn read_cert_and_key_paths(read: &Reader, section: &str) -> Result<Option<(PathB
     }
 }
 
-fn read_admin(read: &Reader, tls: Option<&(PathBuf, PathBuf)>) -> Result<Option<AdminConfig>> {
+fn read_admin(
+    read: &SettingsReader,
+    tls: Option<&(PathBuf, PathBuf)>,
+) -> Result<Option<AdminConfig>> {
     let (client_ca, own) =
         (read.path("admin", "client_ca")?, read_cert_and_key_paths(read, "admin")?);
     let Some(listen) = read.address("admin", "listen")? else {

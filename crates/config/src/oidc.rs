@@ -7,9 +7,9 @@ use keystead_oidc::{IssuerConfig, KeySource};
 use keystead_types::Issuer;
 use toml::Table;
 
-use super::read::Reader;
+use super::read::SettingsReader;
 
-const ISSUER_LIST: &str = "oidc.issuer";
+const ISSUER_TABLE_NAME: &str = "oidc.issuer";
 
 /// The default issuer URLs of the Kubernetes API server.
 const KUBERNETES_ISSUERS: [&str; 2] =
@@ -20,11 +20,11 @@ const KUBERNETES_JWKS_URL: &str = "https://kubernetes.default.svc/openid/v1/jwks
 const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Reads the issuers and rejects duplicates.
-pub fn read_issuers(read: &Reader) -> Result<Vec<IssuerConfig>> {
-    let issuers = read.tables(ISSUER_LIST).map(read_issuer).collect::<Result<Vec<_>>>()?;
+pub fn read_issuers(read: &SettingsReader) -> Result<Vec<IssuerConfig>> {
+    let issuers = read.tables(ISSUER_TABLE_NAME).map(read_issuer).collect::<Result<Vec<_>>>()?;
     for (at, one) in issuers.iter().enumerate() {
         if issuers[..at].iter().any(|other| other.issuer == one.issuer) {
-            bail!("{ISSUER_LIST}.url = {:?} is set twice", one.issuer.url());
+            bail!("{ISSUER_TABLE_NAME}.url = {:?} is set twice", one.issuer.url());
         }
     }
     Ok(issuers)
@@ -34,18 +34,22 @@ fn read_issuer(table: &Table) -> Result<IssuerConfig> {
     let text = |name: &str| match table.get(name) {
         None => Ok(None),
         Some(value) => {
-            let text =
-                value.as_str().with_context(|| format!("{ISSUER_LIST}.{name} must be a text"));
+            let text = value
+                .as_str()
+                .with_context(|| format!("{ISSUER_TABLE_NAME}.{name} must be a text"));
             text.map(Some)
         }
     };
-    let url = text("url")?.with_context(|| format!("{ISSUER_LIST}.url is missing"))?;
-    let issuer = Issuer::from_url(url).with_context(|| format!("{ISSUER_LIST}.url = {url:?}"))?;
+    let url = text("url")?.with_context(|| format!("{ISSUER_TABLE_NAME}.url is missing"))?;
+    let issuer =
+        Issuer::from_url(url).with_context(|| format!("{ISSUER_TABLE_NAME}.url = {url:?}"))?;
     let key_source = match (text("jwks_file")?, text("jwks_url")?) {
         (None, None) => KeySource::Discovery,
         (Some(path), None) => KeySource::File(path.into()),
         (None, Some(url)) => KeySource::Url(url.to_owned()),
-        (Some(_), Some(_)) => bail!("{ISSUER_LIST}: set either jwks_file or jwks_url, not both"),
+        (Some(_), Some(_)) => {
+            bail!("{ISSUER_TABLE_NAME}: set either jwks_file or jwks_url, not both")
+        }
     };
     let (ca_file, token_file) = (text("ca_file")?, text("token_file")?);
     let own = Path::new(SERVICE_ACCOUNT_DIR);

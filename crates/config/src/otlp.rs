@@ -7,13 +7,13 @@ use http::Uri;
 use keystead_oidc::parse_secure_url;
 use keystead_telemetry::OtlpSettings;
 
-use super::read::{Reader, parse_duration};
+use super::read::{SettingsReader, parse_duration};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
 const DEFAULT_TRACE_ONE_IN: usize = 100;
 
 /// Reads `[otlp]`. Returns `None` if it has no endpoint.
-pub fn read_otlp(read: &Reader) -> Result<Option<OtlpSettings>> {
+pub fn read_otlp(read: &SettingsReader) -> Result<Option<OtlpSettings>> {
     let (ca_file, headers_file) =
         (read.path("otlp", "ca_file")?, read.path("otlp", "headers_file")?);
     let interval = read.parse_with("otlp", "interval", parse_duration)?.unwrap_or(DEFAULT_INTERVAL);

@@ -3,10 +3,10 @@
 use anyhow::{Context, Result, ensure};
 use keystead_net::proxies::ProxyOptions;
 
-use super::read::Reader;
+use super::read::SettingsReader;
 
 /// Reads the trusted proxies. By default there are none.
-pub fn read_proxies(read: &Reader) -> Result<ProxyOptions> {
+pub fn read_proxies(read: &SettingsReader) -> Result<ProxyOptions> {
     let trusted = read.string_list("proxies", "trusted")?;
     let trusted = trusted.iter().map(|text| {
         text.parse().with_context(|| {

@@ -9,13 +9,13 @@ use keystead_region::throttle::{Class, Rates, RequestQuotas};
 use keystead_state::Quotas as ResourceQuotas;
 use toml::{Table, Value};
 
-use super::read::Reader;
+use super::read::SettingsReader;
 
 /// The largest number of keys that has been tested.
 const MAX_KEYS: usize = 1_000_000;
 
 /// Reads the quotas. Resource quotas default to those of AWS, request quotas to generous rates.
-pub fn read_quotas(read: &Reader) -> Result<Quotas> {
+pub fn read_quotas(read: &SettingsReader) -> Result<Quotas> {
     let aws = ResourceQuotas::default();
     let quota = |name, unless_set, most| {
         let quota = read.number("quotas", name)?.unwrap_or(unless_set);
@@ -35,7 +35,7 @@ pub fn read_quotas(read: &Reader) -> Result<Quotas> {
     })
 }
 
-fn read_request_quotas(read: &Reader) -> Result<RequestQuotas> {
+fn read_request_quotas(read: &SettingsReader) -> Result<RequestQuotas> {
     let (named, unnamed): (Vec<_>, Vec<_>) =
         read.tables("request_quota").partition(|table| table.contains_key("account"));
     ensure!(

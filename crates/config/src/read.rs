@@ -29,9 +29,9 @@ const MAX_EXTENSION_LEN: usize = 8;
 pub type Setting = (&'static str, &'static str, &'static str);
 
 /// A configuration that contains no unknown settings.
-pub struct Reader(Table);
+pub struct SettingsReader(Table);
 
-impl Reader {
+impl SettingsReader {
     /// Parses a file's text and applies the environment variables, which override only `keys`.
     /// `lists` are the known settings inside arrays of tables (`[[name]]`).
     pub fn new(
@@ -177,7 +177,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
 
 /// Whether `text` is a path that exists, or that lies below an existing directory.
 pub fn is_plausible_path(text: &str) -> bool {
-    expand_home(text).is_ok_and(|path| redact::is_in_existing_dir(&path))
+    expand_home(text).is_ok_and(|path| redact::exists_or_has_existing_ancestor(&path))
 }
 
 /// Converts a string to a path, and expands `~/` to the home directory.
@@ -201,7 +201,7 @@ pub fn env_var(name: &str) -> Option<String> {
 }
 
 /// Returns the environment variables that look misspelt, each with the correct name.
-pub fn misspelt_variables(
+pub fn misspelt_env_vars(
     keys: &[Setting],
     names: impl Iterator<Item = String>,
 ) -> Vec<(String, String)> {
@@ -254,13 +254,13 @@ fn check_section(section: &str, table: &Table, lists: &[Setting], known: &[Strin
                 let mut tables = items.iter().filter_map(Value::as_table);
                 tables.try_for_each(|inner| check_section(&path, inner, lists, known))?;
             }
-            _ => check_name(&path, known)?,
+            _ => check_setting_is_known(&path, known)?,
         }
     }
     Ok(())
 }
 
-fn check_name(name: &str, known: &[String]) -> Result<()> {
+fn check_setting_is_known(name: &str, known: &[String]) -> Result<()> {
     if known.iter().any(|known| known == name) {
         return Ok(());
     }

@@ -31,14 +31,17 @@ pub fn looks_like_key(text: &str) -> bool {
     let is_key = |run: &str| {
         run.len() >= MIN_KEY_LEN && classes.iter().all(|class| run.as_bytes().iter().any(class))
     };
-    let is_name =
-        || text.contains("://") || text.starts_with("arn:") || is_in_existing_dir(Path::new(text));
+    let is_name = || {
+        text.contains("://")
+            || text.starts_with("arn:")
+            || exists_or_has_existing_ancestor(Path::new(text))
+    };
     text.split(|letter| !is_base64(letter)).any(is_key) && !is_name()
 }
 
 /// Whether a path exists or is below a directory that does. Base64 may begin with a slash, so the
 /// root directory does not count.
-pub fn is_in_existing_dir(path: &Path) -> bool {
+pub fn exists_or_has_existing_ancestor(path: &Path) -> bool {
     path.exists() || path.ancestors().any(|folder| folder.file_name().is_some() && folder.exists())
 }
 

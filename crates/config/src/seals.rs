@@ -7,16 +7,16 @@ use keystead_hsm::Pkcs11Key;
 use keystead_lifecycle::seals::{AutomaticSeals, KmsKey};
 use keystead_oidc::parse_secure_url;
 
-use super::read::Reader;
+use super::read::SettingsReader;
 
 /// Reads all configured seals. Empty entries in `seal.path` are ignored.
-pub fn read_seals(read: &Reader) -> Result<AutomaticSeals> {
+pub fn read_seals(read: &SettingsReader) -> Result<AutomaticSeals> {
     let files = read.string_list("seal", "path")?.into_iter().filter(|path| !path.is_empty());
     let files = files.map(PathBuf::from).collect();
     Ok(AutomaticSeals { files, pkcs11: read_pkcs11_key(read)?, kms: read_kms_key(read)? })
 }
 
-fn read_pkcs11_key(read: &Reader) -> Result<Option<Pkcs11Key>> {
+fn read_pkcs11_key(read: &SettingsReader) -> Result<Option<Pkcs11Key>> {
     let Some(module) = read.path("seal", "pkcs11_module")? else { return Ok(None) };
     Ok(Some(Pkcs11Key {
         module,
@@ -26,7 +26,7 @@ fn read_pkcs11_key(read: &Reader) -> Result<Option<Pkcs11Key>> {
     }))
 }
 
-fn read_kms_key(read: &Reader) -> Result<Option<KmsKey>> {
+fn read_kms_key(read: &SettingsReader) -> Result<Option<KmsKey>> {
     let Some(key) = read.text("seal", "kms_key")? else { return Ok(None) };
     ensure!(
         !key.contains("alias/"),

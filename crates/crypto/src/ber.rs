@@ -22,7 +22,7 @@ const SET: u8 = 0x31;
 const CONSTRUCTED: u8 = 0x20;
 const CLASS_MASK: u8 = 0xc0;
 /// The tag number which means that the tag continues in the next byte.
-const LONG_TAG: u8 = 0x1f;
+const MULTI_BYTE_TAG: u8 = 0x1f;
 
 const END_OF_CONTENTS: [u8; 2] = [0, 0];
 
@@ -169,7 +169,7 @@ impl<'a> Element<'a> {
 /// Accepts only one-byte tags. Among the universal types, 0 is invalid, SEQUENCE and SET must be
 /// constructed, BIT STRING and OCTET STRING may have either form, and the rest must be primitive.
 fn is_valid_tag(tag: u8) -> bool {
-    if tag & LONG_TAG == LONG_TAG {
+    if tag & MULTI_BYTE_TAG == MULTI_BYTE_TAG {
         return false;
     }
     if tag & CLASS_MASK != 0 {

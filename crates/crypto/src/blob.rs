@@ -24,7 +24,7 @@ use crate::material::KeyMaterial;
 
 pub use crate::spec::{CIPHERTEXT_OVERHEAD, MAX_PLAINTEXT_LEN};
 
-const LABEL: &str = "keystead.v1.sym";
+const KDF_LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
 /// The suite byte of ciphertexts from [`double_encryption`](crate::double_encryption).
@@ -102,7 +102,7 @@ pub fn encrypt(
     }
     let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
     let header = header(SUITE, key_id, material_id);
-    Ok(committing_aead::encrypt(key.expose(), LABEL, &header, context.bytes(), plaintext)?)
+    Ok(committing_aead::encrypt(key.expose(), KDF_LABEL, &header, context.bytes(), plaintext)?)
 }
 
 pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8; HEADER_LEN] {
@@ -123,5 +123,5 @@ pub fn decrypt(
     context: &CanonicalContext,
 ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     let key = material.symmetric_key().ok_or(DecryptError)?;
-    committing_aead::decrypt(key.expose(), LABEL, HEADER_LEN, context.bytes(), blob.bytes)
+    committing_aead::decrypt(key.expose(), KDF_LABEL, HEADER_LEN, context.bytes(), blob.bytes)
 }

@@ -9,15 +9,15 @@ use zeroize::Zeroizing;
 
 use crate::digest::sha256;
 use crate::error::{CryptoError, OperationError};
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::random;
 
 const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const KEY_IDENTIFIER: u8 = 0x80;
-const CONTEXT_0: u8 = 0xA0;
-const CONTEXT_1: u8 = 0xA1;
+const CONTEXT_TAG_0: u8 = 0xA0;
+const CONTEXT_TAG_1: u8 = 0xA1;
 
 const VERSION_2: &[u8] = b"\x02\x01\x02";
 const NULL: &[u8] = b"\x05\x00";
@@ -46,14 +46,15 @@ impl RecipientKey {
         );
         Ok(encode_indefinite(
             SEQUENCE,
-            &[ID_ENVELOPED_DATA, &encode_indefinite(CONTEXT_0, &[&enveloped])],
+            &[ID_ENVELOPED_DATA, &encode_indefinite(CONTEXT_TAG_0, &[&enveloped])],
         ))
     }
 
     fn recipient_info(&self, key: &[u8]) -> Result<Vec<u8>, OperationError> {
         let hash = encode_definite(SEQUENCE, &[ID_SHA256, NULL]);
-        let mask = encode_definite(CONTEXT_1, &[&encode_definite(SEQUENCE, &[ID_MGF1, &hash])]);
-        let parameters = encode_definite(SEQUENCE, &[&encode_definite(CONTEXT_0, &[&hash]), &mask]);
+        let mask = encode_definite(CONTEXT_TAG_1, &[&encode_definite(SEQUENCE, &[ID_MGF1, &hash])]);
+        let parameters =
+            encode_definite(SEQUENCE, &[&encode_definite(CONTEXT_TAG_0, &[&hash]), &mask]);
         let algorithm = encode_definite(SEQUENCE, &[ID_RSAES_OAEP, &parameters]);
         let id = encode_definite(KEY_IDENTIFIER, &[&sha256(self.0.der())]);
         let wrapped = self.0.encrypt(EncryptionAlgorithm::RsaesOaepSha256, key)?;
@@ -73,7 +74,7 @@ fn encrypted_content_info(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoEr
     let iv: &[u8] = (&context).try_into().or(Err(CryptoError::Library))?;
     let algorithm =
         encode_definite(SEQUENCE, &[ID_AES256_CBC, &encode_definite(OCTET_STRING, &[iv])]);
-    let encrypted = encode_indefinite(CONTEXT_0, &[&encode_definite(OCTET_STRING, &[&text])]);
+    let encrypted = encode_indefinite(CONTEXT_TAG_0, &[&encode_definite(OCTET_STRING, &[&text])]);
     Ok(encode_indefinite(SEQUENCE, &[ID_DATA, &algorithm, &encrypted]))
 }
 

@@ -16,7 +16,7 @@ use crate::material::KeyMaterial;
 use crate::secret::Key32;
 use crate::{committing_aead, constant_time_eq, kbkdf, random};
 
-const LABEL: &str = "keystead.v1.store";
+const INNER_LAYER_LABEL: &str = "keystead.v1.store";
 const MAC_LABEL: &str = "keystead.v1.store-mac";
 /// The nonce makes each request's additional data unique, so a store's response cannot be replayed.
 const NONCE_LEN: usize = 16;
@@ -54,8 +54,13 @@ impl<'a> DoubleEncryption<'a> {
         let key = material.symmetric_key().ok_or(EncryptError::NotSymmetric)?;
         let mut header = blob::header(DOUBLE_ENCRYPTION_SUITE, key_id, material_id).to_vec();
         header.extend(random::bytes::<NONCE_LEN>()?);
-        let mut sealed =
-            committing_aead::encrypt(key.expose(), LABEL, &header, context.bytes(), plaintext)?;
+        let mut sealed = committing_aead::encrypt(
+            key.expose(),
+            INNER_LAYER_LABEL,
+            &header,
+            context.bytes(),
+            plaintext,
+        )?;
         let inner = sealed.split_off(header.len());
         Ok((Self { key, header, context }, inner))
     }
@@ -101,7 +106,7 @@ impl<'a> DoubleEncryption<'a> {
         let sealed = [&self.header[..], inner].concat();
         committing_aead::decrypt(
             self.key.expose(),
-            LABEL,
+            INNER_LAYER_LABEL,
             self.header.len(),
             self.context.bytes(),
             &sealed,

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use crate::error::{DecryptError, OperationError};
 use crate::key_types::RsaKey;
 use crate::material::MaterialError;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::secret::Key32;
 use crate::{spec, wrap};
 
@@ -24,21 +24,22 @@ pub enum WrappingAlgorithm {
     /// `RSAES_OAEP_SHA_256`
     OaepSha256,
     /// `RSA_AES_KEY_WRAP_SHA_1`
-    AesSha1,
+    AesKeyWrapSha1,
     /// `RSA_AES_KEY_WRAP_SHA_256`
-    AesSha256,
+    AesKeyWrapSha256,
 }
 
 impl WrappingAlgorithm {
-    pub const ALL: [Self; 4] = [Self::OaepSha1, Self::OaepSha256, Self::AesSha1, Self::AesSha256];
+    pub const ALL: [Self; 4] =
+        [Self::OaepSha1, Self::OaepSha256, Self::AesKeyWrapSha1, Self::AesKeyWrapSha256];
 
     /// Returns AWS's name of the algorithm.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::OaepSha1 => "RSAES_OAEP_SHA_1",
             Self::OaepSha256 => "RSAES_OAEP_SHA_256",
-            Self::AesSha1 => "RSA_AES_KEY_WRAP_SHA_1",
-            Self::AesSha256 => "RSA_AES_KEY_WRAP_SHA_256",
+            Self::AesKeyWrapSha1 => "RSA_AES_KEY_WRAP_SHA_1",
+            Self::AesKeyWrapSha256 => "RSA_AES_KEY_WRAP_SHA_256",
         }
     }
 
@@ -46,7 +47,7 @@ impl WrappingAlgorithm {
     /// OAEP alone cannot wrap RSA keys, nor P-521 keys under an RSA-2048 wrapping key.
     pub fn can_wrap(self, wrapping: KeySpec, material: KeySpec) -> bool {
         match (self, material) {
-            (Self::AesSha1 | Self::AesSha256, _) => true,
+            (Self::AesKeyWrapSha1 | Self::AesKeyWrapSha256, _) => true,
             (_, KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096) => false,
             (_, KeySpec::EccNistP521) => wrapping != KeySpec::Rsa2048,
             _ => true,
@@ -55,18 +56,22 @@ impl WrappingAlgorithm {
 
     /// Returns the default: OAEP for symmetric and HMAC keys, and AES key wrap for private keys.
     pub fn default_for(material: KeySpec) -> Self {
-        if spec::lookup(material).has_public_key { Self::AesSha256 } else { Self::OaepSha256 }
+        if spec::lookup(material).has_public_key {
+            Self::AesKeyWrapSha256
+        } else {
+            Self::OaepSha256
+        }
     }
 
     fn oaep_algorithm(self) -> EncryptionAlgorithm {
         match self {
-            Self::OaepSha1 | Self::AesSha1 => EncryptionAlgorithm::RsaesOaepSha1,
-            Self::OaepSha256 | Self::AesSha256 => EncryptionAlgorithm::RsaesOaepSha256,
+            Self::OaepSha1 | Self::AesKeyWrapSha1 => EncryptionAlgorithm::RsaesOaepSha1,
+            Self::OaepSha256 | Self::AesKeyWrapSha256 => EncryptionAlgorithm::RsaesOaepSha256,
         }
     }
 
     fn uses_aes_key_wrap(self) -> bool {
-        matches!(self, Self::AesSha1 | Self::AesSha256)
+        matches!(self, Self::AesKeyWrapSha1 | Self::AesKeyWrapSha256)
     }
 }
 

@@ -3,7 +3,7 @@
 use keystead_types::KeySpec;
 
 use crate::der;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 
 /// The JSON members (fields) of a JWK that are derived from the public key.
 #[derive(Debug)]

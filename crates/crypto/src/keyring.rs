@@ -103,13 +103,13 @@ pub enum WrapError {
 /// The keys of a running node. Share it by `Arc`.
 pub struct Keyring {
     /// The current and all earlier root keys, oldest first: the index is the epoch. Never empty.
-    root_keys: RwLock<Vec<Arc<EpochKeys>>>,
+    root_keys: RwLock<Vec<Arc<RootEpochKeys>>>,
     domain_keys: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
-    rotation: Mutex<RootKeyRotation>,
+    rotation: Mutex<NextRootKeySources>,
 }
 
 /// A root key and the keys derived from it.
-struct EpochKeys {
+struct RootEpochKeys {
     root_key: Key32,
     purpose_keys: [Key32; Purpose::ALL.len()],
     domain_kek: Key32,
@@ -117,7 +117,7 @@ struct EpochKeys {
 
 /// The sources from which the keyring can get the next root key.
 #[derive(Default)]
-struct RootKeyRotation {
+struct NextRootKeySources {
     /// The open seals: those whose keys this node holds. They may unwrap the next root key.
     seals: Vec<Seal>,
     /// Next root keys that are not in effect yet, each with its wrapped forms, newest last. There
@@ -128,7 +128,7 @@ struct RootKeyRotation {
 impl Keyring {
     /// Derives the purpose keys. Keeps a copy of the root key, so that a new seal can wrap it.
     pub fn new(root: &RootKey) -> Result<Self, CryptoError> {
-        let roots = root.keys.iter().map(EpochKeys::derive).collect::<Result<_, _>>()?;
+        let roots = root.keys.iter().map(RootEpochKeys::derive).collect::<Result<_, _>>()?;
         Ok(Self {
             root_keys: RwLock::new(roots),
             domain_keys: RwLock::default(),
@@ -179,7 +179,7 @@ impl Keyring {
 
     /// Returns a copy without the root keys after `epoch`. Use it to encrypt state from before a
     /// root key rotation, because the seals stored in that state unwrap only the older root key.
-    pub fn copy_up_to_epoch(&self, epoch: u32) -> Self {
+    pub fn copy_up_to_root_epoch(&self, epoch: u32) -> Self {
         let mut roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner).clone();
         roots.truncate((epoch as usize).saturating_add(1));
         let domain = self.domain_keys.read().unwrap_or_else(PoisonError::into_inner).clone();
@@ -246,7 +246,7 @@ impl Keyring {
         if !root.encode().get(..own.len()).is_some_and(|known| constant_time_eq(known, &own)) {
             return Err(DecryptError);
         }
-        let new = root.keys[own.len() / 32..].iter().map(EpochKeys::derive);
+        let new = root.keys[own.len() / 32..].iter().map(RootEpochKeys::derive);
         let new: Vec<_> = new.collect::<Result<_, _>>().map_err(|_| DecryptError)?;
         self.root_keys.write().unwrap_or_else(PoisonError::into_inner).extend(new);
         let epoch = self.root_epoch();
@@ -388,13 +388,13 @@ impl Keyring {
     }
 
     /// Returns the current root key's epoch, and that key with the keys derived from it.
-    fn current_root_keys(&self) -> (u32, Arc<EpochKeys>) {
+    fn current_root_keys(&self) -> (u32, Arc<RootEpochKeys>) {
         let roots = self.root_keys.read().unwrap_or_else(PoisonError::into_inner);
         let newest = roots.last().expect("invariant: a keyring has a root key");
         (u32::try_from(roots.len() - 1).unwrap_or(u32::MAX), Arc::clone(newest))
     }
 
-    fn rotation(&self) -> MutexGuard<'_, RootKeyRotation> {
+    fn rotation(&self) -> MutexGuard<'_, NextRootKeySources> {
         self.rotation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -408,7 +408,7 @@ impl Keyring {
     }
 }
 
-impl EpochKeys {
+impl RootEpochKeys {
     fn derive(root: &Key32) -> Result<Arc<Self>, CryptoError> {
         let derive = |name: &str| root.derive(PURPOSE_LABEL, &[name.as_bytes()]);
         let [log, state, snapshot, token, credential, backup] =

@@ -28,7 +28,7 @@ pub mod keyring;
 pub mod material;
 pub mod memory;
 mod ml_kem;
-pub mod public;
+pub mod public_key;
 pub mod random;
 pub mod region;
 mod root_key;

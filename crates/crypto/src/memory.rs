@@ -71,7 +71,7 @@ impl LockedBytes {
 impl Drop for LockedBytes {
     fn drop(&mut self) {
         self.expose_mut().zeroize();
-        arena().free[self.size_class].push(Slot(self.start));
+        arena().free[self.size_class].push(FreeSlot(self.start));
     }
 }
 
@@ -155,16 +155,16 @@ fn raise_open_file_limit() {
 
 /// The free slots of every size.
 struct Arena {
-    free: [Vec<Slot>; SLOT_SIZES.len()],
+    free: [Vec<FreeSlot>; SLOT_SIZES.len()],
     mapped_bytes: usize,
     locked_bytes: usize,
 }
 
 /// The address of a free slot, which holds only zeros.
-struct Slot(NonNull<u8>);
+struct FreeSlot(NonNull<u8>);
 
 // SAFETY: a free slot has no owner, and only the thread that takes it from the arena uses it.
-unsafe impl Send for Slot {}
+unsafe impl Send for FreeSlot {}
 
 fn arena() -> MutexGuard<'static, Arena> {
     // A poisoned lock is harmless: no code under the lock leaves the arena half-changed.
@@ -194,7 +194,7 @@ impl Arena {
         // Slots are popped from the end, so this order uses the lowest address first.
         for offset in (0..CHUNK_BYTES).step_by(SLOT_SIZES[class]).rev() {
             // SAFETY: `offset` is below `CHUNK_BYTES`, the length of the mapping.
-            self.free[class].push(Slot(unsafe { chunk.start.add(offset) }));
+            self.free[class].push(FreeSlot(unsafe { chunk.start.add(offset) }));
         }
         chunk.lock_failure
     }

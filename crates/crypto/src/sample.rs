@@ -7,8 +7,8 @@ use crate::blob::{self, ParsedBlob};
 use crate::context::CanonicalContext;
 use crate::error::OperationError;
 use crate::material::KeyMaterial;
-use crate::public::PublicKey;
-use crate::spec::{self, Usage};
+use crate::public_key::PublicKey;
+use crate::spec::{self, UsageAlgorithms};
 
 /// The fixed message that is encrypted or MACed to make a sample.
 const MESSAGE: [u8; 32] = *b"a sample of keystead, 32 bytes..";
@@ -20,7 +20,9 @@ impl KeyMaterial {
             return Ok(public.der().to_vec());
         }
         match spec::lookup(self.spec()).usages {
-            [Usage::GenerateVerifyMac([mac, ..]), ..] => self.mac(mac.algorithm, &MESSAGE),
+            [UsageAlgorithms::GenerateVerifyMac([mac, ..]), ..] => {
+                self.mac(mac.algorithm, &MESSAGE)
+            }
             _ => {
                 let sealed = blob::encrypt(self, key, id, &CanonicalContext::empty(), &MESSAGE);
                 sealed.map_err(|_| OperationError::Unsupported)
@@ -37,22 +39,22 @@ impl KeyMaterial {
         let spec = spec::lookup(self.spec());
         let public = || PublicKey::parse(self.spec(), sample);
         Ok(match spec.usages {
-            [Usage::GenerateVerifyMac([mac, ..]), ..] => {
+            [UsageAlgorithms::GenerateVerifyMac([mac, ..]), ..] => {
                 self.verify_mac(mac.algorithm, &MESSAGE, sample).is_ok()
             }
-            [Usage::SignVerify([signing, ..]), ..] => {
+            [UsageAlgorithms::SignVerify([signing, ..]), ..] => {
                 let [message, ..] = signing.message_rules else { return Ok(false) };
                 let (algorithm, kind) = (signing.algorithm, message.message_type);
                 let text = vec![7; message.length.unwrap_or(MESSAGE.len())];
                 let signature = self.sign(algorithm, kind, &text)?;
                 public()?.verify(algorithm, kind, &text, &signature).is_ok()
             }
-            [Usage::EncapsulateDecapsulate([kem, ..]), ..] => {
+            [UsageAlgorithms::EncapsulateDecapsulate([kem, ..]), ..] => {
                 let made = public()?.encapsulate(kem.algorithm)?;
                 let found = self.decapsulate(kem.algorithm, &made.ciphertext)?;
                 *found == *made.shared_secret
             }
-            [Usage::EncryptDecrypt([encryption, ..]), ..] if spec.has_public_key => {
+            [UsageAlgorithms::EncryptDecrypt([encryption, ..]), ..] if spec.has_public_key => {
                 let ciphertext = public()?.encrypt(encryption.algorithm, &MESSAGE)?;
                 self.decrypt(encryption.algorithm, &ciphertext).is_ok_and(|text| *text == MESSAGE)
             }

@@ -19,7 +19,7 @@ pub const CIPHERTEXT_OVERHEAD: usize = 120;
 pub struct Spec {
     pub key_spec: KeySpec,
     /// The possible key usages. Empty for an unsupported spec. A key keeps one usage for life.
-    pub usages: &'static [Usage],
+    pub usages: &'static [UsageAlgorithms],
     /// Whether keys have a public key that `GetPublicKey` can return.
     pub has_public_key: bool,
     /// Whether `GenerateDataKeyPair` makes pairs of this spec.
@@ -31,17 +31,17 @@ pub struct Spec {
 
 /// One usage of a key, with its algorithms in the order in which AWS lists them.
 #[derive(Debug)]
-pub enum Usage {
-    EncryptDecrypt(&'static [Encryption]),
-    SignVerify(&'static [Signing]),
-    GenerateVerifyMac(&'static [Mac]),
-    KeyAgreement(&'static [Agreement]),
-    EncapsulateDecapsulate(&'static [Encapsulation]),
+pub enum UsageAlgorithms {
+    EncryptDecrypt(&'static [EncryptionEntry]),
+    SignVerify(&'static [SigningEntry]),
+    GenerateVerifyMac(&'static [MacEntry]),
+    KeyAgreement(&'static [AgreementEntry]),
+    EncapsulateDecapsulate(&'static [EncapsulationEntry]),
 }
 
 /// An encryption algorithm and its length limits for one key spec.
 #[derive(Debug)]
-pub struct Encryption {
+pub struct EncryptionEntry {
     pub algorithm: EncryptionAlgorithm,
     pub max_plaintext_len: usize,
     /// The ciphertext length, or its maximum if it depends on the plaintext.
@@ -50,7 +50,7 @@ pub struct Encryption {
 
 /// A signing algorithm, with its message types and signature length for one key spec.
 #[derive(Debug)]
-pub struct Signing {
+pub struct SigningEntry {
     pub algorithm: SigningAlgorithm,
     /// The message types that the algorithm accepts.
     pub message_rules: &'static [MessageRule],
@@ -68,7 +68,7 @@ pub struct MessageRule {
 }
 
 #[derive(Debug)]
-pub struct Mac {
+pub struct MacEntry {
     pub algorithm: MacAlgorithm,
     /// The length of a generated key, and the minimum length of an imported one.
     pub key_len: usize,
@@ -77,14 +77,14 @@ pub struct Mac {
 
 /// A key agreement algorithm and its output length for one key spec.
 #[derive(Debug)]
-pub struct Agreement {
+pub struct AgreementEntry {
     pub algorithm: KeyAgreementAlgorithm,
     pub shared_secret_len: usize,
 }
 
 /// An encapsulation algorithm and its output lengths for one key spec.
 #[derive(Debug)]
-pub struct Encapsulation {
+pub struct EncapsulationEntry {
     pub algorithm: EncapsulationAlgorithm,
     pub ciphertext_len: usize,
     pub shared_secret_len: usize,
@@ -124,20 +124,24 @@ impl Spec {
     }
 
     /// Returns the algorithms of a key usage, or `None` if this spec does not allow the usage.
-    pub fn usage(&self, usage: KeyUsage) -> Option<&'static Usage> {
+    pub fn usage(&self, usage: KeyUsage) -> Option<&'static UsageAlgorithms> {
         self.usages.iter().find(|one| one.key_usage() == usage)
     }
 
-    pub fn encryption(&self, algorithm: EncryptionAlgorithm) -> Option<&'static Encryption> {
+    pub fn encryption(&self, algorithm: EncryptionAlgorithm) -> Option<&'static EncryptionEntry> {
         self.usages.iter().find_map(|one| match one {
-            Usage::EncryptDecrypt(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+            UsageAlgorithms::EncryptDecrypt(all) => {
+                all.iter().find(|entry| entry.algorithm == algorithm)
+            }
             _ => None,
         })
     }
 
-    pub fn signing(&self, algorithm: SigningAlgorithm) -> Option<&'static Signing> {
+    pub fn signing(&self, algorithm: SigningAlgorithm) -> Option<&'static SigningEntry> {
         self.usages.iter().find_map(|one| match one {
-            Usage::SignVerify(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+            UsageAlgorithms::SignVerify(all) => {
+                all.iter().find(|entry| entry.algorithm == algorithm)
+            }
             _ => None,
         })
     }
@@ -152,7 +156,7 @@ impl Spec {
         algorithm: SigningAlgorithm,
         message_type: MessageType,
         len: usize,
-    ) -> Result<&'static Signing, OperationError> {
+    ) -> Result<&'static SigningEntry, OperationError> {
         let signing = self.signing(algorithm).ok_or(OperationError::Unsupported)?;
         match signing.message_rule(message_type).ok_or(OperationError::Unsupported)?.length {
             Some(length) if length != len => Err(OperationError::InvalidLength),
@@ -160,16 +164,20 @@ impl Spec {
         }
     }
 
-    pub fn mac(&self, algorithm: MacAlgorithm) -> Option<&'static Mac> {
+    pub fn mac(&self, algorithm: MacAlgorithm) -> Option<&'static MacEntry> {
         self.usages.iter().find_map(|one| match one {
-            Usage::GenerateVerifyMac(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+            UsageAlgorithms::GenerateVerifyMac(all) => {
+                all.iter().find(|entry| entry.algorithm == algorithm)
+            }
             _ => None,
         })
     }
 
-    pub fn agreement(&self, algorithm: KeyAgreementAlgorithm) -> Option<&'static Agreement> {
+    pub fn agreement(&self, algorithm: KeyAgreementAlgorithm) -> Option<&'static AgreementEntry> {
         self.usages.iter().find_map(|one| match one {
-            Usage::KeyAgreement(all) => all.iter().find(|entry| entry.algorithm == algorithm),
+            UsageAlgorithms::KeyAgreement(all) => {
+                all.iter().find(|entry| entry.algorithm == algorithm)
+            }
             _ => None,
         })
     }
@@ -177,9 +185,9 @@ impl Spec {
     pub fn encapsulation(
         &self,
         algorithm: EncapsulationAlgorithm,
-    ) -> Option<&'static Encapsulation> {
+    ) -> Option<&'static EncapsulationEntry> {
         self.usages.iter().find_map(|one| match one {
-            Usage::EncapsulateDecapsulate(all) => {
+            UsageAlgorithms::EncapsulateDecapsulate(all) => {
                 all.iter().find(|entry| entry.algorithm == algorithm)
             }
             _ => None,
@@ -187,7 +195,7 @@ impl Spec {
     }
 }
 
-impl Usage {
+impl UsageAlgorithms {
     pub fn key_usage(&self) -> KeyUsage {
         match self {
             Self::EncryptDecrypt(_) => KeyUsage::EncryptDecrypt,
@@ -212,7 +220,7 @@ impl Usage {
     }
 }
 
-impl Signing {
+impl SigningEntry {
     /// Returns the entry for a message type, or `None` if the algorithm does not accept it.
     pub fn message_rule(&self, message_type: MessageType) -> Option<MessageRule> {
         self.message_rules.iter().copied().find(|one| one.message_type == message_type)
@@ -226,7 +234,7 @@ impl Signing {
 
 static SYMMETRIC_DEFAULT: Spec = Spec {
     key_spec: KeySpec::SymmetricDefault,
-    usages: &[Usage::EncryptDecrypt(&[Encryption {
+    usages: &[UsageAlgorithms::EncryptDecrypt(&[EncryptionEntry {
         algorithm: EncryptionAlgorithm::SymmetricDefault,
         max_plaintext_len: MAX_PLAINTEXT_LEN,
         max_ciphertext_len: MAX_PLAINTEXT_LEN + CIPHERTEXT_OVERHEAD,
@@ -252,11 +260,11 @@ macro_rules! rsa {
         Spec {
             key_spec: KeySpec::$spec,
             usages: &[
-                Usage::EncryptDecrypt(&[
+                UsageAlgorithms::EncryptDecrypt(&[
                     oaep(EncryptionAlgorithm::RsaesOaepSha1, $modulus, 20),
                     oaep(EncryptionAlgorithm::RsaesOaepSha256, $modulus, 32),
                 ]),
-                Usage::SignVerify(&[
+                UsageAlgorithms::SignVerify(&[
                     signing(SigningAlgorithm::RsassaPkcs1V15Sha256, SHA_256_MESSAGES, $modulus),
                     signing(SigningAlgorithm::RsassaPkcs1V15Sha384, SHA_384_MESSAGES, $modulus),
                     signing(SigningAlgorithm::RsassaPkcs1V15Sha512, SHA_512_MESSAGES, $modulus),
@@ -273,16 +281,20 @@ macro_rules! rsa {
 }
 
 /// RFC 8017, section 7.1.1: the plaintext has at most `modulus - 2 * hash - 2` bytes.
-const fn oaep(algorithm: EncryptionAlgorithm, modulus: usize, hash: usize) -> Encryption {
-    Encryption { algorithm, max_plaintext_len: modulus - 2 * hash - 2, max_ciphertext_len: modulus }
+const fn oaep(algorithm: EncryptionAlgorithm, modulus: usize, hash: usize) -> EncryptionEntry {
+    EncryptionEntry {
+        algorithm,
+        max_plaintext_len: modulus - 2 * hash - 2,
+        max_ciphertext_len: modulus,
+    }
 }
 
 const fn signing(
     algorithm: SigningAlgorithm,
     messages: &'static [MessageRule],
     max_signature_len: usize,
-) -> Signing {
-    Signing { algorithm, message_rules: messages, max_signature_len }
+) -> SigningEntry {
+    SigningEntry { algorithm, message_rules: messages, max_signature_len }
 }
 
 static RSA_2048: Spec = rsa!(Rsa2048, 256);
@@ -298,8 +310,12 @@ macro_rules! nist_curve {
         Spec {
             key_spec: KeySpec::$spec,
             usages: &[
-                Usage::SignVerify(&[signing(SigningAlgorithm::$algorithm, $messages, $signature)]),
-                Usage::KeyAgreement(&[Agreement {
+                UsageAlgorithms::SignVerify(&[signing(
+                    SigningAlgorithm::$algorithm,
+                    $messages,
+                    $signature,
+                )]),
+                UsageAlgorithms::KeyAgreement(&[AgreementEntry {
                     algorithm: KeyAgreementAlgorithm::Ecdh,
                     shared_secret_len: $secret,
                 }]),
@@ -319,7 +335,11 @@ static ECC_NIST_P521: Spec = nist_curve!(EccNistP521, EcdsaSha512, SHA_512_MESSA
 
 static ECC_SECG_P256K1: Spec = Spec {
     key_spec: KeySpec::EccSecgP256k1,
-    usages: &[Usage::SignVerify(&[signing(SigningAlgorithm::EcdsaSha256, SHA_256_MESSAGES, 72)])],
+    usages: &[UsageAlgorithms::SignVerify(&[signing(
+        SigningAlgorithm::EcdsaSha256,
+        SHA_256_MESSAGES,
+        72,
+    )])],
     has_public_key: true,
     allows_data_key_pair: true,
     is_slow: false,
@@ -327,7 +347,7 @@ static ECC_SECG_P256K1: Spec = Spec {
 
 static ECC_NIST_EDWARDS25519: Spec = Spec {
     key_spec: KeySpec::EccNistEdwards25519,
-    usages: &[Usage::SignVerify(&[
+    usages: &[UsageAlgorithms::SignVerify(&[
         signing(SigningAlgorithm::Ed25519Sha512, &[RAW], 64),
         signing(SigningAlgorithm::Ed25519PhSha512, &[digest_message(64)], 64),
     ])],
@@ -341,7 +361,7 @@ macro_rules! hmac {
     ($spec:ident, $algorithm:ident, $hash:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            usages: &[Usage::GenerateVerifyMac(&[Mac {
+            usages: &[UsageAlgorithms::GenerateVerifyMac(&[MacEntry {
                 algorithm: MacAlgorithm::$algorithm,
                 key_len: $hash,
                 mac_len: $hash,
@@ -369,7 +389,7 @@ macro_rules! ml_dsa {
     ($spec:ident, $signature:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            usages: &[Usage::SignVerify(&[signing(
+            usages: &[UsageAlgorithms::SignVerify(&[signing(
                 SigningAlgorithm::MlDsaShake256,
                 &[RAW, EXTERNAL_MU],
                 $signature,
@@ -392,7 +412,7 @@ macro_rules! ml_kem {
     ($spec:ident, $ciphertext:literal) => {
         Spec {
             key_spec: KeySpec::$spec,
-            usages: &[Usage::EncapsulateDecapsulate(&[Encapsulation {
+            usages: &[UsageAlgorithms::EncapsulateDecapsulate(&[EncapsulationEntry {
                 algorithm: EncapsulationAlgorithm::MlKem,
                 ciphertext_len: $ciphertext,
                 shared_secret_len: 32,

@@ -105,7 +105,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// Summarises a response as an AWS error code, `OK`, a status, or how the connection ended.
-pub fn classify(answer: &[u8]) -> String {
+pub fn classify_response(answer: &[u8]) -> String {
     let text = String::from_utf8_lossy(answer);
     let code = text.split("\"__type\":\"").nth(1).and_then(|rest| rest.split('"').next());
     let status = text.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5));

@@ -14,7 +14,7 @@ use crate::grpc;
 pub(crate) const INVOCATION_ID_HEADER: HeaderName =
     HeaderName::from_static("amz-sdk-invocation-id");
 const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("keystead-request-id");
-const INDEX_HEADER: &str = "x-keystead-index";
+const LOG_INDEX_HEADER: &str = "x-keystead-index";
 
 pub struct KmsClient(WireClient);
 
@@ -120,7 +120,7 @@ fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, ServiceError> {
 }
 
 fn parse_log_index(headers: &HeaderMap) -> Option<u64> {
-    headers.get(INDEX_HEADER)?.to_str().ok()?.parse().ok()
+    headers.get(LOG_INDEX_HEADER)?.to_str().ok()?.parse().ok()
 }
 
 impl ServiceError {

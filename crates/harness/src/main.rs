@@ -10,9 +10,9 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 use keystead_harness::checks::{
-    Outcome, audit, bench, bench_cluster, chaos, contention, dump_materials, fairness, listings,
-    memory, mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member, soak,
-    stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
+    CheckReport, audit, bench, bench_cluster, chaos, contention, dump_materials, fairness,
+    listings, memory, mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member,
+    soak, stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
 };
 use keystead_harness::proxy::ReplyDroppingProxy;
 
@@ -114,20 +114,20 @@ async fn main() -> ExitCode {
         Check::Timing(options) => timing::run(&options),
         Check::Wycheproof(options) => wycheproof::run(&options).await,
         Check::TlsGroup(options) => tls::run(&options).await,
-        Check::Proxy(options) => run_proxy(&options).await.map(|()| Outcome::default()),
-        Check::Material => stdio_crypto::run().map(|()| Outcome::default()),
+        Check::Proxy(options) => run_proxy(&options).await.map(|()| CheckReport::default()),
+        Check::Material => stdio_crypto::run().map(|()| CheckReport::default()),
         Check::Materials(options) => {
-            dump_materials::run(&options).await.map(|()| Outcome::default())
+            dump_materials::run(&options).await.map(|()| CheckReport::default())
         }
-        Check::Tamper(options) => tamper::run(options).map(|()| Outcome::default()),
+        Check::Tamper(options) => tamper::run(options).map(|()| CheckReport::default()),
         Check::BareServer(options) => {
-            bench::serve_bare(&options).await.map(|()| Outcome::default())
+            bench::serve_bare(&options).await.map(|()| CheckReport::default())
         }
     };
     report(outcome)
 }
 
-fn report(outcome: Result<Outcome>) -> ExitCode {
+fn report(outcome: Result<CheckReport>) -> ExitCode {
     let mut errors = std::io::stderr();
     // Write errors cannot be reported anywhere; the exit code still carries the result.
     match outcome {

@@ -114,7 +114,7 @@ impl Node {
             extra_config,
         };
         if mode == Mode::Server {
-            fs::write(&config, node.configuration())?;
+            fs::write(&config, node.config_toml())?;
             init_cluster(&node.binary, &config)?.apply_to(&mut node.target);
         }
         node.restart().await?;
@@ -185,7 +185,7 @@ impl Node {
         self.process.log_tail()
     }
 
-    fn configuration(&self) -> String {
+    fn config_toml(&self) -> String {
         let path = |name: &str| self.path(name).display().to_string();
         format!(
             "region = {REGION:?}\ndata_dir = {:?}\n[listen]\nclients = \"{}\"\n\
@@ -219,7 +219,7 @@ pub(crate) fn init_cluster(binary: &Path, config: &Path) -> Result<AccessKey> {
 }
 
 /// Returns the members from `keystead cluster status`. `flag` is `--config` or `--data-dir`.
-pub(crate) fn members(binary: &Path, flag: &str, path: &Path) -> Result<Vec<Value>> {
+pub(crate) fn cluster_members(binary: &Path, flag: &str, path: &Path) -> Result<Vec<Value>> {
     let printed = run_cli(binary, &["cluster", "status", "--output", "json", flag], path)?;
     let mut status: Value = serde_json::from_str(&printed)?;
     serde_json::from_value(status["Members"].take()).context("no members in the status")
@@ -245,7 +245,7 @@ pub(crate) async fn is_ready(address: SocketAddr) -> Result<bool> {
 }
 
 /// Reads a metric from a node's monitoring address. `name` includes the labels.
-pub(crate) async fn metric(address: SocketAddr, name: &str) -> Result<f64> {
+pub(crate) async fn read_metric(address: SocketAddr, name: &str) -> Result<f64> {
     let answer = http_get(address, "/metrics").await?;
     let value = answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
     value.with_context(|| format!("{address} has no metric {name}"))

@@ -128,18 +128,18 @@ pub fn idle_cpu_seconds() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
     // This line sums all CPUs. Its fields are user, nice, system, idle and I/O wait.
     let total = stat.strip_prefix("cpu ").context("no processors in /proc")?;
-    sum_tick_fields(total, 3)
+    two_tick_fields_as_seconds(total, 3)
 }
 
 fn cpu_seconds(process: &str) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // Field 2, in parentheses, may contain spaces. User and system time are fields 14 and 15.
     let (_, rest) = stat.rsplit_once(')').context("no name in /proc")?;
-    sum_tick_fields(rest, 11)
+    two_tick_fields_as_seconds(rest, 11)
 }
 
 /// Skips `skipped` fields and returns the sum of the next two, converted to seconds.
-fn sum_tick_fields(fields: &str, skipped: usize) -> Result<f64> {
+fn two_tick_fields_as_seconds(fields: &str, skipped: usize) -> Result<f64> {
     let ticks = fields.split_whitespace().skip(skipped).take(2).map(str::parse::<u64>);
     Ok(ticks.sum::<Result<u64, _>>()? as f64 / TICKS_PER_SECOND)
 }

@@ -35,7 +35,7 @@ pub enum Pkcs11Error {
         "one more wrong PIN would lock token {0:?}: log in to it once by hand with the right one, \
          such as by `pkcs11-tool --login --list-objects`"
     )]
-    FinalPinAttempt(String),
+    OnePinAttemptLeft(String),
     #[error("token {0:?} is locked after too many wrong PINs: its security officer can unlock it")]
     Locked(String),
     #[error("token {token:?} has no AES key {key:?}: create it, or correct the label")]

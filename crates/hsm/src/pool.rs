@@ -34,7 +34,7 @@ pub struct LastLoginFailure(Arc<Mutex<Option<(Instant, Failure)>>>);
 
 /// The workers for one PKCS#11 token, each with one session. They start on demand and end on drop.
 pub struct Pool {
-    open_request: Arc<OpenSession>,
+    open_session_request: Arc<OpenSession>,
     call_timeout: Duration,
     last_login_failure: LastLoginFailure,
     permits: Semaphore,
@@ -50,9 +50,9 @@ impl Pool {
         logins: LastLoginFailure,
         call_timeout: Duration,
     ) -> Self {
-        let open_request = Arc::new(OpenSession { token, pin });
+        let open_session_request = Arc::new(OpenSession { token, pin });
         Self {
-            open_request,
+            open_session_request,
             call_timeout,
             last_login_failure: logins,
             permits: Semaphore::new(MAX_WORKERS),
@@ -117,7 +117,7 @@ impl Pool {
             return Err(failure.clone());
         }
         let (open_request, idle, call_timeout) =
-            (self.open_request.clone(), self.idle_workers.clone(), self.call_timeout);
+            (self.open_session_request.clone(), self.idle_workers.clone(), self.call_timeout);
         let (done, started) = oneshot::channel();
         // Log in on a task that outlives the request. The token counts a wrong PIN even if the
         // request times out, so the failure must be recorded in that case too.

@@ -91,7 +91,7 @@ impl From<Pkcs11Error> for Failure {
     fn from(error: Pkcs11Error) -> Self {
         match error {
             Pkcs11Error::NoToken { .. } => Self::Absent(error.to_string()),
-            Pkcs11Error::FinalPinAttempt(_) | Pkcs11Error::Locked(_) => {
+            Pkcs11Error::OnePinAttemptLeft(_) | Pkcs11Error::Locked(_) => {
                 Self::Locked(error.to_string())
             }
             _ => Self::Other(error.to_string()),

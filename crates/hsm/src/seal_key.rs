@@ -37,7 +37,7 @@ const VERSION: u8 = 1;
 /// The loaded PKCS#11 modules. The mutex is held during every use of a token, because not every
 /// module is thread-safe and all sessions of a process share one login. A token that hangs
 /// therefore blocks the others.
-static MODULES: Mutex<BTreeMap<PathBuf, Module>> = Mutex::new(BTreeMap::new());
+static LOADED_MODULES: Mutex<BTreeMap<PathBuf, Module>> = Mutex::new(BTreeMap::new());
 
 /// A key in a PKCS#11 token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,7 +102,7 @@ impl Pkcs11Key {
     ) -> Result<T, Pkcs11Error> {
         let pin = read_pin(&self.pin_file)
             .map_err(|cause| Pkcs11Error::PinFile { path: self.pin_file.clone(), cause })?;
-        let mut modules = MODULES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut modules = LOADED_MODULES.lock().unwrap_or_else(PoisonError::into_inner);
         let module = match modules.entry(self.module.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(Module::load(&self.module)?),

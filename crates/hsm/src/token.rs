@@ -60,7 +60,7 @@ pub(crate) fn log_in(
         return Err(Pkcs11Error::Locked(label));
     }
     if token.user_pin_final_try() {
-        return Err(Pkcs11Error::FinalPinAttempt(label));
+        return Err(Pkcs11Error::OnePinAttemptLeft(label));
     }
     match session.login_with_raw(UserType::User, &RawAuthPin::new(Box::new(pin.to_vec()))) {
         // Other code in this process may have logged in, or an earlier session was not closed.

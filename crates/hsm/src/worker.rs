@@ -33,7 +33,7 @@ pub fn serve() -> io::Result<()> {
 struct Worker {
     token_label: String,
     session: Session,
-    has_failed_logins: bool,
+    had_wrong_pins_at_open: bool,
     /// Key handles by label. They are cached because searches slow down with each key in the token.
     handles: HashMap<String, ObjectHandle>,
 }
@@ -49,7 +49,12 @@ impl Worker {
             return Err(Failure::WrongPin);
         }
         let has_failed_logins = found.user_pin_count_low() || found.user_pin_final_try();
-        Ok(Self { token_label: token.label, session, has_failed_logins, handles: HashMap::new() })
+        Ok(Self {
+            token_label: token.label,
+            session,
+            had_wrong_pins_at_open: has_failed_logins,
+            handles: HashMap::new(),
+        })
     }
 
     fn handle_request(&mut self, request: Request) -> Response {
@@ -57,7 +62,7 @@ impl Worker {
             Request::Check => {
                 self.session.get_session_info()?;
             }
-            Request::CountsWrongPins => return Ok(vec![self.has_failed_logins.into()]),
+            Request::CountsWrongPins => return Ok(vec![self.had_wrong_pins_at_open.into()]),
             Request::Find { key } => {
                 self.find_key(&key)?.ok_or(Failure::NoKey)?;
             }

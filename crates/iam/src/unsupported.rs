@@ -5,10 +5,10 @@ use futures::future::BoxFuture;
 use keystead_api::query::{Fault, FaultCode, IAM_NAMESPACE, messages};
 use keystead_audit::{Event, Parameters};
 
-use crate::iam::authorise_by_parameters;
+use crate::iam::authorise_on_named_entity;
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall};
 
-pub struct Feature {
+pub struct UnsupportedFeature {
     /// The feature's name in error messages.
     label: &'static str,
     /// The name of one item in "cannot be found" errors.
@@ -20,39 +20,39 @@ pub struct Feature {
     /// Actions on one existing item. They fail with `NoSuchEntity`.
     item_actions: &'static [&'static str],
     /// Actions that fail as unsupported: they create an item, or make no sense without the feature.
-    create_actions: &'static [&'static str],
+    rejected_actions: &'static [&'static str],
 }
 
-const EMPTY_FEATURE: Feature = Feature {
+const EMPTY_FEATURE: UnsupportedFeature = UnsupportedFeature {
     label: "",
     item_label: "",
     name_parameter: "",
     list_actions: &[],
     item_actions: &[],
-    create_actions: &[],
+    rejected_actions: &[],
 };
 
 /// All IAM actions that are not implemented.
-const IAM_FEATURES: &[Feature] = &[
-    Feature {
+const IAM_FEATURES: &[UnsupportedFeature] = &[
+    UnsupportedFeature {
         label: "passwords",
         item_label: "Login Profile for User",
         name_parameter: "UserName",
         item_actions: &["iam:GetLoginProfile", "iam:UpdateLoginProfile", "iam:DeleteLoginProfile"],
-        create_actions: &[
+        rejected_actions: &[
             "iam:CreateLoginProfile",
             "iam:ChangePassword",
             "iam:UpdateAccountPasswordPolicy",
         ],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "passwords",
         item_label: "Password Policy",
         item_actions: &["iam:GetAccountPasswordPolicy", "iam:DeleteAccountPasswordPolicy"],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "devices for a second factor",
         item_label: "MFA Device",
         name_parameter: "SerialNumber",
@@ -69,25 +69,25 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:TagMFADevice",
             "iam:UntagMFADevice",
         ],
-        create_actions: &["iam:CreateVirtualMFADevice", "iam:EnableMFADevice"],
+        rejected_actions: &["iam:CreateVirtualMFADevice", "iam:EnableMFADevice"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "SSH keys",
         item_label: "Public Key",
         name_parameter: "SSHPublicKeyId",
         list_actions: &[("iam:ListSSHPublicKeys", "SSHPublicKeys")],
         item_actions: &["iam:DeleteSSHPublicKey", "iam:GetSSHPublicKey", "iam:UpdateSSHPublicKey"],
-        create_actions: &["iam:UploadSSHPublicKey"],
+        rejected_actions: &["iam:UploadSSHPublicKey"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "signing certificates",
         item_label: "Certificate",
         name_parameter: "CertificateId",
         list_actions: &[("iam:ListSigningCertificates", "Certificates")],
         item_actions: &["iam:DeleteSigningCertificate", "iam:UpdateSigningCertificate"],
-        create_actions: &["iam:UploadSigningCertificate"],
+        rejected_actions: &["iam:UploadSigningCertificate"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "service-specific credentials",
         item_label: "Service Specific Credential",
         name_parameter: "ServiceSpecificCredentialId",
@@ -97,9 +97,9 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:ResetServiceSpecificCredential",
             "iam:UpdateServiceSpecificCredential",
         ],
-        create_actions: &["iam:CreateServiceSpecificCredential"],
+        rejected_actions: &["iam:CreateServiceSpecificCredential"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "server certificates",
         item_label: "Server Certificate",
         name_parameter: "ServerCertificateName",
@@ -112,9 +112,9 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:UntagServerCertificate",
             "iam:UpdateServerCertificate",
         ],
-        create_actions: &["iam:UploadServerCertificate"],
+        rejected_actions: &["iam:UploadServerCertificate"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "instance profiles",
         item_label: "Instance Profile",
         name_parameter: "InstanceProfileName",
@@ -131,9 +131,9 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:TagInstanceProfile",
             "iam:UntagInstanceProfile",
         ],
-        create_actions: &["iam:CreateInstanceProfile"],
+        rejected_actions: &["iam:CreateInstanceProfile"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "SAML providers",
         item_label: "SAML Provider",
         name_parameter: "SAMLProviderArn",
@@ -146,32 +146,32 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:UntagSAMLProvider",
             "iam:UpdateSAMLProvider",
         ],
-        create_actions: &["iam:CreateSAMLProvider"],
+        rejected_actions: &["iam:CreateSAMLProvider"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "names of accounts",
         item_label: "Account Alias",
         name_parameter: "AccountAlias",
         list_actions: &[("iam:ListAccountAliases", "AccountAliases")],
         item_actions: &["iam:DeleteAccountAlias"],
-        create_actions: &["iam:CreateAccountAlias"],
+        rejected_actions: &["iam:CreateAccountAlias"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "service-linked roles",
         item_label: "Role",
         name_parameter: "RoleName",
         item_actions: &["iam:DeleteServiceLinkedRole"],
-        create_actions: &["iam:CreateServiceLinkedRole"],
+        rejected_actions: &["iam:CreateServiceLinkedRole"],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "service-linked roles",
         item_label: "Deletion Task",
         name_parameter: "DeletionTaskId",
         item_actions: &["iam:GetServiceLinkedRoleDeletionStatus"],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "delegation requests",
         item_label: "Delegation Request",
         name_parameter: "DelegationRequestId",
@@ -184,9 +184,9 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:SendDelegationToken",
             "iam:UpdateDelegationRequest",
         ],
-        create_actions: &["iam:CreateDelegationRequest"],
+        rejected_actions: &["iam:CreateDelegationRequest"],
     },
-    Feature {
+    UnsupportedFeature {
         label: "reports on credentials and on the use of services",
         item_label: "Report",
         name_parameter: "JobId",
@@ -196,7 +196,7 @@ const IAM_FEATURES: &[Feature] = &[
             "iam:GetServiceLastAccessedDetails",
             "iam:GetServiceLastAccessedDetailsWithEntities",
         ],
-        create_actions: &[
+        rejected_actions: &[
             "iam:GenerateCredentialReport",
             "iam:GenerateOrganizationsAccessReport",
             "iam:GenerateServiceLastAccessedDetails",
@@ -204,10 +204,10 @@ const IAM_FEATURES: &[Feature] = &[
         ],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "organisations",
         list_actions: &[("iam:ListOrganizationsFeatures", "EnabledFeatures")],
-        create_actions: &[
+        rejected_actions: &[
             "iam:DisableOrganizationsRootCredentialsManagement",
             "iam:DisableOrganizationsRootSessions",
             "iam:EnableOrganizationsRootCredentialsManagement",
@@ -215,26 +215,26 @@ const IAM_FEATURES: &[Feature] = &[
         ],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "role templates",
         item_label: "Role Template",
         name_parameter: "TemplateArn",
         item_actions: &["iam:GetRoleTemplateVersion"],
-        create_actions: &["iam:AcquireRole"],
+        rejected_actions: &["iam:AcquireRole"],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "tokens that identify its principals to other services",
-        create_actions: &[
+        rejected_actions: &[
             "iam:DisableOutboundWebIdentityFederation",
             "iam:EnableOutboundWebIdentityFederation",
             "iam:GetOutboundWebIdentityFederationInfo",
         ],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "such settings of accounts",
-        create_actions: &[
+        rejected_actions: &[
             "iam:GetAccountProperties",
             "iam:GetHumanReadableSummary",
             "iam:PutAccountProperties",
@@ -245,15 +245,15 @@ const IAM_FEATURES: &[Feature] = &[
 ];
 
 /// All STS actions that are not implemented.
-const STS_FEATURES: &[Feature] = &[
-    Feature {
+const STS_FEATURES: &[UnsupportedFeature] = &[
+    UnsupportedFeature {
         label: "organisations",
-        create_actions: &["sts:AssumeRoot", "sts:GetDelegatedAccessToken"],
+        rejected_actions: &["sts:AssumeRoot", "sts:GetDelegatedAccessToken"],
         ..EMPTY_FEATURE
     },
-    Feature {
+    UnsupportedFeature {
         label: "tokens that identify its principals to other services",
-        create_actions: &["sts:GetWebIdentityToken"],
+        rejected_actions: &["sts:GetWebIdentityToken"],
         ..EMPTY_FEATURE
     },
 ];
@@ -266,7 +266,7 @@ enum StubResponse {
     Unsupported,
 }
 
-impl Feature {
+impl UnsupportedFeature {
     fn stub_response(&self, action: &str) -> Option<(&'static str, StubResponse)> {
         let list =
             self.list_actions.iter().find(|(listed, _)| strip_service_prefix(listed) == action);
@@ -275,7 +275,7 @@ impl Feature {
         };
         let list = list.map(|(name, member)| (*name, StubResponse::EmptyList(member)));
         let used = || named(self.item_actions).map(|name| (*name, StubResponse::NotFound));
-        let made = || named(self.create_actions).map(|name| (*name, StubResponse::Unsupported));
+        let made = || named(self.rejected_actions).map(|name| (*name, StubResponse::Unsupported));
         list.or_else(used).or_else(made)
     }
 }
@@ -286,7 +286,7 @@ pub fn actions() -> impl Iterator<Item = &'static str> {
         let list_actions = feature.list_actions.iter().map(|(action, _)| *action);
         list_actions
             .chain(feature.item_actions.iter().copied())
-            .chain(feature.create_actions.iter().copied())
+            .chain(feature.rejected_actions.iter().copied())
     })
 }
 
@@ -307,9 +307,9 @@ pub fn sts_handler(action: &str) -> Option<(&'static str, Handler)> {
 }
 
 fn find_action(
-    features: &'static [Feature],
+    features: &'static [UnsupportedFeature],
     action: &str,
-) -> Option<(&'static Feature, &'static str, StubResponse)> {
+) -> Option<(&'static UnsupportedFeature, &'static str, StubResponse)> {
     features.iter().find_map(|feature| {
         let (action, answer) = feature.stub_response(action)?;
         Some((feature, action, answer))
@@ -323,7 +323,7 @@ fn handle_iam<'a>(call: &'a QueryCall<'a>, event: &'a mut Event) -> BoxFuture<'a
             find_action(IAM_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
         // The parameters are not audited, because they may contain a password.
         event.set_parameters(Parameters::new());
-        authorise_by_parameters(call, action, event)?;
+        authorise_on_named_entity(call, action, event)?;
         match answer {
             StubResponse::EmptyList(member) => Ok(call.format.encode_empty_list(
                 strip_service_prefix(action),
@@ -354,7 +354,7 @@ pub fn assume_role_with_saml<'a>(
     Box::pin(async { Err(messages::unsupported("SAML providers").into()) })
 }
 
-impl Feature {
+impl UnsupportedFeature {
     fn not_found_error(&self, call: &QueryCall<'_>) -> Fault {
         let account = call.caller.principal.account().to_string();
         let name = call.params.get(self.name_parameter).unwrap_or(&account);
@@ -379,7 +379,7 @@ mod tests {
                 let list_actions = feature.list_actions.iter().map(|(action, _)| *action);
                 list_actions
                     .chain(feature.item_actions.iter().copied())
-                    .chain(feature.create_actions.iter().copied())
+                    .chain(feature.rejected_actions.iter().copied())
             });
             let all: Vec<_> = served.chain(absent.map(strip_service_prefix)).collect();
             let once: BTreeSet<_> = all.iter().collect();

@@ -31,12 +31,12 @@ pub struct KeyStoreClient {
     /// The `KeyStore::revision` that this client was built from. A changed store gets a new client.
     pub(crate) revision: u64,
     store_id: String,
-    kind: ClientKind,
+    kind: BackendClient,
     permits: Semaphore,
     last_logged: Mutex<Option<Instant>>,
 }
 
-enum ClientKind {
+enum BackendClient {
     Proxy(Box<ProxyClient>),
     Hsm(Box<Pool>),
 }
@@ -51,11 +51,11 @@ impl KeyStoreClient {
         let kind = match &store.backend {
             Backend::Proxy(backend) => {
                 let proxy = backends.proxy(store.account, backend)?.clone();
-                ClientKind::Proxy(Box::new(ProxyClient::new(proxy, backend.clone(), secret)))
+                BackendClient::Proxy(Box::new(ProxyClient::new(proxy, backend.clone(), secret)))
             }
             Backend::Hsm(backend) => {
                 let hsm = backends.hsm(store.account, backend)?;
-                ClientKind::Hsm(Box::new(Pool::new(
+                BackendClient::Hsm(Box::new(Pool::new(
                     hsm.token.clone(),
                     Some(secret),
                     logins,
@@ -76,10 +76,10 @@ impl KeyStoreClient {
     /// Checks that the store accepts the credential, and is healthy.
     pub async fn check_health(&self, request_metadata: RequestMetadata) -> Result<(), Fault> {
         match &self.kind {
-            ClientKind::Proxy(proxy) => {
+            BackendClient::Proxy(proxy) => {
                 self.call("proxy", proxy.check_health(request_metadata)).await
             }
-            ClientKind::Hsm(_) => self.log_in().await,
+            BackendClient::Hsm(_) => self.log_in().await,
         }
     }
 
@@ -93,7 +93,7 @@ impl KeyStoreClient {
     }
 
     pub(crate) fn has_wrong_pin(&self) -> bool {
-        matches!(&self.kind, ClientKind::Hsm(pool) if pool.has_wrong_pin())
+        matches!(&self.kind, BackendClient::Hsm(pool) if pool.has_wrong_pin())
     }
 
     /// XKS proxy: checks that the existing external key is usable. HSM: creates the key.
@@ -103,10 +103,10 @@ impl KeyStoreClient {
         request_metadata: RequestMetadata,
     ) -> Result<(), Fault> {
         match &self.kind {
-            ClientKind::Proxy(proxy) => {
+            BackendClient::Proxy(proxy) => {
                 self.call("proxy", proxy.check_key(key, request_metadata)).await
             }
-            ClientKind::Hsm(_) => {
+            BackendClient::Hsm(_) => {
                 self.call_hsm(Request::Generate { key: key.into() }).await.map(drop)
             }
         }
@@ -115,8 +115,8 @@ impl KeyStoreClient {
     /// Destroys a key in the HSM. Does nothing for XKS, where the external key manager owns keys.
     pub async fn destroy_hsm_key(&self, key: &str) -> Result<(), Fault> {
         match &self.kind {
-            ClientKind::Proxy(_) => Ok(()),
-            ClientKind::Hsm(_) => {
+            BackendClient::Proxy(_) => Ok(()),
+            BackendClient::Hsm(_) => {
                 self.call_hsm(Request::Destroy { key: key.into() }).await.map(drop)
             }
         }
@@ -129,7 +129,7 @@ impl KeyStoreClient {
         aad: &[u8],
         request_metadata: RequestMetadata,
     ) -> Result<OuterLayer, Fault> {
-        if let ClientKind::Proxy(proxy) = &self.kind {
+        if let BackendClient::Proxy(proxy) = &self.kind {
             return self.call("proxy", proxy.encrypt(key, plaintext, aad, request_metadata)).await;
         }
         let length = plaintext.len();
@@ -150,7 +150,7 @@ impl KeyStoreClient {
         aad: &[u8],
         request_metadata: RequestMetadata,
     ) -> Result<Vec<u8>, Fault> {
-        if let ClientKind::Proxy(proxy) = &self.kind {
+        if let BackendClient::Proxy(proxy) = &self.kind {
             return self.call("proxy", proxy.decrypt(key, outer, aad, request_metadata)).await;
         }
         let encrypted = [&outer.iv[..], &outer.ciphertext, &outer.tag].concat();
@@ -162,12 +162,12 @@ impl KeyStoreClient {
     }
 
     /// Returns random bytes from the HSM.
-    pub async fn random(&self, count: u32) -> Result<Vec<u8>, Fault> {
+    pub async fn random_bytes(&self, count: u32) -> Result<Vec<u8>, Fault> {
         self.call_hsm(Request::Random { count }).await
     }
 
     async fn call_hsm(&self, request: Request) -> Result<Vec<u8>, Fault> {
-        let ClientKind::Hsm(pool) = &self.kind else { return Err(Fault::UnknownHsm) };
+        let BackendClient::Hsm(pool) = &self.kind else { return Err(Fault::UnknownHsm) };
         self.call("hsm", async { Ok(pool.call(&request).await?) }).await
     }
 

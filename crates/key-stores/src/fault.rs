@@ -4,7 +4,7 @@
 use keystead_api::kms::ConnectionErrorCodeType as Code;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_hsm::Failure;
-use keystead_net::client::SendError;
+use keystead_net::client::PooledRequestError;
 use keystead_xks::ErrorName;
 
 /// A failure of a custom key store. API callers see these messages.
@@ -46,12 +46,14 @@ pub enum Fault {
     Internal,
 }
 
-impl From<SendError> for Fault {
-    fn from(error: SendError) -> Self {
+impl From<PooledRequestError> for Fault {
+    fn from(error: PooledRequestError) -> Self {
         match error {
-            SendError::Unreachable(cause) => Self::Unreachable(cause),
-            SendError::Tls(cause) => Self::Tls(cause),
-            SendError::Malformed => Self::InvalidResponse("it is too long, or is not HTTP"),
+            PooledRequestError::Unreachable(cause) => Self::Unreachable(cause),
+            PooledRequestError::Tls(cause) => Self::Tls(cause),
+            PooledRequestError::Malformed => {
+                Self::InvalidResponse("it is too long, or is not HTTP")
+            }
         }
     }
 }

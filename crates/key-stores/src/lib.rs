@@ -37,7 +37,7 @@ pub struct KeyStoreClients {
     /// wrong PIN is not tried again until the settings change.
     login_failures: Mutex<HashMap<String, (KeyStoreSettings, LastLoginFailure)>>,
     pin_limiter: PinLimiter,
-    test_permits: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
+    settings_test_permits: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
     clients: Mutex<HashMap<String, Arc<KeyStoreClient>>>,
 }
 
@@ -65,8 +65,11 @@ impl KeyStoreClients {
     }
 
     /// Limits how many settings an account tests at once: each test needs a connection or process.
-    pub fn acquire_test_permit(&self, account: AccountId) -> Result<OwnedSemaphorePermit, Fault> {
-        let mut test_permits = lock(&self.test_permits);
+    pub fn acquire_settings_test_permit(
+        &self,
+        account: AccountId,
+    ) -> Result<OwnedSemaphorePermit, Fault> {
+        let mut test_permits = lock(&self.settings_test_permits);
         let new = || Arc::new(Semaphore::new(KEY_STORES_PER_ACCOUNT));
         test_permits
             .entry(account)
@@ -97,7 +100,7 @@ impl KeyStoreClients {
             other.account != store.account
                 && (is_connected(other) || stores.any_key_name(&other.id).is_some())
         });
-        let reset_client = stores
+        let counter_reset_client = stores
             .all()
             .filter(on_token)
             .filter(|other| is_connected(other))
@@ -105,7 +108,14 @@ impl KeyStoreClients {
             .find(|client| !client.has_wrong_pin());
         let (hsm, account) = (hsm.clone(), store.account);
         self.pin_limiter
-            .log_in(PinAttempt { hsm, account, reason, client, is_token_shared, reset_client })
+            .log_in(PinAttempt {
+                hsm,
+                account,
+                reason,
+                client,
+                is_token_shared,
+                counter_reset_client,
+            })
             .await
     }
 

@@ -53,7 +53,7 @@ pub(crate) struct PinAttempt {
     /// Whether another account has a connected store or keys on the token.
     pub is_token_shared: bool,
     /// A client with the correct PIN of a connected store. Its login resets the token's counter.
-    pub reset_client: Option<KeyStoreClient>,
+    pub counter_reset_client: Option<KeyStoreClient>,
 }
 
 impl PinLimiter {
@@ -81,7 +81,7 @@ impl PinAttempt {
         if wrong.recent.len() >= MAX_WRONG_PINS {
             return Err(self.log_rejection(Fault::TooManyWrongPins));
         }
-        if wrong.count_since_login >= self.max_unchecked_failures() {
+        if wrong.count_since_login >= self.max_failures_without_check() {
             let counts = self.hsm.reports_failed_login().await;
             if counts.inspect_err(|fault| fault.log(self.client.store_id()))? {
                 return Err(self.log_rejection(Fault::HsmReportsFailedLogin));
@@ -102,7 +102,7 @@ impl PinAttempt {
 
     /// Returns how many wrong PINs the account may try since the last successful login. Beyond
     /// that, it may try only if the token reports no failed login since its last successful one.
-    fn max_unchecked_failures(&self) -> usize {
+    fn max_failures_without_check(&self) -> usize {
         match (self.is_token_shared, self.reason) {
             (false, _) => MAX_WRONG_PINS,
             (true, LoginReason::Connect) => 1,
@@ -111,7 +111,7 @@ impl PinAttempt {
     }
 
     async fn reset_failure_counter(&self) -> bool {
-        let Some(reset_client) = &self.reset_client else { return false };
+        let Some(reset_client) = &self.counter_reset_client else { return false };
         reset_client.log_in().await.is_ok()
     }
 

@@ -34,10 +34,13 @@ impl ProxyClient {
 
     pub(crate) async fn check_health(&self, cause: RequestMetadata) -> Result<(), Fault> {
         let cause = RequestMetadata { aws_principal_arn: None, ..cause };
-        let health: xks::Health = self.call("health", cause, ()).await?;
+        let health: xks::GetHealthStatusResponse = self.call("health", cause, ()).await?;
         let managers = &health.ekm_fleet_details;
-        ensure(health.xks_proxy_fleet_size > 0, "xksProxyFleetSize is 0")?;
-        ensure((1..=10).contains(&managers.len()), "ekmFleetDetails needs 1 to 10 entries")?;
+        ensure_valid_response(health.xks_proxy_fleet_size > 0, "xksProxyFleetSize is 0")?;
+        ensure_valid_response(
+            (1..=10).contains(&managers.len()),
+            "ekmFleetDetails needs 1 to 10 entries",
+        )?;
         let serves = managers.iter().any(|one| one.health_status != HealthStatus::Unavailable);
         serves.then_some(()).ok_or(Fault::Unhealthy)
     }
@@ -68,20 +71,32 @@ impl ProxyClient {
         let xks::EncryptResponse { parts, ciphertext_data_integrity_value: integrity } =
             self.call(&format!("keys/{key}/encrypt"), cause, &request).await?;
         let is_intact = integrity.is_some_and(|value| value.0 == parts.integrity_value(aad));
-        ensure(is_intact, "the integrity value (CDIV) is missing, or is not that of this request")?;
+        ensure_valid_response(
+            is_intact,
+            "the integrity value (CDIV) is missing, or is not that of this request",
+        )?;
         let metadata = parts.metadata().to_vec();
         let (ciphertext, iv) = (parts.ciphertext.0, parts.initialization_vector.0);
         let tag = parts.authentication_tag.0.try_into();
         let tag = tag.or(Err(Fault::InvalidResponse("the tag does not have 16 bytes")))?;
-        ensure(xks::IV_LENGTHS.contains(&iv.len()), "the IV has neither 12 nor 16 bytes")?;
-        ensure(metadata.len() <= xks::MAX_METADATA_BYTES, "the metadata has more than 20 bytes")?;
-        ensure(
+        ensure_valid_response(
+            xks::IV_LENGTHS.contains(&iv.len()),
+            "the IV has neither 12 nor 16 bytes",
+        )?;
+        ensure_valid_response(
+            metadata.len() <= xks::MAX_METADATA_BYTES,
+            "the metadata has more than 20 bytes",
+        )?;
+        ensure_valid_response(
             ciphertext.len() == request.plaintext.0.len(),
             "the ciphertext has the wrong length",
         )?;
-        ensure(ciphertext != request.plaintext.0, "the ciphertext is not encrypted")?;
+        ensure_valid_response(
+            ciphertext != request.plaintext.0,
+            "the ciphertext is not encrypted",
+        )?;
         let used = (key.to_owned(), metadata.clone(), iv.clone());
-        ensure(self.recent_ivs.get(&used).is_none(), "the IV was used before")?;
+        ensure_valid_response(self.recent_ivs.get(&used).is_none(), "the IV was used before")?;
         self.recent_ivs.insert(used, ());
         Ok(OuterLayer { iv, metadata, ciphertext, tag })
     }
@@ -155,7 +170,7 @@ impl ProxyClient {
             session_token: None,
         };
         let signature =
-            sigv4::sign(&unsigned, &credentials, region.as_str(), xks::SERVICE, clock::now());
+            sigv4::sign(&unsigned, &credentials, region.as_str(), xks::SIGV4_SERVICE, clock::now());
         headers.extend(signature.ok()?);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let mut request =
@@ -165,6 +180,6 @@ impl ProxyClient {
     }
 }
 
-fn ensure(holds: bool, otherwise: &'static str) -> Result<(), Fault> {
+fn ensure_valid_response(holds: bool, otherwise: &'static str) -> Result<(), Fault> {
     holds.then_some(()).ok_or(Fault::InvalidResponse(otherwise))
 }

@@ -8,7 +8,7 @@ use keystead_access::resource::Resource;
 use keystead_api::Message;
 
 use crate::operations::{Operation, Plan, Rules};
-use crate::registry::{OperationVisitor, visit_all};
+use crate::registry::{OperationVisitor, visit_all_operations};
 
 /// An IAM action whose resource is a KMS key.
 #[derive(Debug)]
@@ -29,26 +29,26 @@ pub struct Action {
 pub fn find_action(name: &str) -> Option<&'static Action> {
     static ACTIONS: OnceLock<BTreeMap<String, Action>> = OnceLock::new();
     let actions = ACTIONS.get_or_init(|| {
-        let mut actions = Actions::default();
-        visit_all(&mut actions);
+        let mut actions = ActionCollector::default();
+        visit_all_operations(&mut actions);
         actions.by_name
     });
     actions.get(&name.to_ascii_lowercase())
 }
 
 #[derive(Default)]
-struct Actions {
+struct ActionCollector {
     by_name: BTreeMap<String, Action>,
 }
 
-impl OperationVisitor for Actions {
+impl OperationVisitor for ActionCollector {
     fn visit<O: Operation>(&mut self) {
         let input = minimal_request::<O::Input>();
         self.add(O::prepare(&input).1, &O::RULES);
     }
 }
 
-impl Actions {
+impl ActionCollector {
     fn add(&mut self, plan: Plan<'_>, rules: &Rules) {
         // Skip operations, such as RetireGrant, for which the minimal request is invalid.
         let targets = plan.targets.unwrap_or_default();
@@ -56,7 +56,7 @@ impl Actions {
             let related = || targets.iter().filter(|other| other.action == target.action);
             let action = Action {
                 name: target.action,
-                default_conditions: target.condition_values.to_static(),
+                default_conditions: target.condition_values.clone_simple_values(),
                 accepts_alias: related().any(|other| other.accepts_alias()),
                 other_resource: related().find_map(|other| other.non_key_description()),
                 add_cross_resource_conditions: rules.add_cross_resource_conditions,
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn operations_have_a_key_action_except_the_listed_ones() {
         let mut names = OperationNames::default();
-        visit_all(&mut names);
+        visit_all_operations(&mut names);
         let others =
             names.0.into_iter().filter(|name| find_action(&format!("kms:{name}")).is_none());
         let others: Vec<_> = others.collect();

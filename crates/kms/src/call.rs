@@ -117,7 +117,7 @@ impl Call<'_> {
     }
 
     /// Returns the last key among the targets. An operation that changes a key lists that key last.
-    pub fn last_key(&self) -> Option<&Arc<Key>> {
+    pub fn last_target_key(&self) -> Option<&Arc<Key>> {
         self.keys().last()
     }
 

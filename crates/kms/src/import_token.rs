@@ -26,8 +26,8 @@ const VERSION: u8 = 1;
 const ALGORITHM_CODES: [(u8, WrappingAlgorithm); 4] = [
     (1, WrappingAlgorithm::OaepSha1),
     (2, WrappingAlgorithm::OaepSha256),
-    (3, WrappingAlgorithm::AesSha1),
-    (4, WrappingAlgorithm::AesSha256),
+    (3, WrappingAlgorithm::AesKeyWrapSha1),
+    (4, WrappingAlgorithm::AesKeyWrapSha256),
 ];
 
 const SPEC_CODES: [(u8, KeySpec); 3] =

@@ -13,8 +13,8 @@ use keystead_state::View;
 
 use crate::call::Call;
 use crate::operations::{Operation, Plan};
+use crate::request_steps;
 use crate::service::Kms;
-use crate::steps;
 
 /// The input of an operation, not validated yet.
 pub enum Input<M> {
@@ -86,37 +86,44 @@ where
     }
 
     /// The compiler copies this function for each operation. To keep the copies small, the steps
-    /// that do not depend on `O` are in [`steps`].
+    /// that do not depend on `O` are in [`request_steps`].
     async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<O::Output, Failure> {
         let mut attestation = None;
-        let (mut call, is_charged) = steps::begin_call(self.kms, self.request, O::NAME, attempt)?;
+        let (mut call, is_charged) =
+            request_steps::begin_call(self.kms, self.request, O::NAME, attempt)?;
         let input = self.input.as_ref().map_err(Clone::clone)?;
         let (operation, plan) = O::prepare(input);
         event.set_parameters(operation.audit_parameters(input));
-        steps::check_via_service(&call, &O::RULES)?;
-        if O::EMPTY_REPLY && steps::already_succeeded(&call)? {
+        request_steps::check_via_service(&call, &O::RULES)?;
+        if O::EMPTY_REPLY && request_steps::already_succeeded(&call)? {
             return Ok(O::Output::default());
         }
 
         let Plan { dry_run, executes_in_dry_run, .. } = plan;
-        let (_admitted, unsafe_use) =
-            steps::authorise(&mut call, &O::RULES, plan, is_charged, &mut attestation, event)
-                .await?;
+        let (_admitted, unsafe_use) = request_steps::authorise(
+            &mut call,
+            &O::RULES,
+            plan,
+            is_charged,
+            &mut attestation,
+            event,
+        )
+        .await?;
         let output = match replay_response::<O>(&call, input)? {
             Some(output) => output,
             None => {
                 operation.check(&call, input)?;
-                steps::check_keys(&call, &O::RULES).await?;
+                request_steps::check_keys(&call, &O::RULES).await?;
                 operation.check_key_supports(&call, input)?;
-                steps::stop_if_dry_run(dry_run && !executes_in_dry_run)?;
+                request_steps::stop_if_dry_run(dry_run && !executes_in_dry_run)?;
                 let output = operation.execute(&call, input).await?;
-                steps::stop_if_dry_run(dry_run)?;
+                request_steps::stop_if_dry_run(dry_run)?;
                 call.record_key_usage();
                 output
             }
         };
         O::audit_response(&call, &output, event);
-        steps::record_success(&call, unsafe_use, event);
+        request_steps::complete_audit_event(&call, unsafe_use, event);
         Ok(output)
     }
 }

@@ -12,8 +12,8 @@ pub mod published_keys;
 pub mod publishing;
 mod recipient;
 pub mod registry;
+mod request_steps;
 mod service;
-mod steps;
 
 pub use invoke::Input;
 pub use service::{Kms, KmsOptions};

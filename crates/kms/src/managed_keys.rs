@@ -17,7 +17,7 @@ use crate::propose;
 /// [`Failure::Stale`] if the call must be authorised again; otherwise the creation failed.
 pub async fn create(call: &Call<'_>, pending: &PendingManagedKey) -> Result<Arc<Key>, Failure> {
     let PendingManagedKey { key, command, .. } = pending;
-    let material = call.region.new_material_for_key(&call.view, key).await?;
+    let material = call.region.generate_material_for_key(&call.view, key).await?;
     let command = proto::CreateManagedKey { material: Some(material), ..command.clone() };
     let outcome::Result::KeyCreated(created) = propose::submit(call, command).await? else {
         return Err(messages::internal().into());

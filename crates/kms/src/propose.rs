@@ -1,6 +1,6 @@
 //! Proposes commands to the Raft log, and converts their rejections to API errors.
 
-use keystead_access::author::{Author, Operation};
+use keystead_access::author::{Author, StateChange};
 use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
@@ -15,7 +15,7 @@ use crate::call::Call;
 /// [`Failure::Stale`] if the call must be authorised again, or the API error for a rejection.
 pub async fn submit(
     call: &Call<'_>,
-    operation: impl Into<Operation>,
+    operation: impl Into<StateChange>,
 ) -> Result<outcome::Result, Failure> {
     match submit_allowing_rejection(call, operation).await? {
         outcome::Result::Rejected(rejected) => Err(rejection_error(call, rejected.reason()).into()),
@@ -26,7 +26,7 @@ pub async fn submit(
 /// Like [`submit`], but returns a rejection as `Ok`, so that the caller can choose the API error.
 pub async fn submit_allowing_rejection(
     call: &Call<'_>,
-    operation: impl Into<Operation>,
+    operation: impl Into<StateChange>,
 ) -> Result<outcome::Result, Failure> {
     let author = Author { caller: &call.caller, view: &call.view };
     let mut command = author.command(call.idempotency_key()?, operation);
@@ -42,13 +42,16 @@ pub async fn submit_allowing_rejection(
 }
 
 /// Like [`submit`], but discards the outcome.
-pub async fn commit(call: &Call<'_>, operation: impl Into<Operation>) -> Result<(), Failure> {
+pub async fn submit_ignoring_outcome(
+    call: &Call<'_>,
+    operation: impl Into<StateChange>,
+) -> Result<(), Failure> {
     submit(call, operation).await.map(|_| ())
 }
 
 pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
     use proto::Reason;
-    let key = || call.last_key().map(|key| call.key_arn(key));
+    let key = || call.last_target_key().map(|key| call.key_arn(key));
     let about_key = |error: fn(&keystead_types::KeyArn) -> Error| {
         key().map_or_else(messages::internal, |arn| error(&arn))
     };
@@ -59,7 +62,7 @@ pub fn rejection_error(call: &Call<'_>, reason: proto::Reason) -> Error {
     let conflict = |code| Error::new(code, format!("The request was rejected because {reason}."));
     match reason {
         Reason::KeyNotFound => about_key(|arn| messages::key_not_found(arn)),
-        Reason::KeyPendingDeletion => about_key(match call.last_key().map(|key| key.state) {
+        Reason::KeyPendingDeletion => about_key(match call.last_target_key().map(|key| key.state) {
             Some(KeyState::PendingReplicaDeletion) => |arn| messages::pending_replica_deletion(arn),
             _ => |arn| messages::pending_deletion(arn),
         }),

@@ -12,7 +12,7 @@ use keystead_region::security::{SecuritySettings, UnsafeUse};
 
 use crate::published_keys;
 
-const ACTION: &str = "kms:PublishKey";
+const PUBLISH_KEY_ACTION: &str = "kms:PublishKey";
 
 /// What an operation does to the JWK Set when it acts on a JWKS alias, which publishes its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) fn authorise(
     resources: &mut [Resource<'_>],
     event: &mut Event,
 ) -> Result<Option<UnsafeUse>, Error> {
-    match (publishing, resources.first().and_then(publish_resource)) {
+    match (publishing, resources.first().and_then(resource_for_publish_check)) {
         (JwksEffect::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
             authoriser.check(&mut resources[..1], event)?;
         }
@@ -49,11 +49,11 @@ pub(crate) fn authorise(
 }
 
 /// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
-fn publish_resource<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
+fn resource_for_publish_check<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
     let ResolvedTarget::Alias(name) = &resource.resolved_target else { return None };
     published_keys::is_jwks_alias(name).then(|| Resource {
-        action: ACTION,
+        action: PUBLISH_KEY_ACTION,
         resolved_target: ResolvedTarget::Alias(name.clone()),
-        ..resource.to_not_found()
+        ..resource.as_if_missing()
     })
 }

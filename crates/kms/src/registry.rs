@@ -19,7 +19,7 @@ pub struct Registry(HashMap<&'static str, Handler>);
 impl Default for Registry {
     fn default() -> Self {
         let mut registry = Self(HashMap::new());
-        visit_all(&mut registry);
+        visit_all_operations(&mut registry);
         registry
     }
 }
@@ -53,7 +53,7 @@ pub(super) trait OperationVisitor {
     fn visit<O: Operation>(&mut self);
 }
 
-pub(super) fn visit_all(visitor: &mut impl OperationVisitor) {
+pub(super) fn visit_all_operations(visitor: &mut impl OperationVisitor) {
     visitor.visit::<cancel_key_deletion::CancelKeyDeletion>();
     visitor.visit::<connect_custom_key_store::ConnectCustomKeyStore>();
     visitor.visit::<create_alias::CreateAlias>();

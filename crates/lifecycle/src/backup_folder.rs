@@ -10,7 +10,7 @@ use crate::backup::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
 
 use crate::backup_owner::{
-    BackupOwner, Writer, file_names, read_head, remove_if_exists, warn_about_foreign_backups,
+    BackupOwner, WrittenBy, file_names, read_head, remove_if_exists, warn_about_foreign_backups,
 };
 
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -50,7 +50,9 @@ impl BackupDir {
         let Ok(found) = self.list_newest_first() else { return vec![self.schedule.dir.clone()] };
         let since = SystemTime::now().duration_since(time).unwrap_or_default();
         let old = found.into_iter().rev().filter(|file| file.age >= since);
-        old.filter(|file| self.writer(file) != Writer::OtherCluster).map(|file| file.path).collect()
+        old.filter(|file| self.writer(file) != WrittenBy::OtherCluster)
+            .map(|file| file.path)
+            .collect()
     }
 
     /// Removes the cluster's oldest backups beyond the retention count. Never removes the backup
@@ -80,10 +82,10 @@ impl BackupDir {
     }
 
     fn is_from_this_cluster(&self, file: &BackupFile) -> bool {
-        self.writer(file) == Writer::ThisCluster
+        self.writer(file) == WrittenBy::ThisCluster
     }
 
-    fn writer(&self, file: &BackupFile) -> Writer {
+    fn writer(&self, file: &BackupFile) -> WrittenBy {
         self.owner.identify_writer(&file.name, &read_head(&file.path))
     }
 

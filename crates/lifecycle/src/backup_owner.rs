@@ -11,11 +11,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::backup::parse_creation_time;
+use crate::backup::{Backup, parse_creation_time};
 use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
-
-use crate::backup::Backup;
 
 /// How many bytes to read from the start of a backup to be sure of getting its whole header.
 pub(crate) const HEAD_BYTES: u64 = 256 << 10;
@@ -31,7 +29,7 @@ pub(crate) struct BackupOwner {
 
 /// The cluster that wrote a backup file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Writer {
+pub(crate) enum WrittenBy {
     /// A member of this cluster, in this incarnation.
     ThisCluster,
     /// Another incarnation of this cluster, or an unknown writer. The file may contain our keys.
@@ -75,25 +73,25 @@ impl BackupOwner {
     }
 
     /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
-    pub fn identify_writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
+    pub fn identify_writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> WrittenBy {
         let named = self.parse_name(name).and_then(|(_, ids)| ids);
         let by_name = named.map(|ids| self.classify_writer(ids.cluster, ids.incarnation));
         match (by_name, head) {
-            (None | Some(Writer::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
+            (None | Some(WrittenBy::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
                 Ok(backup) => {
                     self.classify_writer(backup.info().cluster, backup.info().incarnation)
                 }
-                Err(_) => Writer::Unproven,
+                Err(_) => WrittenBy::Unproven,
             },
-            _ => by_name.unwrap_or(Writer::Unproven),
+            _ => by_name.unwrap_or(WrittenBy::Unproven),
         }
     }
 
-    fn classify_writer(&self, cluster: ClusterId, incarnation: Incarnation) -> Writer {
+    fn classify_writer(&self, cluster: ClusterId, incarnation: Incarnation) -> WrittenBy {
         match (cluster == self.cluster, incarnation == self.incarnation) {
-            (true, true) => Writer::ThisCluster,
-            (true, false) => Writer::Unproven,
-            (false, _) => Writer::OtherCluster,
+            (true, true) => WrittenBy::ThisCluster,
+            (true, false) => WrittenBy::Unproven,
+            (false, _) => WrittenBy::OtherCluster,
         }
     }
 

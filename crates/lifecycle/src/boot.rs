@@ -10,7 +10,7 @@ use keystead_crypto::random;
 use keystead_crypto::seal::{self, Seal, SealError, WrappedRootKey};
 use keystead_raft::traits::{NoPeers, Store, Transport};
 use keystead_raft::{
-    DiskGuard, InitialiseError, MemStore, Member, MinFree, Node, NodeMetadata, NodeOptions,
+    DiskGuard, InitialiseError, MemStore, Member, MinFreeSpace, Node, NodeMetadata, NodeOptions,
     ReadConsistency, RocksStore, SnapshotStore,
 };
 use keystead_region::clock::{self, ServerClock};
@@ -40,7 +40,7 @@ pub const SNAPSHOTS_DIR: &str = "snapshots";
 
 /// A KMS key to create with a given id and given key material, as development nodes do.
 #[derive(Clone)]
-pub struct NewKey {
+pub struct PredefinedKey {
     pub account: AccountId,
     pub id: KeyId,
     pub material: Arc<KeyMaterial>,
@@ -52,7 +52,7 @@ pub struct NewKey {
 pub struct NodeSetup<'a> {
     pub region: &'a Region,
     pub location: &'a DataLocation,
-    pub min_free: MinFree,
+    pub min_free: MinFreeSpace,
     /// The seals with which to unwrap the root key; one suffices. Each wraps a new cluster's key.
     pub seals: &'a [Seal],
     /// The root key wrapped by one of `seals`, if another member supplied it.
@@ -67,7 +67,7 @@ pub struct NodeSetup<'a> {
 impl<'a> NodeSetup<'a> {
     pub fn single_node(region: &'a Region, place: &'a DataLocation, seals: &'a [Seal]) -> Self {
         let (member, transport) = (Member::default(), Arc::new(NoPeers));
-        let (min_free, reads) = (MinFree::default(), ReadConsistency::default());
+        let (min_free, reads) = (MinFreeSpace::default(), ReadConsistency::default());
         Self {
             region,
             location: place,
@@ -110,7 +110,7 @@ impl<'a> NodeSetup<'a> {
             };
             let server = start(self, store, format.clone()).await?;
             // Only a new node or a leader initialises. Other members get the state from the leader.
-            let alone = server.node().is_new() || server.node().is_leader();
+            let alone = server.node().has_never_joined() || server.node().is_leader();
             if alone && !server.view().is_initialised() {
                 initialise(&server, &format).await?;
             }
@@ -120,7 +120,10 @@ impl<'a> NodeSetup<'a> {
 }
 
 /// Creates a key and its aliases, unless the key exists.
-pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<(), RegionError>> {
+pub fn ensure_key(
+    server: &RegionServer,
+    new: PredefinedKey,
+) -> BoxFuture<'_, Result<(), RegionError>> {
     Box::pin(async move {
         let view = server.view();
         if view.key(&new.id).is_some() {
@@ -132,7 +135,7 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
         let material = server.wrap_material(&view, &of, &new.material)?;
         let key = Some(new.id.into());
         server
-            .apply_system(command::Operation::CreateKey(proto::CreateKey {
+            .propose_system_checked(command::Operation::CreateKey(proto::CreateKey {
                 key: key.clone(),
                 account: new.account.number(),
                 spec: spec.code().into(),
@@ -151,7 +154,7 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
         for name in new.aliases {
             let (account, name, target) = (new.account.number(), name.to_string(), key.clone());
             let alias = proto::CreateAlias { account, name, target };
-            server.apply_system(command::Operation::CreateAlias(alias)).await?;
+            server.propose_system_checked(command::Operation::CreateAlias(alias)).await?;
         }
         Ok(())
     })
@@ -272,7 +275,7 @@ async fn initialise(server: &RegionServer, format: &NodeMetadata) -> Result<(), 
     let sealed_roots = format.wrapped_root_keys.iter().cloned().map(Into::into);
     let UnixMillis(created_ms) = clock::now();
     server
-        .apply_system(command::Operation::Initialise(proto::Initialise {
+        .propose_system_checked(command::Operation::Initialise(proto::Initialise {
             cluster_id: format.cluster_id.bytes().to_vec(),
             region: format.region.to_string(),
             sealed_roots: sealed_roots.collect(),
@@ -281,5 +284,5 @@ async fn initialise(server: &RegionServer, format: &NodeMetadata) -> Result<(), 
         .await?;
     // Start recording key usage before any key exists, so that no use is missed.
     let uses = command::Operation::RecordKeyUses(proto::RecordKeyUses::default());
-    server.apply_system(uses).await
+    server.propose_system_checked(uses).await
 }

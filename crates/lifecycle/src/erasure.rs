@@ -69,7 +69,7 @@ fn is_erasure_due(server: &RegionServer, view: &View, erase_within: Duration) ->
 
 /// Lists this node's copies of the state that may still hold key material deleted at `time`:
 /// backups older than `time`, and all data that a recovery left behind.
-pub fn copies_from_before(
+pub fn state_copies_before(
     server: &RegionServer,
     maintenance: &MaintenanceSettings,
     time: UnixMillis,

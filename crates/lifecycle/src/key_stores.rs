@@ -55,7 +55,7 @@ async fn maintain_store(
         },
         Connection::Disconnecting => (Connection::Disconnected, ""),
         Connection::Connected if matches!(store.backend, Backend::Hsm(_)) => {
-            return destroy_deleted_keys(&server, &clients, &store).await;
+            return destroy_unused_hsm_keys(&server, &clients, &store).await;
         }
         _ => return,
     };
@@ -89,7 +89,11 @@ async fn connect(
 
 /// Destroys the HSM keys of KMS keys that the state records as deleted. An HSM key that the state
 /// does not know is kept: the cluster may have been restored from a backup older than that key.
-async fn destroy_deleted_keys(server: &RegionServer, clients: &KeyStoreClients, store: &KeyStore) {
+async fn destroy_unused_hsm_keys(
+    server: &RegionServer,
+    clients: &KeyStoreClients,
+    store: &KeyStore,
+) {
     let (mut seen, mut pending) = (0, VecDeque::new());
     loop {
         let view = server.view();

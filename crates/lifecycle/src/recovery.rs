@@ -38,7 +38,7 @@ use crate::diverged_state;
 
 /// The prefix of a directory name. Recovery builds the new store in that directory and then swaps
 /// the two stores, so the directory ends up with the old store.
-const OLD_DATA_PREFIX: &str = "before-recovery";
+const OLD_DATA_DIR_PREFIX: &str = "before-recovery";
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
@@ -107,8 +107,12 @@ impl RecoverySource {
         if !found.view.is_initialised() {
             return Err(RecoveryError::NoState);
         }
-        let (view, committed_index, term, others) =
-            (found.view, found.applied_index, found.last_log_term, found.other_member_addresses);
+        let (view, committed_index, term, others) = (
+            found.view,
+            found.known_committed_index,
+            found.last_log_term,
+            found.other_member_addresses,
+        );
         Ok(Self { view, committed_index, term, keyring, other_member_addresses: others })
     }
 
@@ -175,7 +179,7 @@ impl RecoverySource {
             wrapped_root_keys: view.wrapped_root_keys().to_vec(),
             incarnation,
         };
-        let aside = folder.join(format!("{OLD_DATA_PREFIX}-{incarnation}"));
+        let aside = folder.join(format!("{OLD_DATA_DIR_PREFIX}-{incarnation}"));
         let draft = aside.join(DATABASE_DIR);
         let made = fs::create_dir_all(&draft).map_err(RecoveryError::from).and_then(|()| {
             let store = RocksStore::open(&draft)?;
@@ -233,7 +237,7 @@ pub fn leftover_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
-        if [OLD_DATA_PREFIX, diverged_state::FILE_PREFIX]
+        if [OLD_DATA_DIR_PREFIX, diverged_state::FILE_PREFIX]
             .iter()
             .any(|start| name.to_string_lossy().starts_with(start))
         {

@@ -47,7 +47,7 @@ pub struct RewrapScan {
     finished: bool,
 }
 
-pub fn due_domain_key_rotation(
+pub fn rotation_command_if_due(
     server: &RegionServer,
     view: &View,
     now: UnixMillis,
@@ -72,7 +72,7 @@ fn domain_key_rotation_command(
 pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError> {
     let view = server.view();
     let newest = view.domain_keys().last().ok_or(RegionError::NotInitialised)?;
-    match server.apply_system(domain_key_rotation_command(server, newest.epoch)?).await {
+    match server.propose_system_checked(domain_key_rotation_command(server, newest.epoch)?).await {
         // A concurrent request has already rotated the domain key.
         Err(RegionError::Rejected(Reason::DomainKeyExists)) => Ok(()),
         result => result,
@@ -80,7 +80,7 @@ pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError>
 }
 
 /// Returns the command that rewraps the next batch of old material, if the scan finds any.
-pub fn due_rewraps(
+pub fn next_rewrap_command(
     server: &RegionServer,
     view: &View,
     scan: &mut RewrapScan,

@@ -24,7 +24,7 @@ pub async fn due_rotations_command(
     };
     let due = view.rotations_due(now).filter(|key| is_safe_to_rotate(key));
     for key in due.take(MAX_ROTATIONS_PER_COMMAND) {
-        let material = Some(server.new_material_for_key(view, key).await?);
+        let material = Some(server.generate_material_for_key(view, key).await?);
         rotations.push(proto::DueRotation { key: Some(key.id.into()), material });
     }
     let due = proto::RotateDueKeys { rotations };

@@ -12,7 +12,7 @@ use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
-use super::test_restore::encode_samples;
+use super::restore_check::encode_samples;
 use crate::backup_folder::{BackupAges, BackupDir, backup_ages};
 
 const PARTIAL_EXTENSION: &str = "part";

@@ -37,7 +37,7 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
         if !server.view().is_initialised() || !server.node().is_leader() {
             continue;
         }
-        raise_version(server).await;
+        raise_cluster_version(server).await;
         advance_ca_rotation(server).await;
         let view = server.view();
         let mut work = due_work(server, &view, &mut scan).await;
@@ -78,13 +78,13 @@ async fn due_work(
         // Region normally proposes it, but stopped too early.
         work.push(command::Operation::RecordKeyUses(proto::RecordKeyUses::default()));
     }
-    match rewrap::due_domain_key_rotation(server, view, now) {
+    match rewrap::rotation_command_if_due(server, view, now) {
         Ok(rotation) => work.extend(rotation),
         Err(error) => {
             tracing::warn!(%error, region = %server.name(), "cannot create a new domain key")
         }
     }
-    match rewrap::due_rewraps(server, view, scan) {
+    match rewrap::next_rewrap_command(server, view, scan) {
         Ok(rewraps) => work.extend(rewraps),
         Err(error) => {
             tracing::error!(%error, region = %server.name(), "cannot rewrap the key material");
@@ -105,7 +105,7 @@ async fn due_work(
 
 /// Raises the cluster version as soon as every member supports a higher one. Afterwards, a node
 /// whose release does not support the new version cannot be a member.
-async fn raise_version(server: &RegionServer) {
+async fn raise_cluster_version(server: &RegionServer) {
     let view = server.view();
     if view.cluster_version() >= CLUSTER_VERSION {
         return;
@@ -128,7 +128,7 @@ async fn raise_version(server: &RegionServer) {
 
 /// Runs forever, writing to the log when keys and identities were last used. Proposes at most one
 /// command per `period`. Reports a use only if it is at least `period` later than the stored one.
-pub async fn run_use_reports(server: &RegionServer, period: Duration) {
+pub async fn run_usage_reports(server: &RegionServer, period: Duration) {
     let mut interval = tokio::time::interval(period);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let least = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
@@ -167,8 +167,8 @@ async fn report_uses(server: &RegionServer, min_lag_ms: u64) -> Result<bool, Err
     if !view.is_initialised() {
         return Ok(false);
     }
-    let key_uses = server.key_uses.unreported(&view, min_lag_ms);
-    let mut seen = server.identity_uses.unreported(&view, min_lag_ms);
+    let key_uses = server.key_uses.uses_to_report(&view, min_lag_ms);
+    let mut seen = server.identity_uses.uses_to_report(&view, min_lag_ms);
     let identities = seen.iter().map(IdentityUse::to_record).collect();
     let uses = key_uses.iter().map(KeyUse::to_record).collect();
     let mut command = proto::RecordKeyUses { uses, ahead_ms: MAX_KEY_USE_SKEW_MS, identities };
@@ -211,6 +211,6 @@ mod tests {
         };
         assert!(tick(region.view().cluster_version()).await.is_ok());
         let refused = tick(region.view().cluster_version() + 1).await.err();
-        assert_eq!(refused, Some(messages::members_too_old()));
+        assert_eq!(refused, Some(messages::cluster_version_too_old()));
     }
 }

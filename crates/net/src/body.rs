@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as _, Bytes, Frame, Incoming, SizeHint};
 use tonic::body::Body;
 
-use crate::budget::{Exhausted, Reservation, UNLIMITED};
+use crate::budget::{LargeShareExhausted, Reservation, UNLIMITED};
 
 /// The fixed memory overhead of a request: its task, stream and audit record.
 const REQUEST_OVERHEAD_BYTES: usize = 8 << 10;
@@ -31,8 +31,8 @@ pub enum BodyError {
     BudgetExhausted,
 }
 
-impl From<Exhausted> for BodyError {
-    fn from(_: Exhausted) -> Self {
+impl From<LargeShareExhausted> for BodyError {
+    fn from(_: LargeShareExhausted) -> Self {
         Self::BudgetExhausted
     }
 }
@@ -148,7 +148,7 @@ pub(crate) struct ResponseBody {
 
 impl ResponseBody {
     /// Resizes the request's reservation to fit the response. A stream's reservation is unchanged.
-    pub(crate) fn reserve_for(
+    pub(crate) fn reserve_and_wrap(
         response: Response<Body>,
         reservation: Arc<Reservation>,
     ) -> Response<Self> {

@@ -27,7 +27,7 @@ pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
 const MAX_SMALL_BYTES: usize = 80 << 10;
 
 /// A large waiter that has waited this long can be evicted to admit a new large request.
-const EVICT_AFTER: Duration = Duration::from_secs(2);
+const EVICTABLE_AFTER: Duration = Duration::from_secs(2);
 
 /// A memory limit, and the reservations against it.
 pub struct Budget {
@@ -43,7 +43,7 @@ struct Ledger {
     large_bytes: usize,
     waiting_bytes: usize,
     waiters: BTreeMap<EvictionRank, Waiter>,
-    sequence: u64,
+    last_waiter_number: u64,
 }
 
 /// The eviction order of waiters: largest first (by log2 of the size), then oldest first.
@@ -62,7 +62,7 @@ impl Budget {
             large_bytes: 0,
             waiting_bytes: 0,
             waiters: BTreeMap::new(),
-            sequence: 0,
+            last_waiter_number: 0,
         };
         Self { limit, is_full: AtomicBool::new(false), ledger: Mutex::new(ledger) }
     }
@@ -100,7 +100,9 @@ impl Ledger {
             self.waiters.iter().take_while(|((size, _), _)| size.0 >= MAX_SMALL_BYTES.ilog2());
         let mut stale = Vec::new();
         for (rank, waiter) in candidates {
-            if needed > 0 && waiter.bytes > MAX_SMALL_BYTES && waiter.since.elapsed() >= EVICT_AFTER
+            if needed > 0
+                && waiter.bytes > MAX_SMALL_BYTES
+                && waiter.since.elapsed() >= EVICTABLE_AFTER
             {
                 needed = needed.saturating_sub(waiter.bytes);
                 stale.push(*rank);
@@ -129,7 +131,7 @@ struct ReservationState {
 
 /// Large requests have used up their part of the budget.
 #[derive(Debug)]
-pub(crate) struct Exhausted;
+pub(crate) struct LargeShareExhausted;
 
 impl Reservation {
     pub(crate) fn bytes(&self) -> usize {
@@ -147,7 +149,11 @@ impl Reservation {
     }
 
     /// Like [`Self::set`], but for memory that is not yet in use, so it can fail.
-    pub(crate) fn grow_to(&self, bytes: usize, is_waiting: bool) -> Result<(), Exhausted> {
+    pub(crate) fn grow_to(
+        &self,
+        bytes: usize,
+        is_waiting: bool,
+    ) -> Result<(), LargeShareExhausted> {
         let mut state = lock(&self.state);
         let mut ledger = lock(&self.budget.ledger);
         let more = bytes_if_large(bytes).saturating_sub(bytes_if_large(state.bytes));
@@ -157,7 +163,7 @@ impl Reservation {
         {
             metrics::counter!("keystead_throttled_total", "reason" => "memory", "class" => "none")
                 .increment(1);
-            return Err(Exhausted);
+            return Err(LargeShareExhausted);
         }
         self.update_ledger(&mut state, &mut ledger, bytes, is_waiting);
         Ok(())
@@ -182,8 +188,8 @@ impl Reservation {
         if !is_waiting {
             return;
         }
-        ledger.sequence += 1;
-        let rank = (Reverse(bytes.max(1).ilog2()), ledger.sequence);
+        ledger.last_waiter_number += 1;
+        let rank = (Reverse(bytes.max(1).ilog2()), ledger.last_waiter_number);
         let waiter =
             Waiter { bytes, since: Instant::now(), close_signal: self.close_signal.clone() };
         ledger.waiters.insert(rank, waiter);
@@ -247,7 +253,10 @@ mod tests {
     fn old_large_waiter_is_evicted_for_a_new_request() {
         static BUDGET: Budget = Budget::new(4 * MIB);
         let stale = reserve(&BUDGET, MIB, true);
-        lock(&BUDGET.ledger).waiters.values_mut().for_each(|waiter| waiter.since -= EVICT_AFTER);
+        lock(&BUDGET.ledger)
+            .waiters
+            .values_mut()
+            .for_each(|waiter| waiter.since -= EVICTABLE_AFTER);
         let new = reserve(&BUDGET, 0, false);
         assert!(new.grow_to(MIB, true).is_ok());
         assert!(is_evicted(&stale) && !is_evicted(&new));

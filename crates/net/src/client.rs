@@ -31,7 +31,7 @@ pub enum RequestError {
 
 /// The reason why a request on a pooled connection got no valid response.
 #[derive(Debug, thiserror::Error)]
-pub enum SendError {
+pub enum PooledRequestError {
     #[error("{0}")]
     Unreachable(String),
     #[error("TLS: {0}")]
@@ -61,7 +61,7 @@ impl PooledClient {
         &self,
         request: Request<Full<Bytes>>,
         limit: usize,
-    ) -> Result<(u16, Bytes), SendError> {
+    ) -> Result<(u16, Bytes), PooledRequestError> {
         let response = match self.0.request(request.clone()).await {
             Err(error) if !error.is_connect() => self.0.request(request).await,
             first => first,
@@ -69,8 +69,8 @@ impl PooledClient {
         let response = response.map_err(|error| to_send_error(&error))?;
         match read_body(response, limit).await {
             Ok(response) => Ok((response.status().as_u16(), response.into_body())),
-            Err(error) if error.is::<LengthLimitError>() => Err(SendError::Malformed),
-            Err(error) => Err(SendError::Unreachable(error.to_string())),
+            Err(error) if error.is::<LengthLimitError>() => Err(PooledRequestError::Malformed),
+            Err(error) => Err(PooledRequestError::Unreachable(error.to_string())),
         }
     }
 }
@@ -125,14 +125,14 @@ fn connect_error(error: &(dyn Error + 'static)) -> RequestError {
     }
 }
 
-fn to_send_error(error: &legacy::Error) -> SendError {
+fn to_send_error(error: &legacy::Error) -> PooledRequestError {
     let mut next = error.source();
     while let Some(cause) = next {
         if cause.is::<rustls::Error>() {
-            return SendError::Tls(cause.to_string());
+            return PooledRequestError::Tls(cause.to_string());
         }
         if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
-            return SendError::Malformed;
+            return PooledRequestError::Malformed;
         }
         // `io::Error::source` skips the wrapped error, so use `get_ref`.
         next = match cause.downcast_ref().and_then(io::Error::get_ref) {
@@ -140,5 +140,5 @@ fn to_send_error(error: &legacy::Error) -> SendError {
             None => cause.source(),
         };
     }
-    SendError::Unreachable(innermost_message(error))
+    PooledRequestError::Unreachable(innermost_message(error))
 }

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use keystead_types::{AccountId, IamArn, PrincipalArn, SessionName, lower_hex};
+use keystead_types::{AccountId, IamArn, RootOrUserArn, SessionName, lower_hex};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -33,7 +33,7 @@ pub struct ClientCaConfig {
 
 /// Verifies client certificates against the configured CAs.
 #[derive(Debug)]
-pub struct ClientCas {
+pub struct ClientCaVerifier {
     cas: Vec<ClientCa>,
     subjects: Vec<DistinguishedName>,
     provider: Arc<CryptoProvider>,
@@ -66,7 +66,7 @@ impl ClientCa {
     }
 }
 
-impl ClientCas {
+impl ClientCaVerifier {
     /// Loads the PEM certificates of the configured CAs.
     pub fn load(
         configured: &[ClientCaConfig],
@@ -110,7 +110,7 @@ pub fn read_ca_certificates(file: &Path) -> Result<RootCertStore, TlsError> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CertIdentity {
     /// A root user or an IAM user.
-    Principal(PrincipalArn),
+    Principal(RootOrUserArn),
     /// A role, which the caller assumes if the trust policy allows it.
     Role(CertifiedRole),
     /// A SPIFFE workload, which the configuration maps to a role.
@@ -183,7 +183,7 @@ fn is_workload_certificate(certificate: &X509Certificate<'_>, uris: &[&str]) -> 
     uris.len() == 1 && !signs
 }
 
-impl ClientCertVerifier for ClientCas {
+impl ClientCertVerifier for ClientCaVerifier {
     fn client_auth_mandatory(&self) -> bool {
         // A client that signs its requests with SigV4 needs no certificate.
         false

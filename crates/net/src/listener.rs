@@ -25,12 +25,12 @@ use crate::body::{self, ResponseBody};
 use crate::budget::{self, Budget};
 use crate::metered::MeteredStream;
 use crate::proxies::{Proxies, ProxyOptions};
-use crate::read_timeout::{ReadTimeout, RequestCounts};
+use crate::read_timeout::{ReadTimeoutStream, RequestCounts};
 use crate::tls::TlsIdentity;
 
 const MAX_CONNECTIONS: usize = 10_000;
 /// The timeout for reading the PROXY protocol header.
-const PROXY_TIMEOUT: Duration = Duration::from_secs(5);
+const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for the first bytes of a connection, which show the HTTP version.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -197,7 +197,7 @@ impl Listener {
 
     /// Waits for `event`, which is the unsealing of the node. After `UNSEAL_WAIT`, starts to answer
     /// requests with the service `meanwhile`, until the event occurs.
-    pub async fn serve_until<T: Send>(
+    pub async fn serve_until_unsealed<T: Send>(
         self,
         meanwhile: Arc<impl Service>,
         event: impl Future<Output = T> + Send,
@@ -293,7 +293,7 @@ async fn read_client_address(
         tracing::debug!(%error, %peer, "TCP_NODELAY was not set");
     }
     let originator = proxies.read_client_address(&mut stream, peer.ip().to_canonical());
-    match tokio::time::timeout(PROXY_TIMEOUT, originator).await {
+    match tokio::time::timeout(PROXY_HEADER_TIMEOUT, originator).await {
         Ok(Ok(originator)) => Some((stream, originator)),
         Ok(Err(error)) => {
             tracing::warn!(%error, %peer, "a trusted proxy sent no valid client address");
@@ -352,7 +352,8 @@ async fn serve_http<S>(
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let ConnectionState { client_address: peer, limits, requests, evicted: close } = shared;
-    let stream = ReadTimeout::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, requests.clone());
+    let stream =
+        ReadTimeoutStream::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, requests.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -369,7 +370,7 @@ async fn serve_http<S>(
             if response.extensions().get::<CloseConnection>().is_some() {
                 close_after_response(&mut response, version, &closing);
             }
-            Ok::<_, Infallible>(ResponseBody::reserve_for(response, reservation))
+            Ok::<_, Infallible>(ResponseBody::reserve_and_wrap(response, reservation))
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());

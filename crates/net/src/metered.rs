@@ -58,7 +58,7 @@ impl MeteredStream {
         &mut self.stream
     }
 
-    fn poll_budget(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_budget_available(&mut self, context: &mut Context<'_>) -> Poll<()> {
         while self.budget.is_full() {
             let pause =
                 self.pause.get_or_insert_with(|| Box::pin(tokio::time::sleep(BUDGET_RETRY_DELAY)));
@@ -102,7 +102,7 @@ impl AsyncRead for MeteredStream {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        ready!(self.poll_budget(context));
+        ready!(self.poll_budget_available(context));
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         match read {

@@ -63,7 +63,7 @@ impl Drop for ActiveRequest {
 }
 
 /// A stream whose reads time out if its first bytes or a request's headers arrive too slowly.
-pub(super) struct ReadTimeout<S> {
+pub(super) struct ReadTimeoutStream<S> {
     stream: S,
     /// The first bytes of the connection, up to `PREFACE_LEN`.
     first_bytes: Vec<u8>,
@@ -75,7 +75,7 @@ pub(super) struct ReadTimeout<S> {
     requests: Arc<RequestCounts>,
 }
 
-impl<S> ReadTimeout<S> {
+impl<S> ReadTimeoutStream<S> {
     pub(super) fn new(
         stream: S,
         opening: Duration,
@@ -132,7 +132,7 @@ impl<S> ReadTimeout<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeout<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeoutStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -158,6 +158,6 @@ impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeout<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for ReadTimeout<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ReadTimeoutStream<S> {
     crate::delegate_async_write!(stream);
 }

@@ -19,7 +19,7 @@ use rustls::{ServerConfig, SupportedProtocolVersion, version};
 use tokio::time::MissedTickBehavior;
 use zeroize::Zeroizing;
 
-use crate::client_certificate::{ClientCaConfig, ClientCas};
+use crate::client_certificate::{ClientCaConfig, ClientCaVerifier};
 use crate::pem::normalise;
 use crate::tls_error::TlsError;
 
@@ -34,7 +34,7 @@ pub struct TlsIdentity {
     config: Arc<ServerConfig>,
     /// The files to watch; `None` for a fixed identity.
     files: Option<Arc<CertificateFiles>>,
-    metadata_at_load: Option<PairMetadata>,
+    metadata_at_load: Option<CertAndKeyMetadata>,
 }
 
 impl TlsIdentity {
@@ -51,7 +51,7 @@ impl TlsIdentity {
         let verifier: Arc<dyn ClientCertVerifier> = if client_authorities.is_empty() {
             Arc::new(NoClientAuth)
         } else {
-            Arc::new(ClientCas::load(client_authorities, &Arc::new(provider()))?)
+            Arc::new(ClientCaVerifier::load(client_authorities, &Arc::new(provider()))?)
         };
         let versions = [&version::TLS13, &version::TLS12];
         Self::load_with_verifier((cert, key), verifier, &versions, &[b"h2", b"http/1.1"])
@@ -65,7 +65,7 @@ impl TlsIdentity {
         protocols: &[&[u8]],
     ) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
-        let loaded_from = PairMetadata::read(cert, key);
+        let loaded_from = CertAndKeyMetadata::read(cert, key);
         let current = ArcSwap::from_pointee(load_certified_key(cert, key, &provider)?);
         let files = Arc::new(CertificateFiles {
             cert: cert.to_owned(),
@@ -115,7 +115,7 @@ impl TlsIdentity {
                 ticks.tick().await;
                 let looked = tokio::task::spawn_blocking(move || {
                     watcher.reload_if_changed();
-                    watcher.files.report_expiry();
+                    watcher.files.update_expiry_metric();
                     watcher
                 });
                 match looked.await {
@@ -140,7 +140,7 @@ struct CertificateFiles {
 impl CertificateFiles {
     /// Sets the expiry metric from the certificate in use, which differs from the file after a
     /// failed reload.
-    fn report_expiry(&self) {
+    fn update_expiry_metric(&self) {
         let current = self.current.load();
         let own = current.cert.first().map(|own| x509_parser::parse_x509_certificate(own));
         if let Some(Ok((_, own))) = own {
@@ -159,7 +159,7 @@ impl ResolvesServerCert for CertificateFiles {
 
 /// The metadata of both files, for detecting changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct PairMetadata([FileMetadata; 2]);
+struct CertAndKeyMetadata([FileMetadata; 2]);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct FileMetadata {
@@ -169,7 +169,7 @@ struct FileMetadata {
     modified: (i64, i64),
 }
 
-impl PairMetadata {
+impl CertAndKeyMetadata {
     /// Reads the metadata, following symbolic links. Returns `None` if a file is missing.
     fn read(cert: &Path, key: &Path) -> Option<Self> {
         let stamp = |path: &Path| fs::metadata(path).ok().map(|found| FileMetadata::from(&found));
@@ -190,7 +190,7 @@ impl From<&Metadata> for FileMetadata {
 
 struct Watcher {
     files: Arc<CertificateFiles>,
-    last_metadata: Option<PairMetadata>,
+    last_metadata: Option<CertAndKeyMetadata>,
     failure: Option<String>,
 }
 
@@ -200,7 +200,7 @@ impl Watcher {
     /// happens during the load.
     fn reload_if_changed(&mut self) {
         let files = &self.files;
-        let stamp = PairMetadata::read(&files.cert, &files.key);
+        let stamp = CertAndKeyMetadata::read(&files.cert, &files.key);
         if stamp == self.last_metadata && self.failure.is_none() {
             return;
         }
@@ -419,7 +419,7 @@ mod tests {
         fs::write(folder.cert_path(), &new.cert_pem).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
 
-        let before = PairMetadata::read(&folder.cert_path(), &folder.key_path());
+        let before = CertAndKeyMetadata::read(&folder.cert_path(), &folder.key_path());
         let modified = fs::metadata(folder.key_path()).unwrap().modified().unwrap();
         fs::write(folder.key_path(), &new.key_pem).unwrap();
         fs::File::options()
@@ -428,7 +428,7 @@ mod tests {
             .unwrap()
             .set_modified(modified)
             .unwrap();
-        assert_eq!(PairMetadata::read(&folder.cert_path(), &folder.key_path()), before);
+        assert_eq!(CertAndKeyMetadata::read(&folder.cert_path(), &folder.key_path()), before);
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &new, &[&version::TLS13]).await.expect("the new pair is in use");
         watching.abort();

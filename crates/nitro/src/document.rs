@@ -18,7 +18,7 @@ const PCR_COUNT: u8 = 32;
 
 /// A document that is not verified yet.
 #[derive(Default)]
-pub(crate) struct Document<'a> {
+pub(crate) struct UnverifiedDocument<'a> {
     /// The bytes that the signature covers: COSE's `Sig_structure`.
     pub(crate) signed_bytes: Vec<u8>,
     pub(crate) signature: &'a [u8],
@@ -32,7 +32,7 @@ pub(crate) struct Document<'a> {
     pub(crate) public_key: &'a [u8],
 }
 
-impl<'a> Document<'a> {
+impl<'a> UnverifiedDocument<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, Error> {
         let mut cbor = Decoder::new(bytes);
         let is_sign1 = cbor.datatype()? != Type::Tag || cbor.tag()?.as_u64() == COSE_SIGN1_TAG;

@@ -7,10 +7,10 @@ mod document;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use document::Document;
+use document::UnverifiedDocument;
 use keystead_crypto::cms::RecipientKey;
 use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
-use keystead_crypto::public::PublicKey;
+use keystead_crypto::public_key::PublicKey;
 use keystead_types::{KeySpec, UnixMillis, lower_hex};
 use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
@@ -49,7 +49,7 @@ pub struct Attestation {
     /// The values of the platform configuration registers (PCRs), by index.
     pub pcrs: BTreeMap<u8, Vec<u8>>,
     /// The PCRs as `kms:RecipientAttestation:` condition keys with their values.
-    pub conditions: Vec<(String, String)>,
+    pub condition_keys: Vec<(String, String)>,
     /// The attested public key. KMS encrypts the plaintext in its response with this key.
     pub recipient_key: RecipientKey,
 }
@@ -57,8 +57,8 @@ pub struct Attestation {
 impl TrustedCas {
     /// Checks the form, the certificates, the signature and the age of a document.
     pub fn verify(&self, bytes: &[u8], now: UnixMillis) -> Result<Attestation, Rejection> {
-        let document =
-            Document::parse(bytes).map_err(|error| Rejection::Malformed(error.to_string()))?;
+        let document = UnverifiedDocument::parse(bytes)
+            .map_err(|error| Rejection::Malformed(error.to_string()))?;
         let signer = self.verify_certificate(&document, now).map_err(|error| match error {
             webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. } => {
                 Rejection::Expired
@@ -77,7 +77,7 @@ impl TrustedCas {
         Ok(Attestation {
             recipient_key: RecipientKey::parse(document.public_key)
                 .ok_or(Rejection::BadPublicKey)?,
-            conditions: pcr_conditions(&document),
+            condition_keys: pcr_conditions(&document),
             module_id: document.module_id.to_owned(),
             is_tpm: document.is_tpm,
             pcrs: document.pcrs,
@@ -87,7 +87,7 @@ impl TrustedCas {
     /// Verifies the document's certificate and returns its public key.
     fn verify_certificate(
         &self,
-        document: &Document<'_>,
+        document: &UnverifiedDocument<'_>,
         now: UnixMillis,
     ) -> Result<Vec<u8>, webpki::Error> {
         let certificate = CertificateDer::from(document.certificate);
@@ -117,7 +117,7 @@ fn parse_p384_key(der: &[u8]) -> Option<JwsKey> {
     JwsKey::ec("P-384", x, y)
 }
 
-fn pcr_conditions(document: &Document<'_>) -> Vec<(String, String)> {
+fn pcr_conditions(document: &UnverifiedDocument<'_>) -> Vec<(String, String)> {
     let prefix = if document.is_tpm { "NitroTPMPCR" } else { "PCR" };
     let image = document.pcrs.get(&0).filter(|_| !document.is_tpm);
     let pcrs = document.pcrs.iter().map(|(index, value)| (format!("{prefix}{index}"), value));

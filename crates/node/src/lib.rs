@@ -4,8 +4,8 @@
 mod admin_listeners;
 pub mod declared;
 pub mod dev;
+pub mod production;
 pub mod serve;
-pub mod server;
 pub mod setup;
 pub mod signals;
 mod start;

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::DropGuard;
 
-use crate::signals::Signals;
+use crate::signals::ShutdownSignals;
 
 /// How long requests are still accepted after the node reports that it is not ready.
 const DRAIN_DELAY: Duration = Duration::from_millis(300);
@@ -81,7 +81,7 @@ impl RunningRegions {
     /// Stops these Regions. Called when a reset of a development node has replaced them.
     pub async fn discard(&self) -> Result<()> {
         self.tasks.iter().for_each(JoinHandle::abort);
-        self.readiness.drain();
+        self.readiness.mark_draining();
         shut_down(self.front.regions(), Ok(())).await
     }
 }
@@ -113,7 +113,7 @@ pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
     service: Arc<impl Service>,
     running: watch::Receiver<Arc<R>>,
     grace: Duration,
-    mut signals: Signals,
+    mut signals: ShutdownSignals,
     stopping: DropGuard,
 ) -> Result<()> {
     let current = || watch::Receiver::borrow(&running).clone();
@@ -126,7 +126,7 @@ pub async fn serve_until_stopped<R: Borrow<RunningRegions> + Send + Sync>(
         tracing::info!("stopping");
         let last = current();
         let RunningRegions { front, readiness, .. } = R::borrow(&last);
-        readiness.drain();
+        readiness.mark_draining();
         // Keep accepting requests for now. This gives load balancers time to see that the node is
         // not ready, and lets a new leader take over before this node stops.
         for region in front.regions() {

@@ -22,7 +22,7 @@ use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_net::tls::TlsIdentity;
 use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
-use keystead_raft::{Member, MinFree};
+use keystead_raft::{Member, MinFreeSpace};
 use keystead_region::region::RequestSettings;
 use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
@@ -76,7 +76,7 @@ pub fn local_member(config: &Config, listening: Option<&PeerListener>) -> Member
     Member { name: config.name.clone(), address: address.or(listening).unwrap_or_default() }
 }
 
-pub fn build_setup<'a>(
+pub fn build_node_setup<'a>(
     config: &'a Config,
     place: &'a DataLocation,
     seals: &'a [Seal],
@@ -84,7 +84,7 @@ pub fn build_setup<'a>(
     listening: Option<&PeerListener>,
 ) -> NodeSetup<'a> {
     NodeSetup {
-        min_free: config.min_free_bytes.map_or_else(MinFree::default, MinFree::Bytes),
+        min_free: config.min_free_bytes.map_or_else(MinFreeSpace::default, MinFreeSpace::Bytes),
         member: local_member(config, listening),
         transport,
         read_consistency: config.read_consistency,

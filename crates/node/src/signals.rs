@@ -7,13 +7,13 @@ use keystead_audit::AuditTrail;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-pub struct Signals {
+pub struct ShutdownSignals {
     terminate: Signal,
     interrupt: Signal,
     stop_request: Option<watch::Receiver<bool>>,
 }
 
-impl Signals {
+impl ShutdownSignals {
     /// Starts watching for the signals. Call this first, so that a signal during startup also leads
     /// to a clean shutdown.
     pub fn watch() -> Result<Self> {
@@ -32,7 +32,7 @@ impl Signals {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
-            () = stop_requested(self.stop_request.as_mut()) => {}
+            () = wait_for_stop_request(self.stop_request.as_mut()) => {}
         }
     }
 }
@@ -52,7 +52,7 @@ pub fn watch_sighup() -> Result<Signal> {
     signal(SignalKind::hangup()).context("watch for signals")
 }
 
-async fn stop_requested(stop_request: Option<&mut watch::Receiver<bool>>) {
+async fn wait_for_stop_request(stop_request: Option<&mut watch::Receiver<bool>>) {
     let given = async { stop_request?.wait_for(|given| *given).await.ok().map(|_| ()) };
     if given.await.is_none() {
         std::future::pending().await

@@ -8,7 +8,7 @@ use keystead_audit::AuditTrail;
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, WrappedRootKey, file};
 use keystead_lifecycle::boot::{self, DataLocation, NodeSetup};
-use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, MemberJoinHost};
+use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, MemberJoinHandler};
 use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, keep_seals_open};
 use keystead_net::listener::Listener;
 use keystead_peers::{GrpcRegionTransport, RegionListener};
@@ -16,7 +16,7 @@ use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_server::{ServedRegion, serve_sealed_until};
 use tokio::task::JoinHandle;
 
-use crate::setup::{build_setup, read_join_credential, region_options, request_settings};
+use crate::setup::{build_node_setup, read_join_credential, region_options, request_settings};
 
 /// A node during startup, before it takes part in the cluster.
 pub(crate) struct StartingNode<'a> {
@@ -141,7 +141,7 @@ impl<'a> StartingNode<'a> {
             join_credential: ticket,
         } = self;
         let (settings, options) = (request_settings(config)?, region_options(config, config_file)?);
-        let setup = build_setup(config, &location, seals, transport.clone(), peers.as_ref());
+        let setup = build_node_setup(config, &location, seals, transport.clone(), peers.as_ref());
         let setup = NodeSetup { received_wrapped_root_key: received_root, ..setup };
         let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
         let served = ServedRegion::new(opened?.with_settings(settings), audit.clone(), options);
@@ -181,7 +181,7 @@ impl<'a> StartingNode<'a> {
             };
             let audit = config.cluster.may_unseal_members.then_some(audit);
             let host =
-                MemberJoinHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
+                MemberJoinHandler::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
             let serving = listener.serve(

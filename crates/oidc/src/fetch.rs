@@ -54,7 +54,7 @@ pub fn parse_secure_url(text: &str) -> Option<Uri> {
 }
 
 /// Parses a URL from which keys may be fetched.
-pub(super) fn parse_key_url(text: &str) -> Result<Uri, FetchError> {
+pub(super) fn parse_jwks_url(text: &str) -> Result<Uri, FetchError> {
     parse_secure_url(text).ok_or_else(|| FetchError::InsecureUrl(text.to_owned()))
 }
 
@@ -66,7 +66,7 @@ pub(super) async fn discover_jwks_uri(
 ) -> Result<Uri, FetchError> {
     let url = issuer.url();
     let at =
-        parse_key_url(&format!("{}/.well-known/openid-configuration", url.trim_end_matches('/')))?;
+        parse_jwks_url(&format!("{}/.well-known/openid-configuration", url.trim_end_matches('/')))?;
     let document = Json::parse_object(&get(&at, tls, token).await?)
         .ok_or(FetchError::InvalidDiscoveryDocument)?;
     let text = |name: &str| document.get(name).and_then(Json::as_str);
@@ -79,7 +79,7 @@ pub(super) async fn discover_jwks_uri(
 /// Validates the `jwks_uri` of a discovery document. An HTTPS issuer must not name an HTTP URL:
 /// those are loopback URLs, so a remote issuer could make this node call local services.
 fn validate_jwks_uri(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
-    let url = parse_key_url(keys)?;
+    let url = parse_jwks_url(keys)?;
     let insecure = issuer.scheme_str() == Some("https") && url.scheme_str() != Some("https");
     if insecure { Err(FetchError::InsecureUrl(keys.to_owned())) } else { Ok(url) }
 }
@@ -146,7 +146,7 @@ mod tests {
             "http://[::1]:1/keys",
             "http://localhost/keys",
         ] {
-            assert!(parse_key_url(url).is_ok(), "{url}");
+            assert!(parse_jwks_url(url).is_ok(), "{url}");
         }
         for url in [
             "http://idp.example.com/keys",
@@ -157,7 +157,7 @@ mod tests {
             "/keys",
             "",
         ] {
-            assert!(parse_key_url(url).is_err(), "{url}");
+            assert!(parse_jwks_url(url).is_err(), "{url}");
         }
     }
 }

@@ -22,7 +22,7 @@ use zeroize::Zeroizing;
 use super::fetch::{self, MAX_DOCUMENT_BYTES};
 use super::jwks::KeySet;
 use super::jwks_store::JwksStore;
-use super::jwt::Token;
+use super::jwt::UnverifiedToken;
 
 /// How often keys are refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
@@ -156,7 +156,7 @@ impl Issuers {
                 KeySource::Discovery => KeyLocation::Discovery,
                 KeySource::File(path) => KeyLocation::File(path.clone()),
                 KeySource::Url(url) => KeyLocation::Url(
-                    fetch::parse_key_url(url)
+                    fetch::parse_jwks_url(url)
                         .map_err(|_| IssuerConfigError::Url(config.issuer.clone(), url.clone()))?,
                 ),
             };
@@ -176,7 +176,7 @@ impl Issuers {
     /// Waits for a fetch if the key that signed `token` is not cached, because the issuer may have
     /// added that key since. Returns at once for an unknown issuer. Does not verify the token.
     pub async fn wait_for_key(&self, token: &str) {
-        let Ok(token) = Token::parse(token) else { return };
+        let Ok(token) = UnverifiedToken::parse(token) else { return };
         let (issuer, key, begun) = (token.issuer(), token.key_id(), Instant::now());
         let mut fetch_finished = self.fetch_finished.subscribe();
         let coming = async {
@@ -272,7 +272,7 @@ impl Issuers {
 
     /// Records the result of a fetch. A failure keeps the previous keys. Only the first of
     /// consecutive failures is logged.
-    fn record_result(
+    fn record_fetch_result(
         &self,
         issuer: &Issuer,
         region: &Region,
@@ -351,7 +351,7 @@ impl Issuers {
                 in_flight.push(async move {
                     self.load_stored_keys(&issuer, &fetch_config, store);
                     let result = self.fetch_keys(&issuer, &fetch_config, store).await;
-                    self.record_result(&issuer, region, result);
+                    self.record_fetch_result(&issuer, region, result);
                     self.fetch_finished.send_replace(());
                 });
             }

@@ -1,7 +1,7 @@
 //! JSON Web Tokens (RFC 7519) in the signed compact form (RFC 7515), validated as RFC 8725
 //! recommends.
 //!
-//! Validation has two steps: [`Token::parse`] finds the claimed issuer, and [`Token::verify`] checks
+//! Validation has two steps: [`UnverifiedToken::parse`] finds the claimed issuer, and [`UnverifiedToken::verify`] checks
 //! that claim. Nothing else in the token may be trusted in between.
 
 use base64::Engine;
@@ -51,7 +51,7 @@ pub enum TokenError {
 
 /// A parsed token that has not been verified.
 #[derive(Debug)]
-pub struct Token<'a> {
+pub struct UnverifiedToken<'a> {
     algorithm: JwsAlgorithm,
     key_id: Option<String>,
     /// The signing input: the encoded header and payload, exactly as received.
@@ -73,7 +73,7 @@ pub struct Claims {
     all_claims: ObjectMembers,
 }
 
-impl<'a> Token<'a> {
+impl<'a> UnverifiedToken<'a> {
     /// Parses a token strictly: each token has only one valid encoding.
     pub fn parse(text: &'a str) -> Result<Self, TokenError> {
         if text.len() > MAX_TOKEN_LEN {

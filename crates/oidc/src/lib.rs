@@ -11,7 +11,7 @@ mod jwt;
 pub use fetch::parse_secure_url;
 pub use issuers::{IssuerConfig, IssuerConfigError, Issuers, KeySource};
 pub use jwks_store::JwksStore;
-pub use jwt::{Claims, Token, TokenError};
+pub use jwt::{Claims, TokenError, UnverifiedToken};
 
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::json::Json;
 use super::jwks::KeySet;
-use super::jwt::{Claims, Token, TokenError};
+use super::jwt::{Claims, TokenError, UnverifiedToken};
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const NOW_SECONDS: u64 = 1_800_000_000;
@@ -70,7 +70,7 @@ fn key_set(keys: &[Value]) -> KeySet {
 }
 
 fn verify_token(token: &str, keys: &KeySet) -> Result<Claims, TokenError> {
-    Token::parse(token)?.verify(keys, NOW, NOW)
+    UnverifiedToken::parse(token)?.verify(keys, NOW, NOW)
 }
 
 fn with_field(mut value: Value, name: &str, member: Value) -> Value {
@@ -204,7 +204,7 @@ fn missing_mistyped_and_out_of_range_claims_are_rejected() {
     // `verify` compares `exp` with its last argument, not with the node's time `NOW`.
     let token = signer.token(&header(&signer), &claims());
     let later = UnixMillis(NOW.0 + 60_000);
-    let refused = Token::parse(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
+    let refused = UnverifiedToken::parse(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
     assert_eq!(refused, TokenError::Expired);
     let long =
         signer.token(&header(&signer), &with_field(claims(), "x", json!("x".repeat(20_000))));

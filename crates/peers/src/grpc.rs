@@ -102,7 +102,7 @@ impl GrpcRegionTransport {
         Ok(PeerConnection { peer: peer.clone(), endpoint_index, client })
     }
 
-    fn handle_response(
+    fn reply_or_switch_endpoint(
         &self,
         peer: &RegionPeer,
         answer: Result<Response<Signed>, Status>,
@@ -134,12 +134,12 @@ async fn connect(
 impl RegionTransport for GrpcRegionTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         let answer = self.client(peer)?.greet(greeting).await;
-        self.handle_response(peer, answer)
+        self.reply_or_switch_endpoint(peer, answer)
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         let answer = self.client(peer)?.deliver(delivery).await;
-        self.handle_response(peer, answer)
+        self.reply_or_switch_endpoint(peer, answer)
     }
 
     async fn ask_about_replica(
@@ -149,7 +149,7 @@ impl RegionTransport for GrpcRegionTransport {
     ) -> Result<Signed, ExchangeError> {
         match self.client(peer)?.ask(question).await {
             Err(status) if status.code() == Code::Unimplemented => Err(ExchangeError::PeerTooOld),
-            answer => self.handle_response(peer, answer),
+            answer => self.reply_or_switch_endpoint(peer, answer),
         }
     }
 }

@@ -9,8 +9,8 @@
 mod grpc;
 mod listener;
 mod material_wrapping;
-mod question;
 mod receive;
+mod replica_query;
 mod send;
 mod session;
 mod signed_message;
@@ -95,7 +95,9 @@ pub struct NewRegionPeer {
 }
 
 /// Returns the Region's public signing keys. Generates the keys first if the Region has none.
-pub fn ensure_identity(server: &RegionServer) -> BoxFuture<'_, Result<Vec<u8>, RegionError>> {
+pub fn ensure_region_identity(
+    server: &RegionServer,
+) -> BoxFuture<'_, Result<Vec<u8>, RegionError>> {
     Box::pin(async move {
         if let Some(identity) = server.view().region_identity() {
             return Ok(identity.public_keys.clone());
@@ -139,7 +141,7 @@ pub fn add_peer(
         };
         let stream = keystead_crypto::random::bytes::<16>()?.to_vec();
         let add = proto::AddRegionPeer { peer: Some(record), stream };
-        server.apply_system(command::Operation::AddRegionPeer(add)).await
+        server.propose_system_checked(command::Operation::AddRegionPeer(add)).await
     })
 }
 

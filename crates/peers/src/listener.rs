@@ -9,7 +9,7 @@ use http::Request;
 use hyper::body::Incoming;
 use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service};
 use keystead_net::tls::TlsIdentity;
-use keystead_raft::peer::{IdentityError, NodeTlsIdentity, is_member};
+use keystead_raft::peer::{IdentityError, NodeTlsIdentity, is_member_certificate};
 use keystead_region::region::RegionServer;
 use keystead_types::Region;
 use rustls::client::danger::HandshakeSignatureValid;
@@ -89,7 +89,8 @@ impl RegionListener {
 fn peer_for_chain(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region> {
     let view = region.view();
     let mut peers = view.region_peers();
-    let found = peers.find(|peer| is_member(peer.cluster, &peer.ca_certificate, chain))?;
+    let found =
+        peers.find(|peer| is_member_certificate(peer.cluster, &peer.ca_certificate, chain))?;
     Some(found.region.clone())
 }
 
@@ -232,7 +233,7 @@ impl RegionPeers for RpcHandlers {
         request: tonic::Request<Signed>,
     ) -> Result<tonic::Response<Signed>, Status> {
         self.check_sender(&request)?;
-        let answer = self.exchange.answer_question(request.get_ref()).await;
+        let answer = self.exchange.answer_replica_query(request.get_ref()).await;
         answer.map(tonic::Response::new).map_err(|error| to_status(&error))
     }
 }

@@ -11,14 +11,14 @@ use crate::PeerExchange;
 
 impl PeerExchange {
     /// Prepares an outbox message for sending. Afterwards, its `wrapped` fields hold plaintext.
-    pub(super) fn unwrap_message(
+    pub(super) fn unwrap_outgoing_material(
         &self,
         view: &View,
         message: &RegionMessage,
     ) -> Result<RegionMessage, ExchangeError> {
         let mut message = view.message_to_send(message);
         let key = key_of(view, &message);
-        if let (Some(shared), Some(key)) = (shared_record(&mut message), key) {
+        if let (Some(shared), Some(key)) = (shared_properties_mut(&mut message), key) {
             for record in &mut shared.materials {
                 if record.wrapped.is_empty() {
                     continue;
@@ -34,14 +34,14 @@ impl PeerExchange {
 
     /// Wraps the plaintext key material in a received message, so that this Region can store it.
     /// For material that this Region already has, it reuses the stored wrapped form.
-    pub(super) fn wrap_message(
+    pub(super) fn wrap_incoming_material(
         &self,
         view: &View,
         mut message: RegionMessage,
     ) -> Result<RegionMessage, ExchangeError> {
         // If this Region does not have the key, the material is dropped from the message.
         let key = key_of(view, &message).cloned();
-        let Some(shared) = shared_record(&mut message) else { return Ok(message) };
+        let Some(shared) = shared_properties_mut(&mut message) else { return Ok(message) };
         let of = key.as_deref().and_then(|key| Some((key, key_attributes(shared)?)));
         for record in &mut shared.materials {
             let plain = std::mem::take(&mut record.wrapped);
@@ -73,7 +73,7 @@ impl PeerExchange {
     }
 }
 
-fn shared_record(message: &mut RegionMessage) -> Option<&mut SharedKeyRecord> {
+fn shared_properties_mut(message: &mut RegionMessage) -> Option<&mut SharedKeyRecord> {
     match message.kind.as_mut()? {
         Kind::Offer(offer) => offer.shared.as_mut(),
         Kind::Change(change) => change.shared.as_mut(),

@@ -26,7 +26,7 @@ impl PeerExchange {
         let receiver = ReceiverKeys::generate().map_err(|_| ExchangeError::Crypto)?;
         let session = random::bytes::<16>().map_err(|_| ExchangeError::Crypto)?;
         let welcome = Welcome {
-            between: Some(self.addressing(&view, &peer)?),
+            between: Some(self.addressing_to(&view, &peer)?),
             nonce: greeting.nonce,
             session: session.to_vec(),
             receiver: receiver.public_keys().to_vec(),
@@ -48,7 +48,7 @@ impl PeerExchange {
         let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
         let telling = Telling::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
         let messages = telling.messages.into_iter();
-        let messages = messages.map(|message| self.wrap_message(&view, message));
+        let messages = messages.map(|message| self.wrap_incoming_material(&view, message));
         let receive = proto::ReceiveMessages {
             region: peer.region.to_string(),
             stream: telling.stream,
@@ -67,7 +67,7 @@ impl PeerExchange {
             }
             _ => return Err(ExchangeError::InvalidMessage),
         };
-        let between = Some(self.addressing(&view, &peer)?);
+        let between = Some(self.addressing_to(&view, &peer)?);
         self.sign(&view, &Receipt { between, session: delivery.session, through })
     }
 }

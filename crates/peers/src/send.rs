@@ -79,7 +79,7 @@ impl PeerExchange {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
-            match tokio::time::timeout(EXCHANGE_TIMEOUT, self.exchange(&peer)).await {
+            match tokio::time::timeout(EXCHANGE_TIMEOUT, self.exchange_once(&peer)).await {
                 Ok(Ok(())) => {
                     greeted = Some(Instant::now());
                     continue;
@@ -100,12 +100,12 @@ impl PeerExchange {
     }
 
     /// Greets a peer, checks whether either Region was rolled back, and delivers the next batch.
-    pub(super) async fn exchange(&self, peer: &RegionPeer) -> Result<(), ExchangeError> {
+    pub(super) async fn exchange_once(&self, peer: &RegionPeer) -> Result<(), ExchangeError> {
         let (transport, view) = (self.transport()?, self.region.view());
         let (welcome, aad) = self.greet(transport, &view, peer).await?;
         let cursors = welcome.cursors.as_ref().ok_or(ExchangeError::InvalidMessage)?;
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        let out_of_step = self.resynchronise(&view, &peer.region, cursors).await?;
+        let out_of_step = self.resynchronise_if_needed(&view, &peer.region, cursors).await?;
         if let Some(since) =
             self.region.peer_tracker.record_success(&peer.region, &self.region.view())
         {
@@ -119,7 +119,7 @@ impl PeerExchange {
         let (stream, count) = (telling.stream.clone(), telling.messages.len());
         let letter = encrypt_message(&welcome.receiver, &aad, &telling.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
-        let between = Some(self.addressing(&view, peer)?);
+        let between = Some(self.addressing_to(&view, peer)?);
         let delivery = Delivery { between, session: welcome.session.clone(), letter };
         let answer = transport.deliver(peer, self.sign(&view, &delivery)?).await?;
         let receipt: Receipt = self.verify_message_from(&view, peer, &answer)?;
@@ -129,7 +129,7 @@ impl PeerExchange {
         metrics::count_region_messages(&peer.region, count);
         let (region, through) = (peer.region.to_string(), receipt.through);
         let confirm = proto::ConfirmMessages { region, stream, through };
-        self.propose_or_fail(command::Operation::ConfirmMessages(confirm)).await
+        self.propose_checked(command::Operation::ConfirmMessages(confirm)).await
     }
 
     pub(super) fn transport(&self) -> Result<&dyn RegionTransport, ExchangeError> {
@@ -149,7 +149,7 @@ impl PeerExchange {
     ) -> Result<(Welcome, Vec<u8>), ExchangeError> {
         let nonce = random::bytes::<32>().map_err(|_| ExchangeError::Crypto)?.to_vec();
         let greeting =
-            Greeting { between: Some(self.addressing(view, peer)?), nonce: nonce.clone() };
+            Greeting { between: Some(self.addressing_to(view, peer)?), nonce: nonce.clone() };
         let answer = transport.greet(peer, self.sign(view, &greeting)?).await?;
         let welcome: Welcome = self.verify_message_from(view, peer, &answer)?;
         if welcome.nonce != nonce {
@@ -171,7 +171,7 @@ impl PeerExchange {
 
     /// Starts a resynchronisation if this Region was rolled back to an older state, or if the peer
     /// was and asks for a full sync. Returns whether it started one.
-    async fn resynchronise(
+    async fn resynchronise_if_needed(
         &self,
         view: &View,
         region: &Region,
@@ -188,7 +188,7 @@ impl PeerExchange {
             peer: Some(peer.clone()),
             wanted: wanted.clone(),
         };
-        self.propose_or_fail(command::Operation::Resynchronise(command)).await?;
+        self.propose_checked(command::Operation::Resynchronise(command)).await?;
         let asks = self.region.view().region_stream(region).is_some_and(|stream| {
             stream.sync_request.as_ref().is_some_and(|asked| asked[..] == wanted[..])
         });
@@ -204,7 +204,7 @@ impl PeerExchange {
         let Some(stream) = view.region_stream(peer) else { return Ok(None) };
         let (mut messages, mut first, mut bytes) = (Vec::new(), 0, 0);
         for (sequence, message) in view.outbox(peer).take(MAX_BATCH_MESSAGES) {
-            let message = self.unwrap_message(view, message)?;
+            let message = self.unwrap_outgoing_material(view, message)?;
             bytes += message.encoded_len();
             if messages.is_empty() {
                 first = sequence;
@@ -213,11 +213,11 @@ impl PeerExchange {
             }
             messages.push(message);
         }
-        let stream = stream.outgoing_name.to_vec();
+        let stream = stream.outgoing_stream_id.to_vec();
         Ok((!messages.is_empty()).then_some(Telling { stream, first, messages }))
     }
 
-    async fn propose_or_fail(&self, operation: command::Operation) -> Result<(), ExchangeError> {
+    async fn propose_checked(&self, operation: command::Operation) -> Result<(), ExchangeError> {
         match self.region.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(rejected)) => {
                 Err(ExchangeError::Rejected(rejected.reason()))

@@ -36,7 +36,7 @@ impl_signed_message!(
 
 impl PeerExchange {
     /// Returns the sender and recipient ids for a message from this Region to `peer`.
-    pub(super) fn addressing(
+    pub(super) fn addressing_to(
         &self,
         view: &View,
         peer: &RegionPeer,

@@ -7,7 +7,7 @@ use keystead_region::error::RegionError;
 use keystead_state::RegionPeer;
 
 use super::wire::Signed;
-use super::{ExchangeError, NewRegionPeer, PeerExchange, add_peer, ensure_identity};
+use super::{ExchangeError, NewRegionPeer, PeerExchange, add_peer, ensure_region_identity};
 
 /// Sends signed messages to a peer and returns its responses. The transport is not trusted.
 #[async_trait::async_trait]
@@ -48,7 +48,7 @@ impl LocalRegionTransport {
                 exchange.set_transport(Arc::clone(&transport));
                 let region = exchange.region();
                 for peer in servers().filter(|peer| peer.name() != region.name()) {
-                    let identity = ensure_identity(peer).await?;
+                    let identity = ensure_region_identity(peer).await?;
                     let cluster = peer.view().cluster_id().ok_or(RegionError::NotInitialised)?;
                     let (authority, endpoints) = (Vec::new(), Vec::new());
                     let name = peer.name().clone();
@@ -88,6 +88,6 @@ impl RegionTransport for LocalRegionTransport {
         peer: &RegionPeer,
         question: Signed,
     ) -> Result<Signed, ExchangeError> {
-        self.find(peer)?.answer_question(&question).await
+        self.find(peer)?.answer_replica_query(&question).await
     }
 }

@@ -6,7 +6,7 @@ use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Kind {
+enum CallerKind {
     Root,
     User,
     Role,
@@ -20,7 +20,7 @@ enum Kind {
 /// The principal of a request, with all names by which a policy can refer to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    kind: Kind,
+    kind: CallerKind,
     account: Option<AccountId>,
     /// The ARN, or the name of a service or identity provider.
     name: String,
@@ -30,43 +30,47 @@ pub struct Caller {
 
 impl Caller {
     pub fn root(account: AccountId) -> Self {
-        Self::new(Kind::Root, Some(account), format!("arn:{PARTITION}:iam::{account}:root"))
+        Self::new(CallerKind::Root, Some(account), format!("arn:{PARTITION}:iam::{account}:root"))
     }
 
     /// A user, by path and name without a leading slash, such as `alice` or `team/alice`.
     pub fn user(account: AccountId, name: &str) -> Self {
-        Self::new(Kind::User, Some(account), format!("arn:{PARTITION}:iam::{account}:user/{name}"))
+        Self::new(
+            CallerKind::User,
+            Some(account),
+            format!("arn:{PARTITION}:iam::{account}:user/{name}"),
+        )
     }
 
     /// A role itself, not one of its sessions. `name` is the path and name, as for [`Self::user`].
     pub fn role(account: AccountId, name: &str) -> Self {
-        Self::new(Kind::Role, Some(account), role_arn(account, name))
+        Self::new(CallerKind::Role, Some(account), role_arn(account, name))
     }
 
     /// A role session. `role` is the role's path and name, as for [`Self::role`].
     pub fn session(account: AccountId, role: &str, session: &str) -> Self {
         let short = role.rsplit_once('/').map_or(role, |(_, name)| name);
         let name = format!("arn:{PARTITION}:sts::{account}:assumed-role/{short}/{session}");
-        Self::new(Kind::Session { role: role_arn(account, role) }, Some(account), name)
+        Self::new(CallerKind::Session { role: role_arn(account, role) }, Some(account), name)
     }
 
     pub fn federated_user(account: AccountId, name: &str) -> Self {
         let arn = format!("arn:{PARTITION}:sts::{account}:federated-user/{name}");
-        Self::new(Kind::FederatedUser, Some(account), arn)
+        Self::new(CallerKind::FederatedUser, Some(account), arn)
     }
 
     /// A user who was authenticated by an identity provider and has not assumed a role yet.
     pub fn federated_provider(provider: &str) -> Self {
-        Self::new(Kind::FederatedProvider, None, provider.to_owned())
+        Self::new(CallerKind::FederatedProvider, None, provider.to_owned())
     }
 
     /// A service, such as `logs.amazonaws.com`.
     pub fn service(name: &str) -> Self {
-        Self::new(Kind::Service, None, name.to_owned())
+        Self::new(CallerKind::Service, None, name.to_owned())
     }
 
     pub fn anonymous() -> Self {
-        Self::new(Kind::Anonymous, None, String::new())
+        Self::new(CallerKind::Anonymous, None, String::new())
     }
 
     /// Sets the unique id of the user, or of the session's role.
@@ -74,7 +78,7 @@ impl Caller {
         Self { unique_id: Some(id.to_owned()), ..self }
     }
 
-    fn new(kind: Kind, account: Option<AccountId>, name: String) -> Self {
+    fn new(kind: CallerKind, account: Option<AccountId>, name: String) -> Self {
         Self { kind, account, name, unique_id: None }
     }
 
@@ -93,20 +97,20 @@ impl Caller {
     }
 
     pub fn is_root(&self) -> bool {
-        self.kind == Kind::Root
+        self.kind == CallerKind::Root
     }
 
     pub(crate) fn is_service(&self) -> bool {
-        self.kind == Kind::Service
+        self.kind == CallerKind::Service
     }
 
     pub(crate) fn is_federated_provider(&self) -> bool {
-        self.kind == Kind::FederatedProvider
+        self.kind == CallerKind::FederatedProvider
     }
 
     fn role_arn(&self) -> Option<&str> {
         match &self.kind {
-            Kind::Session { role } => Some(role),
+            CallerKind::Session { role } => Some(role),
             _ => None,
         }
     }
@@ -205,23 +209,24 @@ impl NamedPrincipal {
                 (caller.account == Some(*account)).then_some(named)
             }
             Self::Arn(arn) if *arn == caller.name => Some(match caller.kind {
-                Kind::Role => PrincipalMatch::Direct,
+                CallerKind::Role => PrincipalMatch::Direct,
                 _ => PrincipalMatch::Exact,
             }),
             Self::Arn(arn) => (caller.role_arn() == Some(arn)).then_some(PrincipalMatch::Direct),
             Self::UniqueId(id) => {
-                let named = if caller.kind == Kind::User {
+                let named = if caller.kind == CallerKind::User {
                     PrincipalMatch::Exact
                 } else {
                     PrincipalMatch::Direct
                 };
                 (caller.unique_id.as_ref() == Some(id)).then_some(named)
             }
-            Self::Service(name) => (caller.kind == Kind::Service && *name == caller.name)
+            Self::Service(name) => (caller.kind == CallerKind::Service && *name == caller.name)
                 .then_some(PrincipalMatch::Direct),
             Self::Federated(name) => {
                 let same = *name == caller.name;
-                (caller.kind == Kind::FederatedProvider && same).then_some(PrincipalMatch::Direct)
+                (caller.kind == CallerKind::FederatedProvider && same)
+                    .then_some(PrincipalMatch::Direct)
             }
             Self::CanonicalUser(_) => None,
         }
@@ -274,7 +279,7 @@ impl Principals {
         let mut named = Vec::new();
         for (kind, values) in json.as_object(at)? {
             let at = at.field(kind);
-            named.extend(values.one_or_many(&at, |value, at| {
+            named.extend(values.read_one_or_many(&at, |value, at| {
                 let text = value.as_text(at)?;
                 parse_principal(kind, text).map_err(|reason| at.error(reason))
             })?);
@@ -313,7 +318,9 @@ impl Principals {
         };
         let itself = || {
             let exact = match caller.kind {
-                Kind::Session { .. } | Kind::User | Kind::FederatedUser => PrincipalMatch::Exact,
+                CallerKind::Session { .. } | CallerKind::User | CallerKind::FederatedUser => {
+                    PrincipalMatch::Exact
+                }
                 _ => PrincipalMatch::Direct,
             };
             listed >= Some(exact)

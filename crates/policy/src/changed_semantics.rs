@@ -5,7 +5,7 @@ use keystead_types::AccountId;
 use crate::caller::NamedPrincipal;
 use crate::context::Context;
 use crate::document::{Document, Effect, Statement};
-use crate::rules::{OWNER_ONLY_ACTIONS, Rules};
+use crate::rules::{OWNER_ONLY_ACTIONS, RulesVersion};
 
 /// A statement's zero-based index and its `Sid`.
 pub type StatementId<'a> = (usize, Option<&'a str>);
@@ -13,7 +13,7 @@ pub type StatementId<'a> = (usize, Option<&'a str>);
 impl Document {
     /// Returns the statements whose meaning may have changed because they use a variable that has
     /// no value in `known`, the context of one principal.
-    pub fn changed_statements<'a>(&'a self, known: &Context) -> Vec<StatementId<'a>> {
+    pub fn reinterpreted_statements<'a>(&'a self, known: &Context) -> Vec<StatementId<'a>> {
         let statements = self.statements.iter().enumerate();
         let differing = statements.filter(|(_, statement)| statement.has_changed_meaning(known));
         differing.map(|(place, statement)| (place, statement.sid.as_deref())).collect()
@@ -44,7 +44,7 @@ impl Statement {
             resources.negated
                 && resources.patterns.iter().any(|pattern| !pattern.all_variables_resolve(known))
         });
-        unresolved || self.conditions.iter().any(|condition| condition.has_changed_meaning(known))
+        unresolved || self.conditions.iter().any(|condition| condition.differs_from_version8(known))
     }
 
     fn has_owner_only_action(&self) -> bool {
@@ -52,7 +52,7 @@ impl Statement {
         self.actions.as_ref().is_some_and(|actions| {
             OWNER_ONLY_ACTIONS
                 .iter()
-                .any(|action| actions.applies_to(action, &context, Rules::Current))
+                .any(|action| actions.applies_to(action, &context, RulesVersion::Current))
         })
     }
 }
@@ -78,7 +78,11 @@ mod tests {
                 "Action": "*", {rest}}}}}"#
             );
             let document = Document::parse(Kind::Identity, &text).unwrap();
-            assert_eq!(document.changed_statements(&known) == [(0, Some("S"))], found, "{rest}");
+            assert_eq!(
+                document.reinterpreted_statements(&known) == [(0, Some("S"))],
+                found,
+                "{rest}"
+            );
         }
         for (operator, value, found) in [
             ("StringEquals", "${aws:PrincipalTag/team}", false),
@@ -94,7 +98,7 @@ mod tests {
             );
             let document = Document::parse(Kind::Identity, &text).unwrap();
             assert_eq!(
-                !document.changed_statements(&known).is_empty(),
+                !document.reinterpreted_statements(&known).is_empty(),
                 found,
                 "{operator} {value}"
             );

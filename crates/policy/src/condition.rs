@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use keystead_types::Network;
+use keystead_types::IpNetwork;
 
 use crate::condition_keys;
 use crate::context::Context;
@@ -10,7 +10,7 @@ use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::pattern::{Pattern, Syntax};
-use crate::rules::{Language, Rules};
+use crate::rules::{ParseOptions, RulesVersion};
 use crate::value::{self, Decimal};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,20 +37,20 @@ enum Predicate {
     Null(Vec<bool>),
     Match {
         negated: bool,
-        values: Values,
+        values: PolicyValues,
     },
 }
 
 /// The values that the policy lists. The request's values are compared with them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Values {
+enum PolicyValues {
     Text(Vec<Pattern>),
     TextIgnoringCase(Vec<Pattern>),
     Number(Relation, Vec<Decimal>),
     Date(Relation, Vec<Decimal>),
     Bool(Vec<bool>),
     Binary(Vec<String>),
-    Ip(Vec<Network>),
+    Ip(Vec<IpNetwork>),
     Arn(Vec<ArnPattern>),
 }
 
@@ -119,7 +119,7 @@ impl Condition {
     pub(crate) fn parse_all(
         json: &Json,
         at: &JsonPath<'_>,
-        language: Language,
+        language: ParseOptions,
     ) -> Result<Vec<Self>, PolicyError> {
         let mut conditions = Vec::new();
         for (operator, block) in json.as_object(at)? {
@@ -138,7 +138,7 @@ impl Condition {
         key: &str,
         values: &Json,
         at: &JsonPath<'_>,
-        language: Language,
+        language: ParseOptions,
     ) -> Result<Self, PolicyError> {
         let unknown = || at.error(Reason::invalid_text("a condition operator", operator));
         let (quantifier, rest) = match operator.split_once(':') {
@@ -155,10 +155,10 @@ impl Condition {
             return at.reject(Reason::OverlyPermissive);
         }
         let predicate = if operator == "Null" {
-            Predicate::Null(values.one_or_many(at, parse_boolean)?)
+            Predicate::Null(values.read_one_or_many(at, parse_boolean)?)
         } else {
             let (family, negated) = parse_operator(name).ok_or_else(unknown)?;
-            Predicate::Match { negated, values: Values::parse(family, values, at, language)? }
+            Predicate::Match { negated, values: PolicyValues::parse(family, values, at, language)? }
         };
         let lowercase_key = key.to_lowercase();
         let (operator, key) = (operator.to_owned(), key.to_owned());
@@ -166,22 +166,22 @@ impl Condition {
     }
 
     /// Evaluates the condition. If a policy value uses a variable that has no value, it matches
-    /// nothing, so a negated operator holds. [`Rules::Version8`] differs; see `is_unresolved`.
-    pub(crate) fn holds(&self, context: &Context, rules: Rules) -> bool {
+    /// nothing, so a negated operator holds. [`Rules::Version8`] differs; see `fails_under_version8`.
+    pub(crate) fn holds(&self, context: &Context, rules: RulesVersion) -> bool {
         let entry = context.entry(&self.lowercase_key);
         let (negated, values) = match &self.predicate {
             Predicate::Null(wanted) => {
                 let absent = entry.is_none_or(|entry| {
-                    entry.defaulted && condition_keys::null_ignores_default(&self.key)
+                    entry.is_default && condition_keys::default_counts_as_null(&self.key)
                 });
                 return wanted.contains(&absent);
             }
             Predicate::Match { negated, values } => (*negated, values),
         };
-        if rules == Rules::Version8 && values.is_unresolved(negated, context) {
+        if rules == RulesVersion::Version8 && values.fails_under_version8(negated, context) {
             return false;
         }
-        let Some(entry) = entry else { return self.holds_without_key(negated) };
+        let Some(entry) = entry else { return self.holds_if_key_is_absent(negated) };
         let holds = |value: &String| values.any_matches(value, context) != negated;
         let mut given = entry.values.iter();
         match self.quantifier {
@@ -209,9 +209,10 @@ impl Condition {
     pub(crate) fn context_keys(&self) -> Vec<String> {
         let patterns: Vec<&Pattern> = match &self.predicate {
             Predicate::Match {
-                values: Values::Text(all) | Values::TextIgnoringCase(all), ..
+                values: PolicyValues::Text(all) | PolicyValues::TextIgnoringCase(all),
+                ..
             } => all.iter().collect(),
-            Predicate::Match { values: Values::Arn(all), .. } => {
+            Predicate::Match { values: PolicyValues::Arn(all), .. } => {
                 all.iter().flat_map(|pattern| &pattern.0).collect()
             }
             _ => Vec::new(),
@@ -228,16 +229,16 @@ impl Condition {
 
     /// Whether the condition may hold in the context `known` under the current rules, but fails
     /// under [`Rules::Version8`] because a variable has no value.
-    pub(crate) fn has_changed_meaning(&self, known: &Context) -> bool {
+    pub(crate) fn differs_from_version8(&self, known: &Context) -> bool {
         match &self.predicate {
             Predicate::Null(_) => false,
             Predicate::Match { negated, values } => {
-                (*negated || self.if_exists) && values.is_unresolved(*negated, known)
+                (*negated || self.if_exists) && values.fails_under_version8(*negated, known)
             }
         }
     }
 
-    fn holds_without_key(&self, negated: bool) -> bool {
+    fn holds_if_key_is_absent(&self, negated: bool) -> bool {
         if self.if_exists {
             return true;
         }
@@ -249,12 +250,12 @@ impl Condition {
     }
 }
 
-impl Values {
+impl PolicyValues {
     fn parse(
         family: Comparison,
         json: &Json,
         at: &JsonPath<'_>,
-        language: Language,
+        language: ParseOptions,
     ) -> Result<Self, PolicyError> {
         let syntax = |wildcards| Syntax { wildcards, variables: language.supports_variables };
         let pattern = |syntax| move |text: &str| Pattern::parse(text, syntax);
@@ -271,12 +272,12 @@ impl Values {
             ),
             Comparison::Date(order) => {
                 let instant = match language.rules {
-                    Rules::Current => value::parse_instant,
-                    Rules::Version8 => value::parse_zoned_instant,
+                    RulesVersion::Current => value::parse_timestamp,
+                    RulesVersion::Version8 => value::parse_zoned_timestamp,
                 };
                 Self::Date(order, parse_values(json, at, typed_parser("a date", instant))?)
             }
-            Comparison::Bool => Self::Bool(json.one_or_many(at, parse_boolean)?),
+            Comparison::Bool => Self::Bool(json.read_one_or_many(at, parse_boolean)?),
             Comparison::Binary => {
                 let read = |text: &str| value::is_base64(text).then(|| text.to_owned());
                 Self::Binary(parse_values(json, at, typed_parser("base64", read))?)
@@ -294,7 +295,7 @@ impl Values {
 
     /// Whether the condition fails under [`Rules::Version8`] because of unresolved variables. A
     /// plain operator fails if all values use such a variable, a negated operator if any does.
-    fn is_unresolved(&self, negated: bool, context: &Context) -> bool {
+    fn fails_under_version8(&self, negated: bool, context: &Context) -> bool {
         let (mut any, mut missing) = (false, false);
         let mut see = |known| if known { any = true } else { missing = true };
         match self {
@@ -334,7 +335,7 @@ impl Values {
             }
             Self::Number(order, values) => value::parse_decimal(given)
                 .is_some_and(|given| values.iter().any(|value| order.holds(given, *value))),
-            Self::Date(order, values) => value::parse_instant(given)
+            Self::Date(order, values) => value::parse_timestamp(given)
                 .is_some_and(|given| values.iter().any(|value| order.holds(given, *value))),
             Self::Bool(values) => {
                 value::parse_bool(given).is_some_and(|given| values.contains(&given))
@@ -353,7 +354,7 @@ fn parse_values<T>(
     at: &JsonPath<'_>,
     read: impl Fn(&str) -> Result<T, Reason>,
 ) -> Result<Vec<T>, PolicyError> {
-    json.one_or_many(at, |json, at| {
+    json.read_one_or_many(at, |json, at| {
         let text = match json {
             Json::Text(text) | Json::Number(text) => text.as_str(),
             Json::Bool(true) => "true",

@@ -2,7 +2,7 @@
 
 use crate::error::Reason;
 use crate::kind::Kind;
-use crate::rules::{Language, Rules};
+use crate::rules::{ParseOptions, RulesVersion};
 
 /// The type of a condition key's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,28 +165,28 @@ impl ConditionKey {
 /// Validates the name of a condition key. Keys of other services are accepted, but are never set.
 /// Unknown KMS and global keys (and STS keys in a trust policy) are rejected, because a typo would
 /// make a negated condition always true. The part before `:` may be an OIDC issuer with a path.
-pub(crate) fn check_name(language: Language, name: &str) -> Result<(), Reason> {
-    let Language { kind, rules, .. } = language;
+pub(crate) fn check_name(language: ParseOptions, name: &str) -> Result<(), Reason> {
+    let ParseOptions { kind, rules, .. } = language;
     let bad = || Reason::invalid_text("a condition key", name);
     let (service, rest) = name.split_once(':').ok_or_else(bad)?;
     let well_formed = !service.is_empty()
         && !rest.is_empty()
         && service.bytes().all(|b| {
-            let issuer = (kind == Kind::Trust || rules == Rules::Current) && b == b'/';
+            let issuer = (kind == Kind::Trust || rules == RulesVersion::Current) && b == b'/';
             b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_') || issuer
         });
     let services = ["kms", "aws", "sts"];
     let services = if kind == Kind::Trust { &services[..] } else { &services[..2] };
     let ours = services.iter().any(|ours| service.eq_ignore_ascii_case(ours));
     let known = || match rules {
-        Rules::Current => condition_key(name).is_some(),
-        Rules::Version8 => VERSION8_KEYS.iter().any(|key| key.matches_name(name)),
+        RulesVersion::Current => condition_key(name).is_some(),
+        RulesVersion::Version8 => VERSION8_KEYS.iter().any(|key| key.matches_name(name)),
     };
     if well_formed && (!ours || known()) { Ok(()) } else { Err(bad()) }
 }
 
 /// Whether the `Null` operator treats this key as absent if the request left it to its default.
-pub(crate) fn null_ignores_default(name: &str) -> bool {
+pub(crate) fn default_counts_as_null(name: &str) -> bool {
     ["kms:BypassPolicyLockoutSafetyCheck", "kms:ExpirationModel"]
         .iter()
         .any(|key| key.eq_ignore_ascii_case(name))

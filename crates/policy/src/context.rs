@@ -11,7 +11,7 @@ pub struct Context {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Entry {
     pub(crate) values: Vec<String>,
-    pub(crate) defaulted: bool,
+    pub(crate) is_default: bool,
 }
 
 impl Context {
@@ -29,12 +29,12 @@ impl Context {
     pub fn add_default(&mut self, key: &str, value: impl Into<String>) {
         let entry = self.entries.entry(key.to_lowercase()).or_default();
         entry.values.push(value.into());
-        entry.defaulted = true;
+        entry.is_default = true;
     }
 
     /// Returns each key (in lower case), its values and whether they are defaults, in any order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[String], bool)> {
-        self.entries.iter().map(|(key, entry)| (&**key, &*entry.values, entry.defaulted))
+        self.entries.iter().map(|(key, entry)| (&**key, &*entry.values, entry.is_default))
     }
 
     pub fn remove(&mut self, key: &str) {

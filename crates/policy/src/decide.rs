@@ -8,10 +8,10 @@ use crate::condition::Condition;
 use crate::document::{Document, Effect, Statement};
 use crate::kind::Kind;
 use crate::query::{
-    DecidedBy, ExplanationEntry, Grant, Mismatch, MissingPermission, NamedDocument, Policies,
+    DecidedBy, ExplanationEntry, Grant, ImplicitDenyReason, Mismatch, NamedDocument, Policies,
     PolicySource, Query, StatementRef, Verdict,
 };
-use crate::rules::{Rules, is_owner_only};
+use crate::rules::{RulesVersion, is_owner_only};
 
 /// Decides whether the policies allow a request.
 pub fn decide<'a>(query: &Query<'_>, policies: &Policies<'a>) -> Verdict<'a> {
@@ -69,16 +69,16 @@ struct Evaluation<'q, 'w, W> {
 pub(crate) fn blocking_boundary_or_session(
     query: &Query<'_>,
     policies: &Policies<'_>,
-) -> Option<MissingPermission> {
+) -> Option<ImplicitDenyReason> {
     let mut unwatched = |_: ExplanationEntry<'_>| {};
     let mut run = Evaluation::new(query, &mut unwatched);
     let boundary = run.match_policies(PolicySource::Boundary, policies.boundary.as_slice());
     let session = run.match_policies(PolicySource::Session, policies.session);
-    let limits = BoundaryAndSession::new(policies, boundary, session);
+    let limits = PermissionLimits::new(policies, boundary, session);
     let (boundary, session) = (limits.boundary_allows, limits.session_allows);
     (!boundary)
-        .then_some(MissingPermission::Boundary)
-        .or((!session).then_some(MissingPermission::Session))
+        .then_some(ImplicitDenyReason::Boundary)
+        .or((!session).then_some(ImplicitDenyReason::Session))
 }
 
 fn evaluate<'a>(
@@ -102,17 +102,19 @@ fn evaluate<'a>(
     }
     let foreign = query.caller.account() != Some(query.owner);
     if foreign
-        && query.rules != Rules::Version8
+        && query.rules != RulesVersion::Version8
         && is_owner_only(&query.action.to_ascii_lowercase())
     {
-        return Verdict::ImplicitDeny(MissingPermission::SameAccount);
+        return Verdict::ImplicitDeny(ImplicitDenyReason::SameAccount);
     }
-    let limits = BoundaryAndSession::new(policies, boundary, session);
+    let limits = PermissionLimits::new(policies, boundary, session);
     let own = if query.caller.is_root() { Some(DecidedBy::Root) } else { identity.direct_allow };
     let allow_paths = allow_paths(query, kind.map(|kind| (kind, key)), grants, own);
     match verdict_from_paths(&allow_paths, own, limits) {
-        Verdict::ImplicitDeny(MissingPermission::Key) if kind == Some(Kind::Trust) => {
-            Verdict::ImplicitDeny(MissingPermission::Trust)
+        Verdict::ImplicitDeny(ImplicitDenyReason::ResourcePolicyOrGrant)
+            if kind == Some(Kind::Trust) =>
+        {
+            Verdict::ImplicitDeny(ImplicitDenyReason::Trust)
         }
         verdict => verdict,
     }
@@ -120,12 +122,12 @@ fn evaluate<'a>(
 
 /// Whether the permissions boundary and the session policies each permit the request.
 #[derive(Clone, Copy)]
-struct BoundaryAndSession {
+struct PermissionLimits {
     boundary_allows: bool,
     session_allows: bool,
 }
 
-impl BoundaryAndSession {
+impl PermissionLimits {
     fn new(policies: &Policies<'_>, boundary: Matches<'_>, session: Matches<'_>) -> Self {
         Self {
             boundary_allows: policies.boundary.is_none() || boundary.direct_allow.is_some(),
@@ -196,20 +198,20 @@ fn allow_paths<'a>(
 fn verdict_from_paths<'a>(
     allow_paths: &[AllowPath<'a>],
     own: Option<DecidedBy<'a>>,
-    limits: BoundaryAndSession,
+    limits: PermissionLimits,
 ) -> Verdict<'a> {
-    let mut missing = MissingPermission::Key;
+    let mut missing = ImplicitDenyReason::ResourcePolicyOrGrant;
     if let [AllowPath { needs_identity_policy: false, allowed_by: None, .. }] = allow_paths {
-        missing = MissingPermission::Identity;
+        missing = ImplicitDenyReason::Identity;
     }
     for path in allow_paths {
         let Some(by) = path.allowed_by else { continue };
         if path.needs_identity_policy && own.is_none() {
-            missing = MissingPermission::Identity;
+            missing = ImplicitDenyReason::Identity;
         } else if path.needs_boundary_and_session && !limits.boundary_allows {
-            missing = MissingPermission::Boundary;
+            missing = ImplicitDenyReason::Boundary;
         } else if path.needs_boundary_and_session && !limits.session_allows {
-            missing = MissingPermission::Session;
+            missing = ImplicitDenyReason::Session;
         } else {
             return Verdict::Allow { by, also_by: own.filter(|_| path.needs_identity_policy) };
         }
@@ -239,7 +241,7 @@ impl<W> Evaluation<'_, '_, W> {
                 let sid = statement.sid.as_deref();
                 let place = StatementRef { source, policy_name: name, index, sid };
                 let by = DecidedBy::Statement(place);
-                let applies = self.applies(statement);
+                let applies = self.match_statement(statement);
                 let (effect, miss) = (statement.effect, applies.err());
                 (self.on_step)(ExplanationEntry { source: by, effect, mismatch: miss });
                 match (applies, effect) {
@@ -275,11 +277,14 @@ impl<W> Evaluation<'_, '_, W> {
     }
 
     /// Checks whether a statement applies, with the cheapest tests first.
-    fn applies<'a>(&self, statement: &'a Statement) -> Result<PrincipalMatch, Mismatch<'a>> {
+    fn match_statement<'a>(
+        &self,
+        statement: &'a Statement,
+    ) -> Result<PrincipalMatch, Mismatch<'a>> {
         let context = self.query.context;
         let inert = statement.actions.is_none() || statement.resources.is_none();
         if inert {
-            return Err(Mismatch::Incomplete);
+            return Err(Mismatch::NoActionsOrResources);
         }
         let rules = self.query.rules;
         let actions = statement.actions.as_ref();
@@ -309,10 +314,13 @@ impl<W> Evaluation<'_, '_, W> {
 impl Statement {
     /// Upgrades a match through `"Principal": "*"` to an exact match if a condition on
     /// `aws:PrincipalArn` selects the caller.
-    fn effective_match(&self, named: PrincipalMatch, rules: Rules) -> PrincipalMatch {
+    fn effective_match(&self, named: PrincipalMatch, rules: RulesVersion) -> PrincipalMatch {
         let everybody = self.principals.as_ref().is_some_and(Principals::is_wildcard);
         let by_condition = || self.conditions.iter().any(Condition::restricts_principal_arn);
-        if rules == Rules::Current && named == PrincipalMatch::Direct && everybody && by_condition()
+        if rules == RulesVersion::Current
+            && named == PrincipalMatch::Direct
+            && everybody
+            && by_condition()
         {
             PrincipalMatch::Exact
         } else {

@@ -6,13 +6,13 @@
 use crate::context::Context;
 use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::document::Statement;
-use crate::elements::Patterns;
+use crate::elements::PatternElement;
 use crate::query::{Grant, Policies, Query};
 
 pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 
 /// Returns a bound for the steps of a decision, or `None` if it exceeds [`MAX_DECISION_STEPS`].
-pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
+pub fn decision_step_bound(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
     let mut meter = StepCounter(0);
     let action = query.action.to_ascii_lowercase();
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
@@ -36,7 +36,12 @@ impl StepCounter {
         (self.0 <= MAX_DECISION_STEPS).then_some(())
     }
 
-    fn count_patterns(&mut self, all: &Patterns, text: &str, context: &Context) -> Option<()> {
+    fn count_patterns(
+        &mut self,
+        all: &PatternElement,
+        text: &str,
+        context: &Context,
+    ) -> Option<()> {
         let cost: Cost = all.patterns.iter().map(|pattern| pattern.cost(context)).sum();
         self.count(cost.steps_for(1, text.len()))
     }

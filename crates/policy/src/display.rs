@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::query::{DecidedBy, Mismatch, MissingPermission, PolicySource, StatementRef, Verdict};
+use crate::query::{DecidedBy, ImplicitDenyReason, Mismatch, PolicySource, StatementRef, Verdict};
 
 impl fmt::Display for PolicySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,16 +38,16 @@ impl fmt::Display for DecidedBy<'_> {
     }
 }
 
-impl fmt::Display for MissingPermission {
+impl fmt::Display for ImplicitDenyReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::SameAccount => "another account cannot be allowed it",
-            Self::Key => "neither the key policy nor a grant allows it",
+            Self::ResourcePolicyOrGrant => "neither the key policy nor a grant allows it",
             Self::Trust => "the trust policy does not allow it",
             Self::Identity => "no identity-based policy allows it",
             Self::Boundary => "the permissions boundary does not allow it",
             Self::Session => "no session policy allows it",
-            Self::StepBudget => "comparing the request with the policies takes too many steps",
+            Self::TooExpensive => "comparing the request with the policies takes too many steps",
         })
     }
 }
@@ -68,7 +68,7 @@ impl fmt::Display for Verdict<'_> {
 impl fmt::Display for Mismatch<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Incomplete => f.write_str("it has no actions or no resources"),
+            Self::NoActionsOrResources => f.write_str("it has no actions or no resources"),
             Self::Principal => f.write_str("it is about other principals"),
             Self::Action => f.write_str("it is about other actions"),
             Self::Resource => f.write_str("it is about other resources"),

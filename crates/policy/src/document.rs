@@ -2,12 +2,12 @@
 
 use crate::caller::{NamedPrincipal, Principals};
 use crate::condition::Condition;
-use crate::elements::{Patterns, choose_element, parse_action, parse_resource};
+use crate::elements::{PatternElement, find_present_element, parse_action, parse_resource};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::kind::Kind;
 use crate::pattern::Pattern;
-use crate::rules::{Language, Rules};
+use crate::rules::{ParseOptions, RulesVersion};
 use crate::trust;
 
 pub const MAX_KEY_POLICY_BYTES: usize = 32_768;
@@ -17,7 +17,7 @@ pub const MAX_IDENTITY_POLICY_BYTES: usize = 10_240;
 /// The largest trust policy of a role, in bytes, white space not counted.
 pub const MAX_TRUST_POLICY_BYTES: usize = 2_048;
 /// The largest text that is parsed, including white space.
-const MAX_TEXT_BYTES: usize = 131_072;
+const MAX_RAW_POLICY_BYTES: usize = 131_072;
 
 /// A policy, ready to be evaluated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +34,8 @@ pub(crate) struct Statement {
     pub(crate) principals: Option<Principals>,
     /// In a key policy, `actions` or `resources` may be `None`; the statement then has no effect.
     /// In a trust policy, `resources` matches everything, as the policy applies only to its role.
-    pub(crate) actions: Option<Patterns>,
-    pub(crate) resources: Option<Patterns>,
+    pub(crate) actions: Option<PatternElement>,
+    pub(crate) resources: Option<PatternElement>,
     pub(crate) conditions: Vec<Condition>,
 }
 
@@ -52,18 +52,22 @@ impl Document {
     /// The error gives the reason and the position. The API reports it as a malformed policy
     /// document. For a key or trust policy, it reports [`Reason::TooLarge`] as an exceeded limit.
     pub fn parse(kind: Kind, text: &str) -> Result<Self, PolicyError> {
-        Self::parse_with_rules(Rules::Current, kind, text)
+        Self::parse_with_rules(RulesVersion::Current, kind, text)
     }
 
     /// Whether `text` is valid now, but a cluster that runs at cluster version 8 would reject it.
     pub fn is_rejected_by_version8(kind: Kind, text: &str) -> bool {
         let Ok(document) = Self::parse(kind, text) else { return false };
-        Self::parse_with_rules(Rules::Version8, kind, text).is_err()
+        Self::parse_with_rules(RulesVersion::Version8, kind, text).is_err()
             || document.principals().any(NamedPrincipal::is_federated_user)
     }
 
     /// Parses a policy under `rules`, which may be those of an older release.
-    pub fn parse_with_rules(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
+    pub fn parse_with_rules(
+        rules: RulesVersion,
+        kind: Kind,
+        text: &str,
+    ) -> Result<Self, PolicyError> {
         check_size_and_characters(kind, text).map_err(|reason| JsonPath::Root.error(reason))?;
         let json = Json::parse(text)?;
         let top = JsonPath::Root;
@@ -90,15 +94,15 @@ impl Document {
         };
         let at = top.field("Statement");
         let statements = statements.ok_or_else(|| at.error(Reason::MissingElement))?;
-        let language = Language { rules, kind, supports_variables: variables };
+        let language = ParseOptions { rules, kind, supports_variables: variables };
         let read = |json: &Json, at: &JsonPath<'_>| Statement::parse(language, json, at);
-        let document = Self { kind, statements: statements.one_or_many(&at, read)? };
-        document.check_sids(&at)?;
+        let document = Self { kind, statements: statements.read_one_or_many(&at, read)? };
+        document.check_unique_sids(&at)?;
         Ok(document)
     }
 
     /// Rejects duplicate statement ids, except in key policies.
-    fn check_sids(&self, at: &JsonPath<'_>) -> Result<(), PolicyError> {
+    fn check_unique_sids(&self, at: &JsonPath<'_>) -> Result<(), PolicyError> {
         if self.kind == Kind::Key {
             return Ok(());
         }
@@ -121,8 +125,8 @@ impl Document {
             sid: None,
             effect: Effect::Deny,
             principals: None,
-            actions: Some(Patterns::any()),
-            resources: Some(Patterns::any()),
+            actions: Some(PatternElement::any()),
+            resources: Some(PatternElement::any()),
             conditions: Vec::new(),
         };
         Self { kind, statements: vec![statement] }
@@ -180,7 +184,7 @@ fn check_size_and_characters(kind: Kind, text: &str) -> Result<(), Reason> {
         Kind::Identity => (counted(), MAX_IDENTITY_POLICY_BYTES),
         Kind::Trust => (counted(), MAX_TRUST_POLICY_BYTES),
     };
-    if size > limit || text.len() > MAX_TEXT_BYTES {
+    if size > limit || text.len() > MAX_RAW_POLICY_BYTES {
         return Err(Reason::TooLarge(limit));
     }
     let allowed = |c: char| matches!(c, '\t' | '\n' | '\r' | '\u{20}'..='\u{ff}');
@@ -221,8 +225,8 @@ impl<'a> Elements<'a> {
 }
 
 impl Statement {
-    fn parse(language: Language, json: &Json, at: &JsonPath<'_>) -> Result<Self, PolicyError> {
-        let Language { rules, kind, supports_variables: variables } = language;
+    fn parse(language: ParseOptions, json: &Json, at: &JsonPath<'_>) -> Result<Self, PolicyError> {
+        let ParseOptions { rules, kind, supports_variables: variables } = language;
         let elements = Elements::parse(json, at)?;
         let effect = at.field("Effect");
         let effect = match elements.effect.ok_or_else(|| effect.error(Reason::MissingElement))? {
@@ -232,21 +236,22 @@ impl Statement {
         };
         let principals = parse_principals(kind, effect, elements.principal, at)?;
         let needed = kind != Kind::Key;
-        let actions = choose_element(elements.action, at, ["Action", "NotAction"], needed)?;
+        let actions = find_present_element(elements.action, at, ["Action", "NotAction"], needed)?;
         let conditions = match elements.condition {
             Some(json) => Condition::parse_all(json, &at.field("Condition"), language)?,
             None => Vec::new(),
         };
         let (actions, resources) = if kind == Kind::Trust {
-            trust::check_elements(actions, elements.resource, at)?;
+            trust::reject_forbidden_elements(actions, elements.resource, at)?;
             let read = |text: &str| trust::parse_action(text, rules);
-            (Patterns::parse(actions, at, read)?, Some(Patterns::any()))
+            (PatternElement::parse(actions, at, read)?, Some(PatternElement::any()))
         } else {
             let needed = kind == Kind::Identity;
             let resources =
-                choose_element(elements.resource, at, ["Resource", "NotResource"], needed)?;
-            let resources = Patterns::parse(resources, at, |text| parse_resource(text, variables))?;
-            (Patterns::parse(actions, at, parse_action)?, resources)
+                find_present_element(elements.resource, at, ["Resource", "NotResource"], needed)?;
+            let resources =
+                PatternElement::parse(resources, at, |text| parse_resource(text, variables))?;
+            (PatternElement::parse(actions, at, parse_action)?, resources)
         };
         let sid = parse_sid(kind, elements.sid, at)?;
         Ok(Self { sid, effect, principals, actions, resources, conditions })
@@ -274,7 +279,8 @@ fn parse_principals(
     pair: [Option<&Json>; 2],
     at: &JsonPath<'_>,
 ) -> Result<Option<Principals>, PolicyError> {
-    let chosen = choose_element(pair, at, ["Principal", "NotPrincipal"], kind != Kind::Identity)?;
+    let chosen =
+        find_present_element(pair, at, ["Principal", "NotPrincipal"], kind != Kind::Identity)?;
     let Some((json, name, negated)) = chosen else { return Ok(None) };
     let at = at.field(name);
     if kind == Kind::Identity {

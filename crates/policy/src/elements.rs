@@ -4,25 +4,25 @@ use crate::context::Context;
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::pattern::{Pattern, Syntax};
-use crate::rules::Rules;
+use crate::rules::RulesVersion;
 
 /// An `Action`, `NotAction`, `Resource` or `NotResource` element.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Patterns {
+pub(crate) struct PatternElement {
     pub(crate) negated: bool,
     pub(crate) patterns: Vec<Pattern>,
 }
 
 /// Whichever element of a pair such as `Action`/`NotAction` a statement has, as
 /// `(JSON value, element name, whether it is the Not… form)`.
-pub(crate) type ChosenElement<'a> = Option<(&'a Json, &'static str, bool)>;
+pub(crate) type PresentElement<'a> = Option<(&'a Json, &'static str, bool)>;
 
-pub(crate) fn choose_element<'a>(
+pub(crate) fn find_present_element<'a>(
     pair: [Option<&'a Json>; 2],
     at: &JsonPath<'_>,
     [plain, negated]: [&'static str; 2],
     needed: bool,
-) -> Result<ChosenElement<'a>, PolicyError> {
+) -> Result<PresentElement<'a>, PolicyError> {
     match pair {
         [Some(_), Some(_)] => {
             at.field(negated).reject(Reason::ForbiddenElement("its opposite is given"))
@@ -34,18 +34,18 @@ pub(crate) fn choose_element<'a>(
     }
 }
 
-impl Patterns {
+impl PatternElement {
     pub(crate) fn any() -> Self {
         Self { negated: false, patterns: vec![Pattern::any()] }
     }
 
     pub(crate) fn parse(
-        chosen: ChosenElement<'_>,
+        chosen: PresentElement<'_>,
         at: &JsonPath<'_>,
         read: impl Fn(&str) -> Result<Pattern, Reason>,
     ) -> Result<Option<Self>, PolicyError> {
         let Some((json, name, negated)) = chosen else { return Ok(None) };
-        let patterns = json.one_or_many(&at.field(name), |json, at| {
+        let patterns = json.read_one_or_many(&at.field(name), |json, at| {
             read(json.as_text(at)?).map_err(|reason| at.error(reason))
         })?;
         Ok(Some(Self { negated, patterns }))
@@ -53,12 +53,12 @@ impl Patterns {
 
     /// Whether the element covers `text`. If a pattern's variable has no value, the pattern matches
     /// nothing. Under [`Rules::Version8`], such a pattern also makes `NotResource` cover nothing.
-    pub(crate) fn applies_to(&self, text: &str, context: &Context, rules: Rules) -> bool {
+    pub(crate) fn applies_to(&self, text: &str, context: &Context, rules: RulesVersion) -> bool {
         let mut patterns = self.patterns.iter();
         if !self.negated {
             return patterns.any(|pattern| pattern.matches(text, context));
         }
-        let strict = rules == Rules::Version8;
+        let strict = rules == RulesVersion::Version8;
         patterns.all(|pattern| {
             !pattern.matches(text, context) && (!strict || pattern.all_variables_resolve(context))
         })

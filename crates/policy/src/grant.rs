@@ -5,7 +5,7 @@ use crate::document::Effect;
 use crate::query::{DecidedBy, ExplanationEntry, Grant, Mismatch, Query};
 
 /// These operations take no encryption context, so a grant's constraints on it do not apply.
-const CONTEXT_FREE_OPERATIONS: [&str; 2] = ["DescribeKey", "RetireGrant"];
+const OPERATIONS_WITHOUT_CONTEXT: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
     pub(crate) fn match_query(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {
@@ -15,7 +15,7 @@ impl<'a> Grant<'a> {
         if service != "kms" || !granted {
             return Err(Mismatch::Action);
         }
-        let context_free = CONTEXT_FREE_OPERATIONS.contains(&operation);
+        let context_free = OPERATIONS_WITHOUT_CONTEXT.contains(&operation);
         if !context_free && !self.context_matches(query.encryption_context) {
             return Err(Mismatch::EncryptionContext);
         }
@@ -26,7 +26,7 @@ impl<'a> Grant<'a> {
     }
 
     /// Explains whether this grant allows a request and, if not, which part does not match.
-    pub fn explanation_step(&self, query: &Query<'_>) -> ExplanationEntry<'a> {
+    pub fn explanation_entry(&self, query: &Query<'_>) -> ExplanationEntry<'a> {
         let miss = self.match_query(query).err();
         ExplanationEntry {
             source: DecidedBy::Grant(self.id),

@@ -45,7 +45,7 @@ impl Json {
     }
 
     /// Calls `read` on each item of a list, or on this value if it is not a list.
-    pub(crate) fn one_or_many<T>(
+    pub(crate) fn read_one_or_many<T>(
         &self,
         at: &JsonPath<'_>,
         read: impl Fn(&Self, &JsonPath<'_>) -> Result<T, PolicyError>,

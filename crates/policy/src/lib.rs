@@ -23,7 +23,7 @@ mod kind;
 mod pattern;
 mod public_access;
 mod query;
-mod rename;
+mod rename_principals;
 mod retire;
 mod rules;
 mod trust;
@@ -33,7 +33,7 @@ pub use caller::{Caller, NamedPrincipal};
 pub use condition_keys::{ConditionKey, ConditionValueType, condition_key};
 pub use context::Context;
 pub use decide::{can_put_key_policy, decide, explain};
-pub use decision_cost::{MAX_DECISION_STEPS, decision_steps};
+pub use decision_cost::{MAX_DECISION_STEPS, decision_step_bound};
 pub use document::{
     Document, Effect, MAX_IDENTITY_POLICY_BYTES, MAX_KEY_POLICY_BYTES, MAX_TRUST_POLICY_BYTES,
 };
@@ -41,12 +41,12 @@ pub use elements::matches_action;
 pub use error::{PolicyError, Reason};
 pub use kind::Kind;
 pub use query::{
-    DecidedBy, ExplanationEntry, Grant, Mismatch, MissingPermission, NamedDocument, Policies,
+    DecidedBy, ExplanationEntry, Grant, ImplicitDenyReason, Mismatch, NamedDocument, Policies,
     PolicySource, Query, StatementRef, Verdict,
 };
-pub use rename::rename_principals;
+pub use rename_principals::rename_principals;
 pub use retire::decide_retirement;
-pub use rules::Rules;
+pub use rules::RulesVersion;
 
 use keystead_types::{AccountId, PARTITION};
 

@@ -5,7 +5,7 @@ use crate::condition::Condition;
 use crate::context::Context;
 use crate::document::{Document, Effect, Statement};
 use crate::query::{PolicySource, StatementRef};
-use crate::rules::Rules;
+use crate::rules::RulesVersion;
 
 /// Condition keys that identify the caller or its origin. A caller cannot choose their values.
 /// The list omits condition keys that the caller's account controls, such as user names and tags.
@@ -64,7 +64,7 @@ impl Statement {
         let about = self
             .resources
             .as_ref()
-            .is_some_and(|r| r.applies_to(resource, context, Rules::Current));
+            .is_some_and(|r| r.applies_to(resource, context, RulesVersion::Current));
         let narrowing = |condition: &&Condition| {
             CALLER_RESTRICTING_KEYS.contains(&condition.key.to_ascii_lowercase().as_str())
         };
@@ -76,7 +76,7 @@ impl Statement {
                 .conditions
                 .iter()
                 .filter(narrowing)
-                .all(|condition| condition.holds(context, Rules::Current))
+                .all(|condition| condition.holds(context, RulesVersion::Current))
     }
 }
 

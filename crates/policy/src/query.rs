@@ -5,7 +5,7 @@ use keystead_types::AccountId;
 use crate::caller::{Caller, NamedPrincipal};
 use crate::context::Context;
 use crate::document::{Document, Effect};
-use crate::rules::Rules;
+use crate::rules::RulesVersion;
 
 /// An authorisation query: may this caller perform this action on this resource?
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +21,7 @@ pub struct Query<'a> {
     pub context: &'a Context,
     /// The request's encryption context, for the constraints of grants.
     pub encryption_context: &'a [(&'a str, &'a str)],
-    pub rules: Rules,
+    pub rules: RulesVersion,
 }
 
 /// A policy with the name that explanations show for it.
@@ -90,16 +90,16 @@ pub enum Verdict<'a> {
     /// Denied by a statement. If several deny, one from the caller's own policies is preferred.
     ExplicitDeny(StatementRef<'a>),
     /// Denied because nothing allows the request.
-    ImplicitDeny(MissingPermission),
+    ImplicitDeny(ImplicitDenyReason),
 }
 
 /// The permission that an implicitly denied request lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingPermission {
+pub enum ImplicitDenyReason {
     /// Only the resource's own account may perform this action, and the caller is outside it.
     SameAccount,
     /// Neither the resource policy nor a grant allows the request.
-    Key,
+    ResourcePolicyOrGrant,
     /// The role's trust policy does not allow the request.
     Trust,
     /// No identity policy allows the request.
@@ -108,15 +108,15 @@ pub enum MissingPermission {
     Boundary,
     /// No session policy allows the request.
     Session,
-    /// The evaluation would be too expensive; see [`decision_steps`](crate::decision_steps).
-    StepBudget,
+    /// The evaluation would be too expensive; see [`decision_step_bound`](crate::decision_steps).
+    TooExpensive,
 }
 
 /// Why a statement or grant does not apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mismatch<'a> {
     /// The statement has no actions or no resources.
-    Incomplete,
+    NoActionsOrResources,
     Principal,
     Action,
     Resource,

@@ -4,7 +4,7 @@ use keystead_types::AccountId;
 
 use crate::caller::{NamedPrincipal, PrincipalMatch};
 use crate::decide::{blocking_boundary_or_session, decide};
-use crate::query::{DecidedBy, Grant, MissingPermission, Policies, Query, Verdict};
+use crate::query::{DecidedBy, Grant, ImplicitDenyReason, Policies, Query, Verdict};
 
 /// Decides whether the caller may retire a grant. The retiring principal, a grantee with
 /// `RetireGrant` and the issuing account may do so. A caller who matches only as a member of an
@@ -37,9 +37,9 @@ pub fn decide_retirement<'a>(
         Verdict::Allow { by: DecidedBy::Grant(grant.id), also_by: None }
     } else {
         Verdict::ImplicitDeny(if through_account {
-            MissingPermission::Identity
+            ImplicitDenyReason::Identity
         } else {
-            MissingPermission::Key
+            ImplicitDenyReason::ResourcePolicyOrGrant
         })
     }
 }

@@ -4,7 +4,7 @@ use crate::kind::Kind;
 
 /// A version of the policy evaluation rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Rules {
+pub enum RulesVersion {
     /// The rules in the AWS documentation. Requests are authorised under these rules.
     #[default]
     Current,
@@ -22,8 +22,8 @@ pub enum Rules {
 
 /// The variant of the policy language under which a document is parsed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Language {
-    pub(crate) rules: Rules,
+pub(crate) struct ParseOptions {
+    pub(crate) rules: RulesVersion,
     pub(crate) kind: Kind,
     /// Whether policy variables are supported. Only `"Version": "2012-10-17"` has them.
     pub(crate) supports_variables: bool,

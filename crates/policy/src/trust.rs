@@ -8,11 +8,11 @@
 //!   or provider.
 //! - An explicit deny anywhere wins.
 
-use crate::elements::{self, ChosenElement};
+use crate::elements::{self, PresentElement};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::pattern::Pattern;
-use crate::rules::Rules;
+use crate::rules::RulesVersion;
 
 const TRUST_ACTIONS: [&str; 6] = [
     "sts:AssumeRole",
@@ -28,8 +28,8 @@ const TRUST_ACTIONS: [&str; 6] = [
 const VERSION8_ACTION_COUNT: usize = 4;
 
 /// Rejects `NotAction`, `Resource` and `NotResource`, which a trust policy may not have.
-pub(crate) fn check_elements(
-    actions: ChosenElement<'_>,
+pub(crate) fn reject_forbidden_elements(
+    actions: PresentElement<'_>,
     resources: [Option<&Json>; 2],
     at: &JsonPath<'_>,
 ) -> Result<(), PolicyError> {
@@ -46,13 +46,13 @@ pub(crate) fn check_elements(
 }
 
 /// Parses an action pattern, which must match one of [`TRUST_ACTIONS`].
-pub(crate) fn parse_action(text: &str, rules: Rules) -> Result<Pattern, Reason> {
+pub(crate) fn parse_action(text: &str, rules: RulesVersion) -> Result<Pattern, Reason> {
     let (pattern, folded) =
         (elements::parse_action(text)?, elements::parse_action(&text.to_ascii_lowercase())?);
     let context = crate::Context::new();
     let known = match rules {
-        Rules::Current => &TRUST_ACTIONS[..],
-        Rules::Version8 => &TRUST_ACTIONS[..VERSION8_ACTION_COUNT],
+        RulesVersion::Current => &TRUST_ACTIONS[..],
+        RulesVersion::Version8 => &TRUST_ACTIONS[..VERSION8_ACTION_COUNT],
     };
     if known.iter().any(|action| folded.matches(&action.to_ascii_lowercase(), &context)) {
         Ok(pattern)

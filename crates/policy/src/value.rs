@@ -28,18 +28,18 @@ pub(crate) fn parse_decimal(text: &str) -> Option<Decimal> {
 /// Parses a time into nanoseconds since 1970. Accepts a number of seconds, or the ISO 8601 forms in
 /// the W3C's note on dates: `2026-11`, `2026-11-24`, `2026-11-24T10:00Z`,
 /// `2026-11-24T10:00:00.5+01:00`. A time without a zone is UTC.
-pub(crate) fn parse_instant(text: &str) -> Option<Decimal> {
-    let zoned = parse_zoned_instant(text);
+pub(crate) fn parse_timestamp(text: &str) -> Option<Decimal> {
+    let zoned = parse_zoned_timestamp(text);
     zoned.or_else(|| match text.split_once('T') {
-        Some((_, time)) if !time.is_empty() => parse_zoned_instant(&format!("{text}Z")),
+        Some((_, time)) if !time.is_empty() => parse_zoned_timestamp(&format!("{text}Z")),
         Some(_) => None,
-        None if text.len() == "2026-11".len() => parse_zoned_instant(&format!("{text}-01")),
+        None if text.len() == "2026-11".len() => parse_zoned_timestamp(&format!("{text}-01")),
         None => None,
     })
 }
 
-/// Like [`parse_instant`], but rejects a date without a day and a time without a time zone.
-pub(crate) fn parse_zoned_instant(text: &str) -> Option<Decimal> {
+/// Like [`parse_timestamp`], but rejects a date without a day and a time without a time zone.
+pub(crate) fn parse_zoned_timestamp(text: &str) -> Option<Decimal> {
     if let Some(seconds) = parse_decimal(text) {
         return Some(seconds);
     }
@@ -168,9 +168,9 @@ mod tests {
             ("2026-11-24T10:00", 1_795_514_400),
             ("2000-03", 951_868_800),
         ] {
-            assert_eq!(parse_instant(text), Some(seconds * 1_000_000_000), "{text}");
+            assert_eq!(parse_timestamp(text), Some(seconds * 1_000_000_000), "{text}");
         }
-        assert_eq!(parse_instant("1970-01-01T00:00:00.5Z"), Some(500_000_000));
+        assert_eq!(parse_timestamp("1970-01-01T00:00:00.5Z"), Some(500_000_000));
         for bad in [
             "",
             "T",
@@ -191,7 +191,7 @@ mod tests {
             ".5",
             "+1",
         ] {
-            assert_eq!(parse_instant(bad), None, "{bad}");
+            assert_eq!(parse_timestamp(bad), None, "{bad}");
         }
     }
 

@@ -2,7 +2,7 @@
 
 mod support;
 
-use keystead_policy::Rules;
+use keystead_policy::RulesVersion;
 use serde_json::Value;
 use support::json_cases::{parse_case, to_list, to_static_str};
 use support::{CompiledCase, naive};
@@ -43,7 +43,7 @@ fn recorded_verdicts_are_unchanged_under_both_rule_versions() {
         let file: Value = serde_json::from_str(file).unwrap();
         let case = parse_case(&file, &file["decision"]);
         let compiled = CompiledCase::new(&case);
-        let got = [Rules::Version8, Rules::Current]
+        let got = [RulesVersion::Version8, RulesVersion::Current]
             .map(|rules| compiled.answer_with_rules(&case, rules).name());
         assert_eq!(got, [of_version_8, current], "{file}");
     }

@@ -5,8 +5,8 @@
 
 use fastrand::Rng;
 use keystead_policy::{
-    Caller, Context, Document, Grant, Kind, MissingPermission, NamedDocument, NamedPrincipal,
-    Policies, Query, Rules, Verdict, decide, decide_retirement,
+    Caller, Context, Document, Grant, ImplicitDenyReason, Kind, NamedDocument, NamedPrincipal,
+    Policies, Query, RulesVersion, Verdict, decide, decide_retirement,
 };
 use keystead_types::AccountId;
 
@@ -137,7 +137,7 @@ impl ChainFixture {
             owner: account(OWN_ACCOUNT),
             context: &asked.context,
             encryption_context: &asked.encryption_context,
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         let grants = [given.to_grant(&self.grantees[place])];
         let policies =
@@ -231,7 +231,7 @@ struct RetireCase {
     /// The only action that the boundary allows. `session` is the equivalent for a session policy.
     boundary_action: Option<&'static str>,
     session_policy_action: Option<&'static str>,
-    expected: Result<(), Option<MissingPermission>>,
+    expected: Result<(), Option<ImplicitDenyReason>>,
 }
 
 fn user_arn(account: &str, name: &str) -> String {
@@ -270,7 +270,7 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OTHER_ACCOUNT,
             allow,
-            no(MissingPermission::Key),
+            no(ImplicitDenyReason::ResourcePolicyOrGrant),
         ),
         row(
             Caller::user(account(OTHER_ACCOUNT), "alice"),
@@ -278,11 +278,11 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OWN_ACCOUNT,
             allow,
-            no(MissingPermission::Key),
+            no(ImplicitDenyReason::ResourcePolicyOrGrant),
         ),
         // If the retiring principal is an account, its root and its permitted users may retire.
         row(root(OWN_ACCOUNT), by_account(), plain, OTHER_ACCOUNT, None, Ok(())),
-        row(alice(), by_account(), plain, OTHER_ACCOUNT, None, no(MissingPermission::Identity)),
+        row(alice(), by_account(), plain, OTHER_ACCOUNT, None, no(ImplicitDenyReason::Identity)),
         row(alice(), by_account(), plain, OTHER_ACCOUNT, allow, Ok(())),
         row(alice(), by_account(), plain, OTHER_ACCOUNT, deny, Err(None)),
         // The grantee may retire only if the grant includes `RetireGrant`.
@@ -300,11 +300,11 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OTHER_ACCOUNT,
             allow,
-            no(MissingPermission::Key),
+            no(ImplicitDenyReason::ResourcePolicyOrGrant),
         ),
         // The issuing account's root may retire, and so may users whose policies allow it.
         row(root(OWN_ACCOUNT), nobody.clone(), plain, OWN_ACCOUNT, None, Ok(())),
-        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, None, no(MissingPermission::Identity)),
+        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, None, no(ImplicitDenyReason::Identity)),
         row(alice(), nobody.clone(), plain, OWN_ACCOUNT, allow, Ok(())),
         row(alice(), nobody.clone(), plain, OWN_ACCOUNT, deny, Err(None)),
         // No other caller may retire, not even the account that owns the key.
@@ -314,7 +314,7 @@ fn only_authorised_principals_may_retire_a_grant() {
             plain,
             OTHER_ACCOUNT,
             None,
-            no(MissingPermission::Key),
+            no(ImplicitDenyReason::ResourcePolicyOrGrant),
         ),
         row(
             root(OTHER_ACCOUNT),
@@ -322,21 +322,21 @@ fn only_authorised_principals_may_retire_a_grant() {
             retires,
             OWN_ACCOUNT,
             None,
-            no(MissingPermission::Key),
+            no(ImplicitDenyReason::ResourcePolicyOrGrant),
         ),
         // Boundaries and session policies apply here too.
         bounded(row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())), "kms:RetireGrant"),
         bounded(
-            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(MissingPermission::Boundary)),
+            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(ImplicitDenyReason::Boundary)),
             "kms:Decrypt",
         ),
         in_session(row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())), "kms:RetireGrant"),
         in_session(
-            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(MissingPermission::Session)),
+            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(ImplicitDenyReason::Session)),
             "kms:Decrypt",
         ),
         in_session(
-            row(alice(), nobody, plain, OWN_ACCOUNT, allow, no(MissingPermission::Identity)),
+            row(alice(), nobody, plain, OWN_ACCOUNT, allow, no(ImplicitDenyReason::Identity)),
             "kms:Decrypt",
         ),
     ];
@@ -346,7 +346,7 @@ fn only_authorised_principals_may_retire_a_grant() {
 }
 
 /// Decides whether the row's caller may retire a grant to the user `grantee` on a key of `OWN_ACCOUNT`.
-fn decide_retire(row: &RetireCase) -> Result<(), Option<MissingPermission>> {
+fn decide_retire(row: &RetireCase) -> Result<(), Option<ImplicitDenyReason>> {
     let grantee = NamedPrincipal::parse_aws(&user_arn(OWN_ACCOUNT, "grantee")).unwrap();
     let retiring =
         row.retiring_principal.as_ref().map(|name| NamedPrincipal::parse_aws(name).unwrap());
@@ -380,7 +380,7 @@ fn decide_retire(row: &RetireCase) -> Result<(), Option<MissingPermission>> {
         owner: account(OWN_ACCOUNT),
         context: &Context::new(),
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     let grant = given.to_grant(&grantee);
     match decide_retirement(&query, &policies, &grant, retiring.as_ref(), account(row.issuer)) {

@@ -73,7 +73,7 @@ async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
         let may_lead =
-            !unfit || core.is_leader() || core.leader_silent_for(UNHEALTHY_ELECTION_DELAY).await;
+            !unfit || core.is_leader() || core.is_leader_silent_for(UNHEALTHY_ELECTION_DELAY).await;
         core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_verified());
         if unfit {
             core.transfer_to_healthier_member().await;

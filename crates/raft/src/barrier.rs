@@ -165,7 +165,7 @@ async fn majority_follows(
     while !enough(&followers) {
         let Some((id, answer)) = answers.next().await else { return false };
         let Ok(answer) = answer else { continue };
-        core.time.record_clock(NodeId(id), answer.clock, asked, core.clock.boottime());
+        core.time.record_voter_clock(NodeId(id), answer.clock, asked, core.clock.boottime());
         if answer.follows_leader {
             followers.push(id);
         }

@@ -5,7 +5,7 @@ use std::io;
 /// Runs `call` on a blocking thread if `blocks` is set, and otherwise on the current thread.
 ///
 /// Simulated stores pass `false`, so that a simulation stays on one thread.
-pub(crate) async fn run_blocking<T: Send + 'static>(
+pub(crate) async fn run_maybe_blocking<T: Send + 'static>(
     blocks: bool,
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -16,7 +16,7 @@ pub struct ClusterIdentity {
 impl ClusterIdentity {
     /// The DNS names in the certificate of a node.
     pub fn dns_names(self, node: NodeId) -> Vec<String> {
-        let mut names = vec![self.node_dns_name(node), self.member_dns_name()];
+        let mut names = vec![self.node_dns_name(node), self.incarnation_member_dns_name()];
         if self.incarnation != Incarnation::FIRST {
             names.push(member_dns_name(self.cluster));
         }
@@ -27,7 +27,7 @@ impl ClusterIdentity {
         format!("n-{node}.{}", self.dns_suffix())
     }
 
-    pub(crate) fn member_dns_name(self) -> String {
+    pub(crate) fn incarnation_member_dns_name(self) -> String {
         format!("member.{}", self.dns_suffix())
     }
 

@@ -54,8 +54,8 @@ impl Codec {
     }
 
     /// Returns a codec that encrypts with the root key in `sealed`, even if a newer one exists.
-    pub(crate) fn for_wrapped_roots(&self, sealed: &[WrappedRootKey]) -> Self {
-        let keyring = self.keyring.copy_up_to_epoch(seal::newest_epoch(sealed));
+    pub(crate) fn pinned_to_root_key(&self, sealed: &[WrappedRootKey]) -> Self {
+        let keyring = self.keyring.copy_up_to_root_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }
 

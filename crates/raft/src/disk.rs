@@ -26,7 +26,7 @@ pub struct DiskSpace {
 
 /// How much space must stay free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum MinFree {
+pub enum MinFreeSpace {
     /// The smaller of 1 GiB and 5 % of the file system.
     #[default]
     Automatic,
@@ -38,21 +38,21 @@ type SpaceProbe = Box<dyn Fn() -> io::Result<DiskSpace> + Send + Sync>;
 /// Reports whether a disk is too full for changes. It measures repeatedly, so it needs no reset.
 pub struct DiskGuard {
     probe: Option<SpaceProbe>,
-    min_free: MinFree,
+    min_free: MinFreeSpace,
     reserve_file: Option<PathBuf>,
     last_check: Mutex<Option<(Instant, bool)>>,
 }
 
 impl DiskGuard {
     /// Monitors the file system of this directory, and reserves some of its space.
-    pub fn for_dir(folder: &Path, min_free: MinFree) -> Self {
+    pub fn for_dir(folder: &Path, min_free: MinFreeSpace) -> Self {
         let (probed, reserve) = (folder.to_owned(), Some(folder.join(RESERVE_FILE)));
         Self { reserve_file: reserve, ..Self::with_probe(move || disk_space(&probed), min_free) }
     }
 
     pub fn with_probe(
         probe: impl Fn() -> io::Result<DiskSpace> + Send + Sync + 'static,
-        min_free: MinFree,
+        min_free: MinFreeSpace,
     ) -> Self {
         Self {
             probe: Some(Box::new(probe)),
@@ -64,7 +64,7 @@ impl DiskGuard {
 
     /// Monitors nothing. Used by nodes that do not write to a disk.
     pub fn disabled() -> Self {
-        let min_free = MinFree::default();
+        let min_free = MinFreeSpace::default();
         Self { probe: None, min_free, reserve_file: None, last_check: Mutex::new(None) }
     }
 
@@ -146,7 +146,7 @@ impl fmt::Debug for DiskGuard {
     }
 }
 
-impl MinFree {
+impl MinFreeSpace {
     fn bytes(self, total: u64) -> u64 {
         match self {
             Self::Automatic => GIB.min(total / 20),
@@ -170,9 +170,9 @@ mod tests {
 
     #[test]
     fn automatic_minimum_is_the_smaller_of_1_gib_and_5_percent() {
-        assert_eq!(MinFree::Automatic.bytes(10 * GIB), GIB / 2);
-        assert_eq!(MinFree::Automatic.bytes(1000 * GIB), GIB);
-        assert_eq!(MinFree::Bytes(5).bytes(1000 * GIB), 5);
+        assert_eq!(MinFreeSpace::Automatic.bytes(10 * GIB), GIB / 2);
+        assert_eq!(MinFreeSpace::Automatic.bytes(1000 * GIB), GIB);
+        assert_eq!(MinFreeSpace::Bytes(5).bytes(1000 * GIB), 5);
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
         let seen = Arc::clone(&free);
         let probe =
             move || Ok(DiskSpace { free_bytes: seen.load(Ordering::SeqCst), total_bytes: 100 });
-        let guard = DiskGuard::with_probe(probe, MinFree::Bytes(10));
+        let guard = DiskGuard::with_probe(probe, MinFreeSpace::Bytes(10));
         let start = Instant::now();
         assert!(guard.is_full(start));
         free.store(50, Ordering::SeqCst);
@@ -196,7 +196,7 @@ mod tests {
         let seen = Arc::clone(&free);
         let probe =
             move || Ok(DiskSpace { free_bytes: seen.load(Ordering::SeqCst), total_bytes: 1 << 30 });
-        let mut guard = DiskGuard::with_probe(probe, MinFree::Bytes(40 << 20));
+        let mut guard = DiskGuard::with_probe(probe, MinFreeSpace::Bytes(40 << 20));
         let file = folder.path().join(RESERVE_FILE);
         guard.reserve_file = Some(file.clone());
         let start = Instant::now();
@@ -221,7 +221,8 @@ mod tests {
         let space = disk_space(Path::new("/")).unwrap();
         assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes);
         assert!(
-            DiskGuard::for_dir(Path::new("/absent"), MinFree::Bytes(0)).is_full(Instant::now())
+            DiskGuard::for_dir(Path::new("/absent"), MinFreeSpace::Bytes(0))
+                .is_full(Instant::now())
         );
     }
 }

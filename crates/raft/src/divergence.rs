@@ -9,11 +9,11 @@ use arc_swap::ArcSwapOption;
 use keystead_state::StateDigest;
 use keystead_types::NodeId;
 
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::traits::{Batch, Column, Store};
 
 /// Where the [`DivergenceMark`] is stored in the `raft_meta` column, as index and then digest.
-const META_KEY: [u8; 1] = [0x09];
+const MARK_ROW: [u8; 1] = [0x09];
 
 /// What a comparison of state digests says about this node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,7 +127,7 @@ pub(crate) struct Divergence {
 impl Divergence {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a stored digest is damaged");
-        let stored = store.get(Column::RaftMeta, &META_KEY)?;
+        let stored = store.get(Column::RaftMeta, &MARK_ROW)?;
         let mark =
             stored.map(|bytes| DivergenceMark::decode(&bytes).ok_or_else(damaged)).transpose()?;
         Ok(Self {
@@ -162,11 +162,13 @@ impl Divergence {
         self.mark.store(mark.map(Arc::new));
         let (mut batch, store) = (Batch::default(), Arc::clone(&self.store));
         match mark {
-            Some(mark) => batch.put(Column::RaftMeta, META_KEY, mark.encode()),
-            None => batch.delete(Column::RaftMeta, META_KEY),
+            Some(mark) => batch.put(Column::RaftMeta, MARK_ROW, mark.encode()),
+            None => batch.delete(Column::RaftMeta, MARK_ROW),
         }
-        run_blocking(store.is_blocking(), move || store.write(batch).and_then(|()| store.sync()))
-            .await
+        run_maybe_blocking(store.is_blocking(), move || {
+            store.write(batch).and_then(|()| store.sync())
+        })
+        .await
     }
 }
 

@@ -32,11 +32,16 @@ impl Node {
         learner: bool,
     ) -> BoxFuture<'a, Result<MembershipStatus, MembershipChangeError>> {
         Box::pin(async move {
-            let (id, member) = (self.core.node_id, self.core.member.clone());
+            let (id, member) = (self.core.node_id, self.core.own_member.clone());
             let returning = self.core.is_committed_member(id).await;
-            self.change_via_seeds(
+            self.change_via_leader_or_seeds(
                 seeds,
-                MembershipChange::Enrol { id, member, learner, was_member: returning },
+                MembershipChange::Enrol {
+                    id,
+                    member,
+                    stays_learner: learner,
+                    was_member: returning,
+                },
             )
             .await
         })
@@ -50,13 +55,14 @@ impl Node {
             if !self.core.is_committed_member(id).await {
                 return self.core.removed_members.contains(id);
             }
-            let answer = self.change_via_seeds(seeds, MembershipChange::CheckMembership(id)).await;
+            let answer =
+                self.change_via_leader_or_seeds(seeds, MembershipChange::CheckMembership(id)).await;
             matches!(answer, Err(MembershipChangeError::Refused(_)))
         })
     }
 
     /// Sends a change to the leader. If no leader answers, tries each seed address in turn.
-    async fn change_via_seeds(
+    async fn change_via_leader_or_seeds(
         &self,
         seeds: &[String],
         change: MembershipChange,

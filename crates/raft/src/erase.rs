@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::log::LogStore;
 use crate::node_core::Core;
 use crate::requests::Unavailable;
@@ -62,7 +62,7 @@ pub(crate) async fn erase_through(
         wait_to_retry(core, deadline, "purging the log").await?;
     }
     let rewritten = Arc::clone(store);
-    Ok(run_blocking(store.is_blocking(), move || rewritten.erase_obsolete_data()).await?)
+    Ok(run_maybe_blocking(store.is_blocking(), move || rewritten.erase_obsolete_data()).await?)
 }
 
 async fn wait_to_retry(

@@ -25,7 +25,7 @@ pub const CRASH_POINTS: [&str; 19] = [
     INSTALL_AFTER_MARK,
     INSTALL_AFTER_WIPE,
     INSTALL_AFTER_ROWS,
-    INSTALL_AFTER_CLEAR,
+    INSTALL_AFTER_UNMARK,
 ];
 
 pub(crate) const LOG_BEFORE_WRITE: &str = "log_before_write";
@@ -46,7 +46,7 @@ pub(crate) const PURGE_AFTER_WRITE: &str = "purge_after_write";
 pub(crate) const INSTALL_AFTER_MARK: &str = "install_after_mark";
 pub(crate) const INSTALL_AFTER_WIPE: &str = "install_after_wipe";
 pub(crate) const INSTALL_AFTER_ROWS: &str = "install_after_rows";
-pub(crate) const INSTALL_AFTER_CLEAR: &str = "install_after_clear";
+pub(crate) const INSTALL_AFTER_UNMARK: &str = "install_after_clear";
 
 #[cfg(not(feature = "failpoints"))]
 #[inline(always)]

@@ -41,7 +41,7 @@ impl Health {
     }
 
     /// Runs `step` unless the node has failed. An error from `step` is recorded as fatal.
-    pub(crate) fn run_or_fail<T>(
+    pub(crate) fn run_critical<T>(
         &self,
         what: &str,
         step: impl FnOnce() -> io::Result<T>,

@@ -15,13 +15,13 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
+use crate::commit_index_guard;
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
     AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
     NotLeader, ProposeError, Unavailable,
 };
-use crate::stale_commit;
 use crate::traits::{AppendRequests, LeadershipConfirmation, NoAnswer, PeerSnapshot};
 use crate::types::{Proposal, TypeConfig, Vote};
 
@@ -66,7 +66,7 @@ impl Inbox {
         self.0.rollback_guard.ensure_verified()?;
         self.0
             .raft
-            .append_entries(stale_commit::strip_later_leader_commit(request))
+            .append_entries(commit_index_guard::strip_later_leader_commit(request))
             .await
             .map_err(no_answer)
     }
@@ -80,7 +80,7 @@ impl Inbox {
             return futures::stream::iter([Err(error)]).boxed();
         }
         let answers =
-            self.0.raft.stream_append(requests.map(stale_commit::strip_later_leader_commit));
+            self.0.raft.stream_append(requests.map(commit_index_guard::strip_later_leader_commit));
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()
     }
 
@@ -98,7 +98,8 @@ impl Inbox {
         let raft = &self.0.raft;
         let rollback_guard = &self.0.rollback_guard;
         if rollback_guard.may_have_voted(&request.vote)
-            || rollback_guard.awaits_longer_log(request.last_log_id, self.0.clock.monotonic())
+            || rollback_guard
+                .must_yield_to_longer_log(request.last_log_id, self.0.clock.monotonic())
         {
             let own = raft.with_raft_state(|state| *state.vote_ref()).await;
             let own = own.map_err(|error| NoAnswer(error.to_string()))?;

@@ -10,13 +10,12 @@
 //! and the disk through the traits in [`traits`].
 #![forbid(unsafe_code)]
 
-mod acknowledged;
 mod background;
 mod barrier;
 mod blocking;
 mod cluster_identity;
 mod codec;
-mod compare;
+mod commit_index_guard;
 mod disk;
 mod divergence;
 mod enrol;
@@ -35,20 +34,22 @@ mod node_core;
 mod node_metadata;
 mod options;
 pub mod peer;
-mod peers;
+mod peer_cache;
 #[cfg(test)]
 mod pitfall_tests;
 mod propose;
+mod proto_codec;
 mod removed_members;
 mod repair;
 mod requests;
 mod rollback_detection;
+mod rollback_state;
 mod root_key_rotation;
 mod rounds;
 #[cfg(feature = "testkit")]
 mod runtime;
 mod snapshot_data;
-mod stale_commit;
+mod state_comparison;
 mod status;
 #[cfg(test)]
 mod storage_suite;
@@ -56,9 +57,8 @@ mod store;
 mod time;
 pub mod traits;
 mod types;
-mod wire;
 
-pub use disk::{DiskGuard, DiskSpace, MinFree};
+pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
 pub use divergence::{Comparison, Verdict};
 pub use erase::EraseError;
 #[cfg(feature = "failpoints")]
@@ -75,7 +75,7 @@ pub use requests::{
     NotLeader, ProposeError, Unavailable,
 };
 #[cfg(feature = "testkit")]
-pub use runtime::{SeedableRuntime, seed_elections};
+pub use runtime::{SeedableRuntime, seed_openraft_rng};
 pub use snapshot_data::{IncomingSnapshot, SnapshotData};
 pub use status::{MemberStatus, Role, Status};
 #[cfg(feature = "testkit")]

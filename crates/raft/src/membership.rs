@@ -56,13 +56,13 @@ impl Core {
             return Err(MembershipChangeError::NoLeader { leader });
         }
         match change {
-            MembershipChange::Enrol { id, member, learner, was_member: returning } => {
+            MembershipChange::Enrol { id, member, stays_learner, was_member: returning } => {
                 // A removed node may still have a certificate, so do not trust its own claim alone.
                 let was_here = returning || self.removed_members.contains(id);
                 if was_here && self.membership_status(id) == MembershipStatus::Absent {
                     return removed_error(id);
                 }
-                self.enrol(id, member, learner).await
+                self.enrol(id, member, stays_learner).await
             }
             MembershipChange::CheckMembership(id) => {
                 // Confirm leadership first: a deposed leader may not know of a new member.
@@ -351,7 +351,7 @@ impl Core {
         let changing = self.raft.change_membership(change, false);
         match timeout(CHANGE_TIMEOUT, changing).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(change_error(error)),
+            Ok(Err(error)) => Err(to_membership_change_error(error)),
             Err(_) => Err(MembershipChangeError::NoLeader { leader: None }),
         }
     }
@@ -380,7 +380,7 @@ fn refused<T>(why: String) -> Result<T, MembershipChangeError> {
     Err(MembershipChangeError::Refused(why))
 }
 
-fn change_error(
+fn to_membership_change_error(
     error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
 ) -> MembershipChangeError {
     match error {

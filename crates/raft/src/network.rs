@@ -14,20 +14,20 @@ use openraft::raft::{
 };
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
+use crate::commit_index_guard;
 use crate::divergence::Divergence;
 use crate::member::Member;
 use crate::snapshot_data::SnapshotData;
-use crate::stale_commit;
 use crate::traits::{ConnectionPurpose, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
 /// Creates one client for each combination of peer and [`ConnectionPurpose`].
-pub(crate) struct Network {
+pub(crate) struct NetworkFactory {
     transport: Arc<dyn Transport>,
     divergence: Arc<Divergence>,
 }
 
-impl Network {
+impl NetworkFactory {
     pub(crate) fn new(transport: Arc<dyn Transport>, divergence: Arc<Divergence>) -> Self {
         Self { transport, divergence }
     }
@@ -38,7 +38,7 @@ impl Network {
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
+impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = Client;
 
     async fn new_client(&mut self, target: u64, member: &Member) -> Client {
@@ -75,7 +75,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        self.peer.append(stale_commit::strip_later_leader_commit(request), option.hard_ttl()).await
+        self.peer
+            .append(commit_index_guard::strip_later_leader_commit(request), option.hard_ttl())
+            .await
     }
 
     fn stream_append<'s, S>(
@@ -88,7 +90,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     {
         Box::pin(async move {
             if let Some(pipeline) = self.peer.pipeline() {
-                let requests = input.map(stale_commit::strip_later_leader_commit).boxed();
+                let requests = input.map(commit_index_guard::strip_later_leader_commit).boxed();
                 let answers = pipeline.append_stream(requests, option.hard_ttl()).await?;
                 return Ok(answers as BoxStream<'s, _>);
             }

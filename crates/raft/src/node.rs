@@ -18,24 +18,24 @@ use openraft::errors::{InitializeError, RaftError};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::acknowledged::{AckTable, RollbackGuard};
 use crate::background;
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
 use crate::divergence::Divergence;
 use crate::erase::{self, EraseError};
 use crate::health::Health;
 use crate::inbox::Inbox;
 use crate::log::LogStore;
-use crate::machine::{Machine, StopSignal};
+use crate::machine::{Machine, MachineDropSignal};
 use crate::member::Member;
-use crate::network::Network;
+use crate::network::NetworkFactory;
 use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
-use crate::peers::Peers;
+use crate::peer_cache::PeerCache;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
+use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
-use crate::time::ReplicatedTime;
+use crate::time::TimeProposer;
 use crate::traits::{Clock, ConnectionPurpose, NoAnswer, Store, Transport};
 use crate::types::TypeConfig;
 
@@ -78,7 +78,7 @@ pub struct Node {
     pub(crate) transport: Arc<dyn Transport>,
     read_consistency: ReadConsistency,
     tasks: Vec<JoinHandle<()>>,
-    machine_stopped: Mutex<Option<StopSignal>>,
+    state_machine_stop_signal: Mutex<Option<MachineDropSignal>>,
 }
 
 impl Node {
@@ -109,7 +109,7 @@ impl Node {
 
             let replacer = machine.replacer();
             let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
-            let network = Network::new(Arc::clone(&transport), Arc::clone(&divergence));
+            let network = NetworkFactory::new(Arc::clone(&transport), Arc::clone(&divergence));
             let started =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
@@ -120,7 +120,7 @@ impl Node {
             let core = Arc::new(Core {
                 node_id: format.node_id,
                 cluster_identity: format.cluster_identity(),
-                member: options.member,
+                own_member: options.member,
                 max_cluster_version: options.max_cluster_version,
                 ca_rotation_step: AtomicU64::new(0),
                 server_metrics: raft.server_metrics(),
@@ -136,8 +136,8 @@ impl Node {
                 clock,
                 entropy: options.entropy,
                 disk: options.disk_guard,
-                peers: Peers::new(Arc::clone(&transport)),
-                time: ReplicatedTime::default(),
+                peers: PeerCache::new(Arc::clone(&transport)),
+                time: TimeProposer::default(),
                 view_rounds: Arc::new(RoundQueue::new()),
                 read_index_rounds: Arc::new(RoundQueue::new()),
                 propose_timeout: options.propose_timeout,
@@ -149,7 +149,7 @@ impl Node {
             });
             let (tasks, reads) =
                 (background::spawn(&core, &options.timings), options.read_consistency);
-            let machine_stopped = Mutex::new(Some(ended));
+            let state_machine_stop_signal = Mutex::new(Some(ended));
             Ok(Self {
                 core,
                 log,
@@ -157,7 +157,7 @@ impl Node {
                 transport,
                 read_consistency: reads,
                 tasks,
-                machine_stopped,
+                state_machine_stop_signal,
             })
         })
     }
@@ -166,7 +166,7 @@ impl Node {
     /// that has never been a member of any cluster.
     pub fn initialise(&self) -> BoxFuture<'_, Result<(), InitialiseError>> {
         Box::pin(async move {
-            let members = BTreeMap::from([(self.core.node_id.0, self.core.member.clone())]);
+            let members = BTreeMap::from([(self.core.node_id.0, self.core.own_member.clone())]);
             match self.core.raft.initialize(members).await {
                 Ok(()) => {}
                 Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
@@ -287,7 +287,7 @@ impl Node {
     }
 
     /// Whether this node has never been a member of a cluster.
-    pub fn is_new(&self) -> bool {
+    pub fn has_never_joined(&self) -> bool {
         let watch = self.core.raft.metrics();
         let metrics = watch.borrow_watched();
         metrics.last_log_index.is_none() && metrics.last_applied.is_none()
@@ -312,7 +312,7 @@ impl Node {
 
     /// Returns the address at which other members reach this node.
     pub fn address(&self) -> &str {
-        &self.core.member.address
+        &self.core.own_member.address
     }
 
     pub fn id(&self) -> NodeId {
@@ -387,15 +387,19 @@ impl Node {
             self.abort_tasks();
             let stopped = self.core.raft.shutdown().await;
             stopped.map_err(|error| io::Error::other(error.to_string()))?;
-            let ended = self.machine_stopped.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let ended = self
+                .state_machine_stop_signal
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .take();
             if let Some(ended) = ended {
                 ended.wait(SHUTDOWN_TIMEOUT).await;
             }
             let (log, store) = (self.log.clone(), Arc::clone(&self.store));
             let health = self.core.health.clone();
-            run_blocking(store.is_blocking(), move || {
+            run_maybe_blocking(store.is_blocking(), move || {
                 log.stop();
-                health.run_or_fail("closing the store", || store.close())
+                health.run_critical("closing the store", || store.close())
             })
             .await
         })
@@ -412,12 +416,12 @@ impl Node {
     ///
     /// # Errors
     /// The disk was rolled back, and the node has stopped permanently.
-    pub fn check_rollback_at_seeds<'a>(
+    pub fn check_disk_rollback_with_seeds<'a>(
         &'a self,
         seeds: &'a [String],
     ) -> BoxFuture<'a, Result<(), NoAnswer>> {
         Box::pin(async move {
-            let others = seeds.iter().filter(|seed| **seed != self.core.member.address);
+            let others = seeds.iter().filter(|seed| **seed != self.core.own_member.address);
             let asked = others.map(|seed| {
                 let peer = self.transport.peer(None, seed, ConnectionPurpose::Forwarding);
                 async move { peer.ack_report(SEED_TIMEOUT).await.ok() }
@@ -443,7 +447,7 @@ async fn open_log(
 ) -> io::Result<LogStore> {
     let (blocks, store, health, clock) =
         (store.is_blocking(), Arc::clone(store), health.clone(), Arc::clone(clock));
-    run_blocking(blocks, move || LogStore::open(store, health, clock)).await
+    run_maybe_blocking(blocks, move || LogStore::open(store, health, clock)).await
 }
 
 fn check_cluster_id(view: &View, expected: ClusterId) -> Result<(), StartError> {

@@ -13,7 +13,6 @@ use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, Raft, ServerState};
 use tokio::time::Instant;
 
-use crate::acknowledged::{AckTable, RollbackGuard};
 use crate::codec::Codec;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
@@ -22,18 +21,19 @@ use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
 use crate::member::Member;
 use crate::peer::ClusterIdentity;
-use crate::peers::Peers;
+use crate::peer_cache::PeerCache;
 use crate::removed_members::RemovedMembers;
 use crate::requests::Unavailable;
+use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
-use crate::time::ReplicatedTime;
+use crate::time::TimeProposer;
 use crate::traits::{Archive, Clock, Entropy};
 use crate::types::{StoredMembership, TypeConfig};
 
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_identity: ClusterIdentity,
-    pub(crate) member: Member,
+    pub(crate) own_member: Member,
     pub(crate) max_cluster_version: u32,
     /// A counter of the CA rotation steps that this node's TLS connections have followed.
     pub(crate) ca_rotation_step: AtomicU64,
@@ -50,8 +50,8 @@ pub(crate) struct Core {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) disk: DiskGuard,
-    pub(crate) peers: Peers,
-    pub(crate) time: ReplicatedTime,
+    pub(crate) peers: PeerCache,
+    pub(crate) time: TimeProposer,
     /// Requests of this node that wait for a View.
     pub(crate) view_rounds: Arc<RoundQueue<Arc<View>>>,
     /// Requests from any member that wait for this node, as the leader, to confirm a read index.
@@ -93,7 +93,7 @@ impl Core {
     }
 
     /// Whether no leader has contacted this node for `duration`.
-    pub(crate) async fn leader_silent_for(&self, duration: Duration) -> bool {
+    pub(crate) async fn is_leader_silent_for(&self, duration: Duration) -> bool {
         // Openraft updates the vote's timestamp at every heartbeat of a leader.
         let heard = self.raft.with_raft_state(|state| state.vote_last_modified()).await;
         heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= duration))

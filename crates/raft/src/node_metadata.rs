@@ -13,11 +13,11 @@ use crate::traits::{Batch, Column, Store};
 pub const FORMAT_VERSION: u32 = 1;
 
 /// The key of the node's identity in the column `raft_meta`.
-const META_KEY: [u8; 1] = [0x01];
+const IDENTITY_ROW_KEY: [u8; 1] = [0x01];
 
 /// The key of the row in `raft_meta` that has the root key, wrapped by each seal. The row is apart
 /// from the write-once identity, so that it can be rewritten when a seal is removed.
-const WRAPPED_ROOTS_KEY: [u8; 1] = [0x06];
+const WRAPPED_ROOTS_ROW_KEY: [u8; 1] = [0x06];
 
 /// The first bytes of the identity row. They tell another program's database from a newer format.
 const MAGIC: [u8; 4] = *b"KSTD";
@@ -60,7 +60,7 @@ impl NodeMetadata {
 
     /// Reads the metadata. Returns `None` if the store has none yet.
     pub fn read(store: &dyn Store) -> Result<Option<Self>, NodeMetadataError> {
-        let Some(bytes) = store.get(Column::RaftMeta, &META_KEY)? else { return Ok(None) };
+        let Some(bytes) = store.get(Column::RaftMeta, &IDENTITY_ROW_KEY)? else { return Ok(None) };
         let damaged = |why: &str| NodeMetadataError::Damaged(why.to_owned());
         let rest = bytes.strip_prefix(&MAGIC).ok_or_else(|| damaged("its mark is missing"))?;
         let (version, message) =
@@ -71,7 +71,7 @@ impl NodeMetadata {
         }
         let form =
             NodeMetadataProto::decode(message).map_err(|error| damaged(&error.to_string()))?;
-        let roots = store.get(Column::RaftMeta, &WRAPPED_ROOTS_KEY)?.unwrap_or_default();
+        let roots = store.get(Column::RaftMeta, &WRAPPED_ROOTS_ROW_KEY)?.unwrap_or_default();
         let roots =
             WrappedRootsProto::decode(&roots[..]).map_err(|error| damaged(&error.to_string()))?;
         form.into_metadata(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
@@ -93,7 +93,7 @@ impl NodeMetadata {
         let message = NodeMetadataProto::from_metadata(self).encode_to_vec();
         let value = [&MAGIC[..], &FORMAT_VERSION.to_be_bytes(), &message].concat();
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, META_KEY, value);
+        batch.put(Column::RaftMeta, IDENTITY_ROW_KEY, value);
         put_wrapped_roots(&mut batch, &self.wrapped_root_keys);
         store.write(batch)?;
         store.sync()
@@ -105,7 +105,7 @@ pub(crate) fn put_wrapped_roots(batch: &mut Batch, roots: &[WrappedRootKey]) {
     let roots = roots.iter().map(Into::into).collect();
     batch.put(
         Column::RaftMeta,
-        WRAPPED_ROOTS_KEY,
+        WRAPPED_ROOTS_ROW_KEY,
         WrappedRootsProto { wrapped_root_keys: roots }.encode_to_vec(),
     );
 }
@@ -144,7 +144,7 @@ pub(crate) struct WrappedRootProto {
 
 impl From<&WrappedRootKey> for WrappedRootProto {
     fn from(root: &WrappedRootKey) -> Self {
-        let WrappedRootKey { seal_id, parameters, check_value, blob } = root.clone();
+        let WrappedRootKey { seal_id, parameters, check_value, ciphertext: blob } = root.clone();
         Self { seal_id, check_value, blob, parameters }
     }
 }
@@ -152,7 +152,7 @@ impl From<&WrappedRootKey> for WrappedRootProto {
 impl From<WrappedRootProto> for WrappedRootKey {
     fn from(form: WrappedRootProto) -> Self {
         let WrappedRootProto { seal_id, check_value, blob, parameters } = form;
-        Self { seal_id, parameters, check_value, blob }
+        Self { seal_id, parameters, check_value, ciphertext: blob }
     }
 }
 
@@ -190,7 +190,7 @@ mod tests {
             wrapped_root_keys: vec![WrappedRootKey {
                 seal_id: "file".into(),
                 check_value: vec![7; 16],
-                blob: vec![1, 2, 3],
+                ciphertext: vec![1, 2, 3],
                 parameters: vec![4],
             }],
             incarnation: Incarnation(6),
@@ -199,7 +199,7 @@ mod tests {
 
     fn put_raw_metadata(store: &MemStore, value: Vec<u8>) {
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, META_KEY, value);
+        batch.put(Column::RaftMeta, IDENTITY_ROW_KEY, value);
         store.write(batch).unwrap();
     }
 

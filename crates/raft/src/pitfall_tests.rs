@@ -260,7 +260,7 @@ async fn interrupted_snapshot_installation_leaves_no_partial_state() {
     for sync in 1..=2 {
         for survivors in 0..4 {
             let mut target = Fixture::new(Arc::clone(&source.keyring), 7).await;
-            target.store.fail_sync(sync);
+            target.store.fail_nth_sync(sync);
             let data = SnapshotData::from_bytes(bytes.clone());
             target.machine.install_snapshot(&meta, data.clone()).await.unwrap_err();
             let crashed = Arc::new(target.store.after_crash(survivors));

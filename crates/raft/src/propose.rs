@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::ProposeError;
-use crate::time::ReplicatedTime;
+use crate::time::TimeProposer;
 use crate::traits::ConnectionPurpose;
 use crate::types::{Proposal, TypeConfig};
 
@@ -23,7 +23,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The signature of `ReplicatedTime::next_time` and `ReplicatedTime::majority_time`.
 type TimeQuery = fn(
-    &ReplicatedTime,
+    &TimeProposer,
     (NodeId, UnixMillis),
     &[BTreeSet<u64>],
     UnixMillis,
@@ -89,12 +89,12 @@ impl Core {
             Some((id, _)) if id == self.node_id => {
                 self.propose_as_leader(command.clone(), limit).await
             }
-            Some((id, member)) => self.forward(id, &member, command, limit).await,
+            Some((id, member)) => self.forward_to_leader(id, &member, command, limit).await,
             None => Err(ProposeError::NoLeader { leader: None }),
         }
     }
 
-    async fn forward(
+    async fn forward_to_leader(
         &self,
         leader: NodeId,
         member: &Member,
@@ -139,7 +139,7 @@ impl Core {
         if self.divergence.has_diverged() {
             return Err(ProposeError::NoLeader { leader: None });
         }
-        command.time_ms = self.query_time(ReplicatedTime::next_time).0;
+        command.time_ms = self.query_time(TimeProposer::next_time).0;
         let proposal = self.encrypt(&command)?;
         let written = timeout(limit, self.raft.client_write(proposal)).await;
         let response = written.map_err(|_| ProposeError::Timeout)?.map_err(to_propose_error)?;
@@ -150,7 +150,7 @@ impl Core {
 
     /// Returns the time that the clocks of a majority have reached, as far as this node knows.
     pub(crate) fn majority_time(&self) -> UnixMillis {
-        self.query_time(ReplicatedTime::majority_time)
+        self.query_time(TimeProposer::majority_time)
     }
 
     fn query_time(&self, ask: TimeQuery) -> UnixMillis {

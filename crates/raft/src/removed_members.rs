@@ -12,7 +12,7 @@ use crate::traits::{Batch, Column, Store};
 use crate::types::StoredMembership;
 
 /// The row key under which the removed members' ids are stored in the column `raft_meta`.
-const META_KEY: [u8; 1] = [0x08];
+const REMOVED_MEMBERS_ROW_KEY: [u8; 1] = [0x08];
 
 /// The ids of the members whose removal this node has seen. An id is never reused.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct RemovedMembersProto {
 
 impl RemovedMembers {
     pub(crate) fn load(store: &dyn Store) -> io::Result<Self> {
-        let found = store.get(Column::RaftMeta, &META_KEY)?.unwrap_or_default();
+        let found = store.get(Column::RaftMeta, &REMOVED_MEMBERS_ROW_KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
         let ids = RemovedMembersProto::decode(&found[..]).map_err(invalid)?.ids;
         Ok(Self(Mutex::new(ids.into_iter().collect())))
@@ -52,7 +52,11 @@ impl RemovedMembers {
         let mut known = self.lock();
         known.extend(left);
         let ids = known.iter().copied().collect();
-        batch.put(Column::RaftMeta, META_KEY, RemovedMembersProto { ids }.encode_to_vec());
+        batch.put(
+            Column::RaftMeta,
+            REMOVED_MEMBERS_ROW_KEY,
+            RemovedMembersProto { ids }.encode_to_vec(),
+        );
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {

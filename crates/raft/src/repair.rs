@@ -41,7 +41,7 @@ pub enum RepairError {
     #[error("cannot keep a copy of the present state: {0}; nothing was changed")]
     Archive(io::Error),
     #[error("cannot fetch the state of {member}: {cause}")]
-    NoSnapshot {
+    FetchFailed {
         /// The name of the member that was asked for its state.
         member: String,
         cause: NoAnswer,
@@ -130,7 +130,7 @@ impl Core {
         let fetched =
             peer.fetch_snapshot(applied, self.snapshots.new_incoming_snapshot()?, SNAPSHOT_TIMEOUT);
         let failed =
-            |cause| RepairError::NoSnapshot { member: self.member_names([id].into_iter()), cause };
+            |cause| RepairError::FetchFailed { member: self.member_names([id].into_iter()), cause };
         let snapshot = fetched.await.map_err(failed)?;
         let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
         let reached = timeout(CATCH_UP_TIMEOUT, self.view_publisher.wait_for(covered)).await;

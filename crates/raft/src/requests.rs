@@ -36,7 +36,7 @@ pub enum MembershipChange {
         /// The node's name and address. The node replaces an unresponsive member of that name.
         member: Member,
         /// Whether the node stays a learner.
-        learner: bool,
+        stays_learner: bool,
         /// Whether the node has been a member. If so, and it was removed, the request fails.
         was_member: bool,
     },

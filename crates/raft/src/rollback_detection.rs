@@ -43,7 +43,7 @@ impl Core {
     /// Reports the highest index that the member `of` has acknowledged, as far as this node knows.
     pub(crate) async fn ack_report(&self, of: NodeId) -> Result<AckReport, NoAnswer> {
         let term = self.term().await?;
-        let live = if self.is_leader() { self.acked_index_of(of) } else { 0 };
+        let live = if self.is_leader() { self.live_acked_index_of(of) } else { 0 };
         let acknowledged = live.max(self.acked_indexes.index_of(of));
         let membership = self.effective_membership().await?;
         Ok(AckReport {
@@ -55,7 +55,7 @@ impl Core {
     }
 
     /// On the leader, returns the highest committed index that the member `id` has on its disk.
-    fn acked_index_of(&self, id: NodeId) -> u64 {
+    fn live_acked_index_of(&self, id: NodeId) -> u64 {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
         let progress = metrics.replication.as_ref().and_then(|all| all.get(&id.0)?.as_ref());
@@ -119,7 +119,9 @@ impl Core {
         self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
         let until = self.clock.monotonic() + LONGER_LOG_HEAD_START;
         self.rollback_guard.mark_verified(term, longest.map(|longest| (longest, until)));
-        while self.rollback_guard.awaits_longer_log(self.log.last_log_id(), self.clock.monotonic())
+        while self
+            .rollback_guard
+            .must_yield_to_longer_log(self.log.last_log_id(), self.clock.monotonic())
         {
             sleep(RETRY_DELAY).await;
         }
@@ -141,7 +143,7 @@ impl Core {
             let membership = self.membership();
             let members =
                 || membership.membership().nodes().map(|(id, member)| (NodeId(*id), member));
-            let table = members().map(|(id, _)| (id.0, self.acked_index_of(id)));
+            let table = members().map(|(id, _)| (id.0, self.live_acked_index_of(id)));
             let table: BTreeMap<u64, u64> = table.collect();
             if let Err(error) = self.acked_indexes.record(&table) {
                 tracing::warn!(%error, "cannot save the log positions acknowledged by the members");

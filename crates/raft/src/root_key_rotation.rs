@@ -39,7 +39,7 @@ impl Core {
     ) -> Result<Vec<WrappedRootKey>, NoAnswer> {
         let receiver = self.root_key_receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
-        let opened = receiver.decrypt(&self.associated_data(self.node_id), &next.encrypted_key);
+        let opened = receiver.decrypt(&self.root_key_aad_for(self.node_id), &next.encrypted_key);
         let root = opened.and_then(|bytes| RootKey::decode(&bytes));
         let root = root.map_err(|error| NoAnswer(error.to_string()))?;
         let sealed = self.wrap_with_open_seals(&root);
@@ -67,7 +67,7 @@ impl Core {
             let telling = async {
                 let keys = peer.new_receiver_keys(REQUEST_TIMEOUT).await?;
                 let encrypted_key =
-                    encrypt_message(&keys, &self.associated_data(id), &root.encode())
+                    encrypt_message(&keys, &self.root_key_aad_for(id), &root.encode())
                         .map_err(|error| NoAnswer(error.to_string()))?;
                 peer.add_pending_root_key(
                     NextRootKey { encrypted_key, wrapped_root_keys: sealed.to_vec() },
@@ -91,7 +91,7 @@ impl Core {
         (sealed, untold)
     }
 
-    fn associated_data(&self, member: NodeId) -> Vec<u8> {
+    fn root_key_aad_for(&self, member: NodeId) -> Vec<u8> {
         root_key_aad(self.codec.cluster_id(), member)
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct RoundQueue<P> {
     // `None` once the node is stopping.
     waiters: Mutex<Option<Vec<Waiter<P>>>>,
     waiter_arrived: Notify,
-    confirmed_at: Mutex<Option<Instant>>,
+    last_success_started_at: Mutex<Option<Instant>>,
 }
 
 struct Waiter<P> {
@@ -43,7 +43,7 @@ impl<P> RoundQueue<P> {
         Self {
             waiters: Mutex::new(Some(Vec::new())),
             waiter_arrived: Notify::new(),
-            confirmed_at: Mutex::new(None),
+            last_success_started_at: Mutex::new(None),
         }
     }
 
@@ -70,7 +70,7 @@ impl<P> RoundQueue<P> {
 
     /// Returns how long ago the last successful round began.
     pub(crate) fn confirmation_age(&self, clock: &dyn Clock) -> Option<Duration> {
-        let began = *self.confirmed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let began = *self.last_success_started_at.lock().unwrap_or_else(PoisonError::into_inner);
         Some(clock.boottime().saturating_duration_since(began?))
     }
 
@@ -85,7 +85,7 @@ impl<P> RoundQueue<P> {
     }
 
     fn record_confirmed(&self, began: Instant) {
-        *self.confirmed_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(began);
+        *self.last_success_started_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(began);
     }
 }
 

@@ -21,7 +21,7 @@ enum StoreKind {
     Rocks,
     Memory,
     Simulated,
-    SimulatedBlocking,
+    SimulatedWithFlusherThread,
 }
 
 type OpenedStores = Arc<Mutex<Vec<Weak<dyn Store>>>>;
@@ -47,7 +47,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
             StoreKind::Rocks => Arc::new(RocksStore::open(&folder.path().join("db")).unwrap()),
             StoreKind::Memory => Arc::new(MemStore::new()),
             StoreKind::Simulated => Arc::new(SimStore::new()),
-            StoreKind::SimulatedBlocking => Arc::new(SimStore::blocking()),
+            StoreKind::SimulatedWithFlusherThread => Arc::new(SimStore::blocking()),
         };
         self.opened.lock().unwrap().push(Arc::downgrade(&store));
         let snapshots = match self.kind {
@@ -93,5 +93,5 @@ async fn suite_passes_on_the_simulated_disk() {
 
 #[tokio::test]
 async fn suite_passes_on_the_simulated_disk_with_a_flusher_thread() {
-    Suite::test_all(Builder::new(StoreKind::SimulatedBlocking)).await.unwrap();
+    Suite::test_all(Builder::new(StoreKind::SimulatedWithFlusherThread)).await.unwrap();
 }

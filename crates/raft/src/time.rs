@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// How much more than the elapsed monotonic time one proposal may advance the replicated clock.
 const MAX_JUMP_MS: u64 = 1000;
 /// How long a voter's clock report is valid.
-const REPORT_TTL: Duration = Duration::from_secs(3);
+const CLOCK_REPORT_TTL: Duration = Duration::from_secs(3);
 /// A clock report that takes longer to arrive is ignored.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The largest difference at which two clocks still agree. Greater skew is logged as an error.
@@ -23,7 +23,7 @@ const MAX_SKEW_MS: u64 = 2000;
 
 /// Computes the time to propose.
 #[derive(Debug, Default)]
-pub(crate) struct ReplicatedTime {
+pub(crate) struct TimeProposer {
     state: Mutex<State>,
 }
 
@@ -39,10 +39,16 @@ struct State {
     reports: BTreeMap<NodeId, (UnixMillis, Instant)>,
 }
 
-impl ReplicatedTime {
+impl TimeProposer {
     /// Records a voter's wall clock, which this node requested at `asked`. Ignores a late response,
     /// for example after this process was paused, because its time is outdated.
-    pub(crate) fn record_clock(&self, id: NodeId, clock: UnixMillis, asked: Instant, now: Instant) {
+    pub(crate) fn record_voter_clock(
+        &self,
+        id: NodeId,
+        clock: UnixMillis,
+        asked: Instant,
+        now: Instant,
+    ) {
         if now.saturating_duration_since(asked) <= MAX_ROUND_TRIP {
             self.lock().reports.insert(id, (clock, now));
         }
@@ -131,7 +137,7 @@ impl State {
     fn clock_of(&self, id: u64, now: Instant) -> Option<UnixMillis> {
         let (clock, at) = self.reports.get(&NodeId(id))?;
         let age = now.saturating_duration_since(*at);
-        (age <= REPORT_TTL).then(|| clock.plus(millis(age)))
+        (age <= CLOCK_REPORT_TTL).then(|| clock.plus(millis(age)))
     }
 
     /// The greatest time that a majority has reached in each voter set of a joint configuration.
@@ -173,14 +179,14 @@ mod tests {
 
     /// A simulated Region with three voters. Voter 1 is the local node.
     struct Region {
-        time: ReplicatedTime,
+        time: TimeProposer,
         started_at: Instant,
         clock: UnixMillis,
     }
 
     impl Region {
         fn new() -> Self {
-            let (time, clock) = (ReplicatedTime::default(), UnixMillis(START.0 - HOUR_MS));
+            let (time, clock) = (TimeProposer::default(), UnixMillis(START.0 - HOUR_MS));
             Self { time, started_at: Instant::now(), clock }
         }
 
@@ -189,7 +195,7 @@ mod tests {
             let now = self.started_at + Duration::from_millis(after);
             let clock = |off: i64| START.plus(after).0.saturating_add_signed(off);
             for (id, off) in [(2, off[1]), (3, off[2])] {
-                self.time.record_clock(NodeId(id), UnixMillis(clock(off)), now, now);
+                self.time.record_voter_clock(NodeId(id), UnixMillis(clock(off)), now, now);
             }
             let own = (NodeId(1), UnixMillis(clock(off[0])));
             let voters = [BTreeSet::from([1, 2, 3])];
@@ -228,7 +234,7 @@ mod tests {
         let mut region = Region::new();
         let (own, voters) = ((NodeId(1), START), [BTreeSet::from([1, 2, 3])]);
         let (day, now) = (24 * HOUR_MS, region.started_at);
-        region.time.record_clock(NodeId(2), UnixMillis(START.0 - day), now, now);
+        region.time.record_voter_clock(NodeId(2), UnixMillis(START.0 - day), now, now);
         let time = region.time.next_time(own, &voters, region.clock, NO_SHIFT, region.started_at);
         assert_eq!(time, region.clock, "the region is not younger than it was");
         let day = i64::try_from(24 * HOUR_MS).unwrap();
@@ -267,12 +273,12 @@ mod tests {
         region.propose(0, [0, 0, 0]);
         let woken = region.started_at + Duration::from_secs(60);
         let voters = BTreeSet::from([1, 2, 3]);
-        region.time.record_clock(NodeId(1), START.plus(60_000), woken, woken);
+        region.time.record_voter_clock(NodeId(1), START.plus(60_000), woken, woken);
         for other in [2, 3] {
-            region.time.record_clock(NodeId(other), START, region.started_at, woken);
+            region.time.record_voter_clock(NodeId(other), START, region.started_at, woken);
         }
         assert_eq!(region.time.skewed_clocks(&voters, woken), []);
-        region.time.record_clock(NodeId(2), START.plus(60_000), woken, woken);
+        region.time.record_voter_clock(NodeId(2), START.plus(60_000), woken, woken);
         assert_eq!(region.time.skewed_clocks(&voters, woken), []);
     }
 

@@ -18,7 +18,7 @@ openraft::declare_raft_types!(
     /// The types that this crate uses with openraft.
     pub TypeConfig:
         D = Proposal,
-        R = Reply,
+        R = EntryOutcome,
         NodeId = u64,
         Node = crate::member::Member,
         AsyncRuntime = Runtime,
@@ -97,15 +97,15 @@ impl fmt::Display for Proposal {
 
 /// The outcome of applying an entry; `None` for an entry without a command.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Reply(pub Option<Outcome>);
+pub struct EntryOutcome(pub Option<Outcome>);
 
-impl Serialize for Reply {
+impl Serialize for EntryOutcome {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.0.as_ref().map(Outcome::encode_to_vec).serialize(serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Reply {
+impl<'de> Deserialize<'de> for EntryOutcome {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let bytes = Option::<Vec<u8>>::deserialize(deserializer)?;
         let outcome = bytes.map(|bytes| Outcome::decode(&bytes[..])).transpose();

@@ -47,15 +47,16 @@ pub fn ensure_account<'a>(
         let view = server.view();
         if view.account(new.account).is_some() {
             let known = view.access_key(&new.access_key_id).is_some_and(|credential| {
-                let secret = server.decrypt_secret(credential);
+                let secret = server.decrypt_access_key_secret(credential);
                 credential.account == new.account
                     && secret.is_ok_and(|s| constant_time_eq(&s, new.secret.as_bytes()))
             });
             return if known { Ok(()) } else { Err(RegionError::AccountExists(new.account)) };
         }
-        let sealed_secret = server.encrypt_secret(new.access_key_id.as_str(), &new.secret)?;
+        let sealed_secret =
+            server.encrypt_access_key_secret(new.access_key_id.as_str(), &new.secret)?;
         server
-            .apply_system(command::Operation::CreateAccount(proto::CreateAccount {
+            .propose_system_checked(command::Operation::CreateAccount(proto::CreateAccount {
                 account: new.account.number(),
                 access_key_id: new.access_key_id.to_string(),
                 sealed_secret,
@@ -72,11 +73,11 @@ pub async fn set_suspended(
     suspended: bool,
 ) -> Result<(), RegionError> {
     if server.view().account(account).is_none() {
-        return Err(RegionError::NoAccount(account));
+        return Err(RegionError::AccountNotFound(account));
     }
     let account = account.number();
     let command = proto::SetAccountSuspended { account, suspended };
-    server.apply_system(command::Operation::SetAccountSuspended(command)).await
+    server.propose_system_checked(command::Operation::SetAccountSuspended(command)).await
 }
 
 /// The identity whose sessions are revoked.
@@ -96,23 +97,23 @@ pub async fn revoke_sessions(
 ) -> Result<(), RegionError> {
     let view = server.view();
     if view.account(account).is_none() {
-        return Err(RegionError::NoAccount(account));
+        return Err(RegionError::AccountNotFound(account));
     }
     let mut command = proto::RevokeSessions { account: account.number(), ..Default::default() };
     match owner {
         SessionOwner::Root => {}
         SessionOwner::User(name) => {
             if name.parse().ok().and_then(|name| view.user_named(account, &name)).is_none() {
-                return Err(RegionError::NoUser(name, account));
+                return Err(RegionError::UserNotFound(name, account));
             }
             command.user = name;
         }
         SessionOwner::Role(name) => {
             if name.parse().ok().and_then(|name| view.role_named(account, &name)).is_none() {
-                return Err(RegionError::NoRole(name, account));
+                return Err(RegionError::RoleNotFound(name, account));
             }
             command.role = name;
         }
     }
-    server.apply_system(command::Operation::RevokeSessions(command)).await
+    server.propose_system_checked(command::Operation::RevokeSessions(command)).await
 }

@@ -42,9 +42,9 @@ pub enum RegionError {
     #[error("the signing keys of the other region cannot be read")]
     InvalidPeerKeys,
     #[error("there is no account {0}")]
-    NoAccount(AccountId),
+    AccountNotFound(AccountId),
     #[error("there is no user {0} in account {1}")]
-    NoUser(String, AccountId),
+    UserNotFound(String, AccountId),
     #[error("there is no role {0} in account {1}")]
-    NoRole(String, AccountId),
+    RoleNotFound(String, AccountId),
 }

@@ -44,7 +44,7 @@ impl RegionServer {
     }
 
     /// Generates material for a key, and wraps it with the current domain key.
-    pub async fn new_material(
+    pub async fn generate_material(
         &self,
         view: &View,
         account: AccountId,
@@ -122,12 +122,12 @@ impl RegionServer {
         Ok(())
     }
 
-    pub async fn new_material_for_key(
+    pub async fn generate_material_for_key(
         &self,
         view: &View,
         key: &Key,
     ) -> Result<proto::MaterialRecord, Error> {
-        self.new_material(view, key.account, key.id, key.spec, key.usage).await
+        self.generate_material(view, key.account, key.id, key.spec, key.usage).await
     }
 }
 

@@ -80,7 +80,7 @@ impl<'a> Paginator<'a> {
         id: impl Fn(&S) -> String,
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Error> {
-        self.page_until(limit, items, id, |item| Ok((show(item), false)))
+        self.page_until_full(limit, items, id, |item| Ok((show(item), false)))
     }
 
     /// Like [`Self::page`], but for large items: the page ends early at [`MAX_PAGE_BYTES`].
@@ -92,7 +92,7 @@ impl<'a> Paginator<'a> {
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Error> {
         let mut size = PageByteCounter::default();
-        self.page_until(limit, items, id, |item| {
+        self.page_until_full(limit, items, id, |item| {
             let shown = show(item);
             let is_full = size.add_and_check_full(&shown);
             Ok((shown, is_full))
@@ -100,7 +100,7 @@ impl<'a> Paginator<'a> {
     }
 
     /// Like [`Self::page`], but `show` also returns a flag: true ends the page after that item.
-    pub fn page_until<S, T, E: From<Error>>(
+    pub fn page_until_full<S, T, E: From<Error>>(
         &self,
         limit: usize,
         items: impl Iterator<Item = S>,

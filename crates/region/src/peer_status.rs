@@ -84,28 +84,25 @@ impl PeerTracker {
     /// `STARTUP_WAIT` has passed. Returns whether the caller needs a newer View.
     pub async fn wait_for_peers(&self, view: &View, key: &Key) -> bool {
         let mut waited = false;
-        while self.started.elapsed() < STARTUP_WAIT
-            && self.first_response_index(view, key).is_none()
+        while self.started.elapsed() < STARTUP_WAIT && self.required_view_index(view, key).is_none()
         {
             tokio::time::sleep(POLL_INTERVAL).await;
             waited = true;
         }
         waited
-            || self
-                .first_response_index(view, key)
-                .is_some_and(|index| view.applied_index() < index)
+            || self.required_view_index(view, key).is_some_and(|index| view.applied_index() < index)
     }
 
     /// Returns whether `view` reflects a response, since startup, from each peer with a related
     /// key. Before that, this Region cannot rule out that it was rolled back and that the primary
     /// has moved. Ignores Regions lost in a failover, and peers that never exchanged a message.
     pub fn peers_have_responded(&self, view: &View, key: &Key) -> bool {
-        self.first_response_index(view, key).is_some_and(|index| view.applied_index() >= index)
+        self.required_view_index(view, key).is_some_and(|index| view.applied_index() >= index)
     }
 
     /// Returns the log index that a View needs for `peers_have_responded` to hold, or `None` if a
     /// peer has not responded yet.
-    fn first_response_index(&self, view: &View, key: &Key) -> Option<u64> {
+    fn required_view_index(&self, view: &View, key: &Key) -> Option<u64> {
         let Some(relatives) = key.multi_region.as_deref() else { return Some(0) };
         let mut met = view.region_peers().map(|peer| &peer.region).filter(|region| {
             let there =

@@ -26,7 +26,7 @@ use crate::security::SecuritySettings;
 use crate::signing_keys::SigningKeys;
 use crate::slow_work::SlowWorkPool;
 use crate::throttle::{RequestQuotas, Throttle};
-use crate::uses::{IdentityUses, KeyUses};
+use crate::uses::{IdentityUseTracker, KeyUseTracker};
 
 const MATERIAL_CACHE_CAPACITY: usize = 10_000;
 
@@ -40,8 +40,8 @@ pub struct RegionServer {
     /// Threads for slow key generation, such as RSA.
     pub key_generation_pool: SlowWorkPool,
     /// Key usage that has not been reported to the replicated state yet.
-    pub key_uses: KeyUses,
-    pub identity_uses: IdentityUses,
+    pub key_uses: KeyUseTracker,
+    pub identity_uses: IdentityUseTracker,
     pub throttle: Throttle,
     pub peer_tracker: PeerTracker,
     pub settings: RequestSettings,
@@ -75,8 +75,8 @@ impl RegionServer {
             material_cache: MaterialCache::new(MATERIAL_CACHE_CAPACITY),
             signing_keys: SigningKeys::new(),
             key_generation_pool: SlowWorkPool::in_background(),
-            key_uses: KeyUses::new(),
-            identity_uses: IdentityUses::new(),
+            key_uses: KeyUseTracker::new(),
+            identity_uses: IdentityUseTracker::new(),
             throttle: Throttle::new(RequestQuotas::default()),
             peer_tracker: PeerTracker::new(),
             settings: RequestSettings::default(),
@@ -121,7 +121,7 @@ impl RegionServer {
     pub async fn propose(&self, command: Command) -> Result<AppliedCommand, Error> {
         let view = self.view();
         if view.is_initialised() && !is_supported(&command, view.cluster_version()) {
-            return Err(messages::members_too_old());
+            return Err(messages::cluster_version_too_old());
         }
         match self.node.propose(command).await {
             Ok((outcome, index)) => Ok(AppliedCommand { outcome, index }),
@@ -166,24 +166,34 @@ impl RegionServer {
     }
 
     /// Proposes a system command, waits until it is applied, and turns a rejection into an error.
-    pub async fn apply_system(&self, operation: command::Operation) -> Result<(), RegionError> {
+    pub async fn propose_system_checked(
+        &self,
+        operation: command::Operation,
+    ) -> Result<(), RegionError> {
         match self.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(no)) => Err(RegionError::Rejected(no.reason())),
             _ => Ok(()),
         }
     }
 
-    pub fn decrypt_secret(&self, credential: &AccessKey) -> Result<Zeroizing<Vec<u8>>, Error> {
+    pub fn decrypt_access_key_secret(
+        &self,
+        credential: &AccessKey,
+    ) -> Result<Zeroizing<Vec<u8>>, Error> {
         self.keyring
             .decrypt_value(
                 Purpose::Credential,
                 credential.id.as_str().as_bytes(),
-                &credential.sealed_secret,
+                &credential.encrypted_secret,
             )
             .map_err(|_| decryption_error("an access key's secret"))
     }
 
-    pub fn encrypt_secret(&self, access_key_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
+    pub fn encrypt_access_key_secret(
+        &self,
+        access_key_id: &str,
+        secret: &str,
+    ) -> Result<Vec<u8>, Error> {
         self.keyring
             .encrypt_value(Purpose::Credential, access_key_id.as_bytes(), secret.as_bytes())
             .map_err(|_| messages::internal())

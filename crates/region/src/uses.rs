@@ -68,10 +68,10 @@ pub struct UsageTracker<U: ResourceUse> {
     hasher: RandomState,
 }
 
-pub type KeyUses = UsageTracker<KeyUse>;
+pub type KeyUseTracker = UsageTracker<KeyUse>;
 
 /// The latest uses of access keys and roles.
-pub type IdentityUses = UsageTracker<IdentityUse>;
+pub type IdentityUseTracker = UsageTracker<IdentityUse>;
 
 impl<U: ResourceUse> Default for UsageTracker<U> {
     fn default() -> Self {
@@ -106,7 +106,7 @@ impl<U: ResourceUse> UsageTracker<U> {
     /// Returns the uses to report: those at least `min_lag_ms` newer than the last use in `view`.
     /// If they do not fit into one command, returns those with the largest lag.
     /// Also forgets the uses that `view` already has, and the uses of deleted resources.
-    pub fn unreported(&self, view: &View, min_lag_ms: u64) -> Vec<U> {
+    pub fn uses_to_report(&self, view: &View, min_lag_ms: u64) -> Vec<U> {
         let mut uses = Vec::new();
         for shard in &self.shards {
             lock(shard).retain(|_, noted| {
@@ -223,12 +223,12 @@ mod tests {
 
     #[test]
     fn latest_use_is_kept_until_it_is_reported() {
-        let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
+        let (uses, mut view) = (KeyUseTracker::new(), view_with_keys(0..1));
         for at in [2 * MINUTE_MS, 3 * MINUTE_MS, MINUTE_MS] {
             uses.record(key_use(0, at));
         }
         assert_eq!(uses.latest_use(&key_id(0)), Some(key_use(0, 3 * MINUTE_MS)));
-        let reported = uses.unreported(&view, MINUTE_MS);
+        let reported = uses.uses_to_report(&view, MINUTE_MS);
         assert_eq!(reported, [key_use(0, 3 * MINUTE_MS)]);
         report_uses(&mut view, &reported);
         uses.record(key_use(0, 5 * MINUTE_MS));
@@ -238,46 +238,46 @@ mod tests {
             Some(key_use(0, 5 * MINUTE_MS)),
             "a later one was not told"
         );
-        let reported = uses.unreported(&view, MINUTE_MS);
+        let reported = uses.uses_to_report(&view, MINUTE_MS);
         uses.remove_reported(&reported);
         assert_eq!(uses.latest_use(&key_id(0)), None);
     }
 
     #[test]
     fn use_within_the_minimum_lag_is_not_reported() {
-        let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
+        let (uses, mut view) = (KeyUseTracker::new(), view_with_keys(0..1));
         report_uses(&mut view, &[key_use(0, 10 * MINUTE_MS)]);
         uses.record(key_use(0, 11 * MINUTE_MS - 1));
-        assert_eq!(uses.unreported(&view, MINUTE_MS), []);
-        assert_eq!(uses.unreported(&view, 0).len(), 1, "a node that stops tells it");
+        assert_eq!(uses.uses_to_report(&view, MINUTE_MS), []);
+        assert_eq!(uses.uses_to_report(&view, 0).len(), 1, "a node that stops tells it");
         uses.record(key_use(0, 11 * MINUTE_MS));
-        assert_eq!(uses.unreported(&view, MINUTE_MS), [key_use(0, 11 * MINUTE_MS)]);
+        assert_eq!(uses.uses_to_report(&view, MINUTE_MS), [key_use(0, 11 * MINUTE_MS)]);
     }
 
     #[test]
     fn already_reported_uses_and_uses_of_missing_keys_are_dropped() {
-        let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
+        let (uses, mut view) = (KeyUseTracker::new(), view_with_keys(0..1));
         report_uses(&mut view, &[key_use(0, 10 * MINUTE_MS)]);
         uses.record(key_use(0, 10 * MINUTE_MS));
         uses.record(key_use(1, 10 * MINUTE_MS));
-        assert_eq!(uses.unreported(&view, 0), []);
+        assert_eq!(uses.uses_to_report(&view, 0), []);
         assert_eq!((uses.latest_use(&key_id(0)), uses.latest_use(&key_id(1))), (None, None));
     }
 
     #[test]
     fn report_is_capped_and_prefers_uses_with_the_largest_lag() {
         let all = u16::try_from(KEY_USES_PER_COMMAND).unwrap() + 10;
-        let (uses, view) = (KeyUses::new(), view_with_keys(0..all));
+        let (uses, view) = (KeyUseTracker::new(), view_with_keys(0..all));
         for number in 0..all {
             uses.record(key_use(number, u64::from(all - number) * MINUTE_MS));
         }
-        let reported = uses.unreported(&view, MINUTE_MS);
+        let reported = uses.uses_to_report(&view, MINUTE_MS);
         assert_eq!(reported.len(), KEY_USES_PER_COMMAND);
         assert!(
             (0..10)
                 .all(|late| !reported.iter().any(|key_use| key_use.key == key_id(all - 1 - late)))
         );
         uses.remove_reported(&reported);
-        assert_eq!(uses.unreported(&view, MINUTE_MS).len(), 10);
+        assert_eq!(uses.uses_to_report(&view, MINUTE_MS).len(), 10);
     }
 }

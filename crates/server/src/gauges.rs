@@ -13,7 +13,7 @@ use crate::served_region::ServedRegion;
 /// Sets the gauges to their current values. May block while it reads the free disk space.
 pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
-    let is_sealed = matches!(readiness.startup_state(), NotReady::Sealed);
+    let is_sealed = matches!(readiness.not_started_reason(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
     gauge!("keystead_request_memory_bytes").set(budget::CLIENT_BUDGET.used_bytes() as f64);
     gauge!("keystead_request_memory_limit_bytes").set(budget::CLIENT_BUDGET.limit() as f64);

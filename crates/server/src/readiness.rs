@@ -49,7 +49,7 @@ pub(crate) enum NotReady {
     Draining,
     /// A Region's read barrier failed, for example because there is no quorum.
     #[error(transparent)]
-    Barrier(#[from] Error),
+    BarrierFailed(#[from] Error),
     /// Requests would fail, because they cannot be audited.
     #[error("the disk of the audit trail is full")]
     AuditDiskFull,
@@ -97,7 +97,7 @@ impl Readiness {
     }
 
     /// Returns why the process serves no Regions yet: it is sealed or starting.
-    pub(crate) fn startup_state(&self) -> NotReady {
+    pub(crate) fn not_started_reason(&self) -> NotReady {
         match &self.unseal_gate {
             Some(unsealer) if unsealer.is_awaiting_unseal() => NotReady::Sealed,
             _ => NotReady::Starting,
@@ -111,7 +111,7 @@ impl Readiness {
     }
 
     /// Marks the process as permanently not ready.
-    pub fn drain(&self) {
+    pub fn mark_draining(&self) {
         self.draining.send_replace(true);
     }
 
@@ -129,7 +129,7 @@ impl Readiness {
         if self.audit.as_ref().is_some_and(|audit| !audit.has_free_space()) {
             return Err(NotReady::AuditDiskFull);
         }
-        for served in self.regions().ok_or_else(|| self.startup_state())? {
+        for served in self.regions().ok_or_else(|| self.not_started_reason())? {
             let ServedRegion { server: region, enrolment, .. } = &**served;
             if enrolment.was_removed() {
                 return Err(NotReady::Removed(region.name().clone()));
@@ -222,10 +222,10 @@ mod tests {
         assert_eq!(watching.next().await, Some(true));
 
         region.server.node().shutdown().await.unwrap();
-        assert!(matches!(readiness.check().await, Err(NotReady::Barrier(_))));
+        assert!(matches!(readiness.check().await, Err(NotReady::BarrierFailed(_))));
         assert_eq!(watching.next().await, Some(false));
         // The stream has already reported "not ready", so draining ends it without another item.
-        readiness.drain();
+        readiness.mark_draining();
         assert_eq!(watching.next().await, None);
     }
 
@@ -235,7 +235,7 @@ mod tests {
         let mut watching = Box::pin(readiness.clone().watch());
         assert_eq!(watching.next().await, Some(true));
         let began = Instant::now();
-        let (reported, ()) = tokio::join!(watching.next(), async { readiness.drain() });
+        let (reported, ()) = tokio::join!(watching.next(), async { readiness.mark_draining() });
         assert_eq!(reported, Some(false));
         assert!(began.elapsed() < WATCH_INTERVAL / 2);
         assert_eq!(watching.next().await, None);

@@ -28,7 +28,7 @@ pub struct ServedRegion {
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
     pub(crate) maintenance: MaintenanceSettings,
-    pub(crate) prepared_changes: PreparedChanges,
+    pub(crate) prepared_seal_changes: PreparedChanges,
 }
 
 impl ServedRegion {
@@ -44,7 +44,7 @@ impl ServedRegion {
             peer_exchange: exchange,
             enrolment,
             maintenance,
-            prepared_changes: prepared,
+            prepared_seal_changes: prepared,
         })
     }
 
@@ -60,7 +60,7 @@ impl ServedRegion {
         };
         tokio::join!(
             scheduler::run_due_work(server, &self.audit),
-            scheduler::run_use_reports(server, maintenance.usage_report_interval),
+            scheduler::run_usage_reports(server, maintenance.usage_report_interval),
             erasure::run_erasures(server, maintenance.erase_within),
             server.settings.issuers.run(server.name(), || server.view(), &issuer_keys),
             backups,

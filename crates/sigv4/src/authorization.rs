@@ -42,7 +42,7 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
     match (request.presigned, header) {
         (Some(presigned), None) => return parse_presigned(presigned),
         (Some(_), Some(_)) => return Err(Rejection::SignedTwice),
-        (None, _) if is_presigned(request.query) => return Err(Rejection::Presigned),
+        (None, _) if has_presigned_parameters(request.query) => return Err(Rejection::Presigned),
         (None, _) => {}
     }
     let header = header.ok_or(Rejection::MissingAuthentication)?;
@@ -96,15 +96,15 @@ fn parse_presigned(presigned: &QuerySignature) -> Result<Authorization<'_>, Reje
 /// Returns the Region of the credential scope without validating the header. That is enough to
 /// route the request; the handler then parses and verifies the signature.
 pub fn scoped_region(headers: &HeaderMap) -> Option<&str> {
-    scope_part(headers, 2)
+    credential_field(headers, 2)
 }
 
 /// Returns the service of the credential scope without validating the header.
 pub fn scoped_service(headers: &HeaderMap) -> Option<&str> {
-    scope_part(headers, 3)
+    credential_field(headers, 3)
 }
 
-fn scope_part(headers: &HeaderMap, index: usize) -> Option<&str> {
+fn credential_field(headers: &HeaderMap, index: usize) -> Option<&str> {
     let header = headers.get("authorization")?.to_str().ok()?;
     let (_, credential) = header.split_once("Credential=")?;
     credential.split('/').nth(index)
@@ -240,7 +240,7 @@ impl<'a> Parameters<'a> {
     }
 }
 
-fn is_presigned(query: &str) -> bool {
+fn has_presigned_parameters(query: &str) -> bool {
     query
         .split('&')
         .filter_map(|pair| pair.split('=').next())

@@ -39,7 +39,7 @@ pub fn canonical_request(
         out.extend_from_slice(name.as_bytes());
         out.push(b':');
         match request.authority {
-            Some(authority) if *name == "host" => push_value(&mut out, authority.as_bytes()),
+            Some(authority) if *name == "host" => push_header_value(&mut out, authority.as_bytes()),
             _ => push_header(&mut out, request.headers, name)?,
         }
         out.push(b'\n');
@@ -120,16 +120,16 @@ fn push_query(out: &mut Vec<u8>, query: &str) {
 fn push_header(out: &mut Vec<u8>, headers: &HeaderMap, name: &str) -> Result<(), AbsentHeader> {
     let mut values = headers.get_all(name).iter();
     let first = values.next().ok_or_else(|| AbsentHeader(name.to_owned()))?;
-    push_value(out, first.as_bytes());
+    push_header_value(out, first.as_bytes());
     for value in values {
         out.push(b',');
-        push_value(out, value.as_bytes());
+        push_header_value(out, value.as_bytes());
     }
     Ok(())
 }
 
 /// Appends a trimmed value, in which each run of blanks becomes one space.
-fn push_value(out: &mut Vec<u8>, value: &[u8]) {
+fn push_header_value(out: &mut Vec<u8>, value: &[u8]) {
     let words = value.split(|byte| matches!(byte, b' ' | b'\t')).filter(|word| !word.is_empty());
     for (index, word) in words.enumerate() {
         if index > 0 {

@@ -12,7 +12,7 @@ pub struct AmzDate {
     /// `yyyymmddThhmmssZ`, the second line of the string to sign.
     pub text: String,
     /// The name of the header that contained the date. The signature must cover that header.
-    pub header: &'static str,
+    pub header_name: &'static str,
 }
 
 impl AmzDate {
@@ -22,20 +22,20 @@ impl AmzDate {
     /// The date to put on a request that is signed now.
     pub fn at(now: UnixMillis) -> Self {
         let unix_secs = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
-        Self { unix_secs, text: format_iso_basic(unix_secs), header: Self::HEADER }
+        Self { unix_secs, text: format_iso_basic(unix_secs), header_name: Self::HEADER }
     }
 
     /// Reads `X-Amz-Date`, in ISO 8601 basic form only.
     pub(crate) fn from_amz_date(text: &str) -> Option<Self> {
         let unix_secs = parse_iso_basic(text)?.unix_timestamp();
-        Some(Self { unix_secs, text: text.to_owned(), header: Self::HEADER })
+        Some(Self { unix_secs, text: text.to_owned(), header_name: Self::HEADER })
     }
 
     /// Parses `Date`, in ISO 8601 basic form or HTTP's form (`Sun, 30 Aug 2015 12:36:00 GMT`).
     pub(crate) fn from_http_date(text: &str) -> Option<Self> {
         let date = parse_iso_basic(text).or_else(|| OffsetDateTime::parse(text, &Rfc2822).ok())?;
         let unix_secs = date.unix_timestamp();
-        Some(Self { unix_secs, text: format_iso_basic(unix_secs), header: "date" })
+        Some(Self { unix_secs, text: format_iso_basic(unix_secs), header_name: "date" })
     }
 
     /// The day, `yyyymmdd`.

@@ -128,7 +128,7 @@ pub struct ErrorCodes {
 }
 
 impl Rejection {
-    pub fn codes(&self) -> ErrorCodes {
+    pub fn protocol_codes(&self) -> ErrorCodes {
         let (code, fault) = (self.code(), FaultCode::from(self.code()));
         ErrorCodes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }
     }

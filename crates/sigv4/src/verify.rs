@@ -86,7 +86,7 @@ fn require_signed_headers(
         .headers
         .keys()
         .map(|name| name.as_str())
-        .filter(|name| name.starts_with("x-amz-") || *name == authorization.date.header)
+        .filter(|name| name.starts_with("x-amz-") || *name == authorization.date.header_name)
         .find(|name| !authorization.is_header_signed(name));
     match unsigned {
         Some(name) => Err(Rejection::HeaderNotSigned(name.to_owned())),

@@ -41,19 +41,19 @@ impl View {
                 found.push(Difference { kind: stored::kind_name(row), name, in_first, in_second });
             }
         }
-        found.extend(different_results(self, second));
+        found.extend(outcome_differences(self, second));
         found
     }
 
     /// Returns the encoded outcomes that the state keeps to answer retries, by log index.
-    fn request_results(&self) -> BTreeMap<u64, Vec<u8>> {
-        let requests = self.request_chunks.values().flat_map(|chunk| chunk.requests());
+    fn request_outcomes(&self) -> BTreeMap<u64, Vec<u8>> {
+        let requests = self.request_chunks.values().flat_map(|chunk| chunk.results());
         requests.map(|request| (request.index, request.outcome)).collect()
     }
 }
 
-fn different_results(first: &View, second: &View) -> Vec<Difference> {
-    let (first, second) = (first.request_results(), second.request_results());
+fn outcome_differences(first: &View, second: &View) -> Vec<Difference> {
+    let (first, second) = (first.request_outcomes(), second.request_outcomes());
     let indexes: BTreeSet<&u64> = first.keys().chain(second.keys()).collect();
     let differing = indexes.into_iter().filter(|index| first.get(index) != second.get(index));
     let difference = |index: &u64| {
@@ -86,9 +86,9 @@ fn display_name(row: &[u8], record: &[u8]) -> Option<String> {
         rows::KEY | rows::KEY_USE | rows::DELETED_MATERIAL => key_id(row)?.to_string(),
         rows::GRANT => format!("{} on key {}", lower_hex(row.get(18..)?), key_id(row)?),
         rows::ACCOUNT => format!("{:012}", decode::<proto::AccountRecord>(record)?.account),
-        rows::CREDENTIAL => decode::<proto::CredentialRecord>(record)?.access_key_id,
+        rows::ACCESS_KEY => decode::<proto::CredentialRecord>(record)?.access_key_id,
         rows::KEY_STORE => decode::<proto::KeyStoreRecord>(record)?.id,
-        rows::POLICY => {
+        rows::POLICY_TEXT => {
             let text = decode::<proto::PolicyRecord>(record)?.text;
             let words = text.split(|c: char| c.is_whitespace() || c.is_control());
             words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")

@@ -14,7 +14,7 @@ use crate::proto;
 
 /// Records that a key was deleted, or that its imported key material was deleted or expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DeletedMaterial {
+pub struct MaterialDeletion {
     pub key: KeyId,
     pub account: AccountId,
     /// The log index of the most recent deletion of this key's material.
@@ -34,18 +34,18 @@ pub(crate) struct ErasureReport {
 /// The deletions of key material within the last year, and the nodes' erasure reports.
 #[derive(Debug, Clone, Default)]
 pub struct Erasures {
-    deletions: HashTrieMapSync<KeyId, DeletedMaterial>,
+    deletions: HashTrieMapSync<KeyId, MaterialDeletion>,
     by_index: RedBlackTreeSetSync<(u64, KeyId)>,
     reports: RedBlackTreeMapSync<(NodeId, u64), UnixMillis>,
 }
 
 impl Erasures {
-    pub fn last_deletion(&self, key: &KeyId) -> Option<&DeletedMaterial> {
+    pub fn last_deletion(&self, key: &KeyId) -> Option<&MaterialDeletion> {
         self.deletions.get(key)
     }
 
     /// Returns the deletions after a log index, earliest first.
-    pub fn deletions_after(&self, index: u64) -> impl Iterator<Item = &DeletedMaterial> {
+    pub fn deletions_after(&self, index: u64) -> impl Iterator<Item = &MaterialDeletion> {
         let start = index.saturating_add(1);
         let range = (Bound::Included((start, KeyId::new([0; 16], false))), Bound::Unbounded);
         self.by_index.range(range).filter_map(|(_, key)| self.deletions.get(key))
@@ -68,7 +68,7 @@ impl Erasures {
         self.reports.range(since).next().map(|(_, at)| *at)
     }
 
-    pub(crate) fn deletions(&self) -> impl Iterator<Item = &DeletedMaterial> {
+    pub(crate) fn deletions(&self) -> impl Iterator<Item = &MaterialDeletion> {
         self.deletions.values()
     }
 
@@ -91,7 +91,7 @@ impl Erasures {
         self.deletions.size() + self.reports.size()
     }
 
-    pub(crate) fn put_deletion(&mut self, lost: DeletedMaterial) {
+    pub(crate) fn put_deletion(&mut self, lost: MaterialDeletion) {
         self.remove_deletion(&lost.key);
         self.by_index.insert_mut((lost.index, lost.key));
         self.deletions.insert_mut(lost.key, lost);
@@ -120,7 +120,7 @@ pub(crate) fn removes_material(old: &Key, new: Option<&Key>) -> bool {
     old.materials.iter().any(|material| material.is_present() && !stays(material))
 }
 
-impl DeletedMaterial {
+impl MaterialDeletion {
     pub(crate) fn to_record(self) -> proto::LostMaterialRecord {
         proto::LostMaterialRecord {
             key_id: self.key.bytes().to_vec(),

@@ -15,7 +15,7 @@ mod apply;
 mod differences;
 mod digest;
 mod erasures;
-mod forwarded;
+mod forward_access_calls;
 mod key_ref;
 mod key_stores;
 mod model;
@@ -23,7 +23,7 @@ mod quotas;
 mod reason;
 mod records;
 mod redacted;
-mod requests;
+mod request_results;
 mod rows;
 mod stored;
 mod transition;
@@ -35,17 +35,17 @@ pub mod proto {
 }
 
 pub use apply::{
-    AWS_POLICY_VERSION, Applied, CLUSTER_VERSION, UnknownCommand, apply, required_version,
+    AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, UnknownCommand, apply, required_version,
 };
 pub use differences::Difference;
 pub use digest::StateDigest;
-pub use erasures::{DeletedMaterial, Erasures};
+pub use erasures::{Erasures, MaterialDeletion};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
     AccessKey, Account, Alias, DiscardedChanges, DomainKey, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
-    MaterialState, MultiRegion, OidcProvider, Permissions, Policy, PolicyVersion, RefusedOffer,
-    RegionIdentity, RegionPeer, RegionStream, RelatedKeysSecret, Replica, Revision, Role,
+    MaterialState, MultiRegion, OidcProvider, PeerStreams, Permissions, Policy, PolicyVersion,
+    RefusedOffer, RegionIdentity, RegionPeer, RelatedKeysSecret, Replica, Revision, Role,
     RotationSchedule, User, WrappedRootKey, policy_size,
 };
 pub use proto::{Command, Outcome, StreamCursors};
@@ -69,9 +69,9 @@ pub mod limits {
     /// How far a key's last-use time may be ahead of the replicated clock, in milliseconds.
     pub const MAX_KEY_USE_SKEW_MS: u64 = 5 * 60 * 1000;
     /// How long the state remembers that key material was deleted or expired, in milliseconds.
-    pub const DELETION_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
+    pub const DELETION_RECORD_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
     /// How long a request's result is kept to answer retries, in milliseconds.
-    pub const REQUEST_RETENTION_MS: u64 = 10 * 60 * 1000;
+    pub const REQUEST_RESULT_RETENTION_MS: u64 = 10 * 60 * 1000;
     pub const MAX_REQUEST_RESULTS: usize = 200_000;
     /// How long a service's GetForwardAccessToken call is remembered after it was signed, in
     /// milliseconds. Nodes accept a call for only half that time, as their clocks may be wrong.

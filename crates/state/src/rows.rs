@@ -22,8 +22,8 @@ pub struct RowChange {
 pub(crate) const CLUSTER: u8 = 0x10;
 pub(crate) const DOMAIN_KEY: u8 = 0x11;
 pub(crate) const ACCOUNT: u8 = 0x12;
-pub(crate) const CREDENTIAL: u8 = 0x13;
-pub(crate) const POLICY: u8 = 0x14;
+pub(crate) const ACCESS_KEY: u8 = 0x13;
+pub(crate) const POLICY_TEXT: u8 = 0x14;
 pub(crate) const KEY: u8 = 0x15;
 pub(crate) const ALIAS: u8 = 0x16;
 
@@ -63,12 +63,12 @@ pub(crate) fn account(id: AccountId) -> Vec<u8> {
     row_key(ACCOUNT, &[&id.number().to_be_bytes()])
 }
 
-pub(crate) fn credential(id: &AccessKeyId) -> Vec<u8> {
-    row_key(CREDENTIAL, &[&name_hash(id.as_str())])
+pub(crate) fn access_key(id: &AccessKeyId) -> Vec<u8> {
+    row_key(ACCESS_KEY, &[&name_hash(id.as_str())])
 }
 
-pub(crate) fn policy(id: &[u8; 32]) -> Vec<u8> {
-    row_key(POLICY, &[id])
+pub(crate) fn policy_text(id: &[u8; 32]) -> Vec<u8> {
+    row_key(POLICY_TEXT, &[id])
 }
 
 pub(crate) fn key(id: &KeyId) -> Vec<u8> {

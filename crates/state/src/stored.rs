@@ -5,18 +5,18 @@ use std::sync::Arc;
 use keystead_types::UnixMillis;
 use prost::Message;
 
-use crate::erasures::{DeletedMaterial, ErasureReport};
-use crate::forwarded::ForwardedCall;
+use crate::erasures::{ErasureReport, MaterialDeletion};
+use crate::forward_access_calls::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
 use crate::records::{self, CorruptRecord};
-use crate::requests::RequestChunk;
+use crate::request_results::ResultChunk;
 use crate::transition::Transition;
 use crate::view::View;
 use crate::{proto, rows};
 
 /// A row key, and a function that encodes the row's record on demand.
-type Row<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
+type LazyRow<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
 
 struct RecordKind {
     /// The first byte of the row keys.
@@ -24,7 +24,7 @@ struct RecordKind {
     /// The name for error messages.
     name: &'static str,
     /// Returns all rows of this kind, in any order.
-    rows: for<'v> fn(&'v View) -> Vec<Row<'v>>,
+    rows: for<'v> fn(&'v View) -> Vec<LazyRow<'v>>,
     /// Loads a row (key and record) into a View. Returns `None` if the row is malformed.
     load: fn(&mut Transition<'_>, &[u8], &[u8]) -> Option<()>,
 }
@@ -70,23 +70,23 @@ const KINDS: [RecordKind; 25] = [
         },
     },
     RecordKind {
-        tag: rows::CREDENTIAL,
+        tag: rows::ACCESS_KEY,
         name: "credential",
         rows: |view| {
             let all = view.access_keys.values().map(Arc::as_ref);
-            to_rows(all, |c| rows::credential(&c.id), records::encode_credential)
+            to_rows(all, |c| rows::access_key(&c.id), records::encode_access_key)
         },
         load: |into, _, value| {
-            into.put_credential(records::read_credential(decode(value)?)?);
+            into.put_access_key(records::read_access_key(decode(value)?)?);
             Some(())
         },
     },
     RecordKind {
-        tag: rows::POLICY,
+        tag: rows::POLICY_TEXT,
         name: "policy",
         rows: |view| {
             let all = view.policies.values().map(|shared| shared.policy.as_ref());
-            to_rows(all, |p| rows::policy(&p.id), records::encode_policy)
+            to_rows(all, |p| rows::policy_text(&p.id), records::encode_policy)
         },
         load: |into, _, value| {
             let record: proto::PolicyRecord = decode(value)?;
@@ -134,15 +134,15 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::REQUEST_CHUNK,
         name: "request chunk",
         rows: |view| {
-            let row = |(number, chunk): (&u64, &'_ Arc<RequestChunk>)| -> Row<'_> {
+            let row = |(number, chunk): (&u64, &'_ Arc<ResultChunk>)| -> LazyRow<'_> {
                 let chunk = chunk.clone();
-                (rows::request_chunk(*number), Box::new(move || chunk.record().to_vec()))
+                (rows::request_chunk(*number), Box::new(move || chunk.encoded_record().to_vec()))
             };
             view.request_chunks.iter().map(row).collect()
         },
         load: |into, row, value| {
             let number = rows::chunk_number(row)?;
-            into.load_request_chunk(number, RequestChunk::decode(number, value)?);
+            into.load_request_chunk(number, ResultChunk::decode(number, value)?);
             Some(())
         },
     },
@@ -209,7 +209,7 @@ const KINDS: [RecordKind; 25] = [
         name: "key use",
         rows: |view| {
             to_rows(
-                view.key_uses.values(),
+                view.last_key_uses.values(),
                 |u| rows::key_use(&u.key),
                 |u| u.to_record().encode_to_vec(),
             )
@@ -225,11 +225,11 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::DELETED_MATERIAL,
         name: "lost material",
         rows: |view| {
-            let row = |lost: &DeletedMaterial| rows::deleted_material(&lost.key);
+            let row = |lost: &MaterialDeletion| rows::deleted_material(&lost.key);
             to_rows(view.erasures.deletions(), row, |lost| lost.to_record().encode_to_vec())
         },
         load: |into, _, value| {
-            into.put_deleted_material(DeletedMaterial::from_record(&decode(value)?)?);
+            into.put_deleted_material(MaterialDeletion::from_record(&decode(value)?)?);
             Some(())
         },
     },
@@ -237,7 +237,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::ERASURE_REPORT,
         name: "erased",
         rows: |view| {
-            let row = |erased: ErasureReport| -> Row<'_> {
+            let row = |erased: ErasureReport| -> LazyRow<'_> {
                 let encode = move || erased.to_record().encode_to_vec();
                 (rows::erasure_report(erased.node, erased.through_index), Box::new(encode))
             };
@@ -304,7 +304,7 @@ const KINDS: [RecordKind; 25] = [
         name: "region stream",
         rows: |view| {
             let all = view.regions.streams.iter();
-            all.map(|(region, stream)| -> Row<'_> {
+            all.map(|(region, stream)| -> LazyRow<'_> {
                 (rows::region_stream(region), Box::new(|| records::encode_stream(region, stream)))
             })
             .collect()
@@ -320,7 +320,7 @@ const KINDS: [RecordKind; 25] = [
         name: "outgoing message",
         rows: |view| {
             let all = view.regions.outbox.iter();
-            all.map(|((region, number), message)| -> Row<'_> {
+            all.map(|((region, number), message)| -> LazyRow<'_> {
                 let encode = || records::encode_outgoing_message(region, *number, message);
                 (rows::outgoing_message(region, *number), Box::new(encode))
             })
@@ -337,7 +337,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::FORWARDED_CALL,
         name: "forwarding",
         rows: |view| {
-            let row = |forwarding: ForwardedCall| -> Row<'_> {
+            let row = |forwarding: ForwardedCall| -> LazyRow<'_> {
                 let encode = move || forwarding.to_record().encode_to_vec();
                 (rows::forwarded_call(forwarding.signed_at, &forwarding.digest), Box::new(encode))
             };
@@ -352,7 +352,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::IDENTITY_USE,
         name: "identity use",
         rows: |view| {
-            let all = view.identity_uses.values();
+            let all = view.last_identity_uses.values();
             to_rows(all, |u| rows::identity_use(&u.id), |u| u.to_record().encode_to_vec())
         },
         load: |into, _, value| {
@@ -392,8 +392,8 @@ fn to_rows<'v, T: 'v>(
     all: impl IntoIterator<Item = &'v T>,
     row: impl Fn(&T) -> Vec<u8>,
     record: impl Fn(&T) -> Vec<u8> + Copy + 'v,
-) -> Vec<Row<'v>> {
-    let one = |one: &'v T| -> Row<'v> { (row(one), Box::new(move || record(one))) };
+) -> Vec<LazyRow<'v>> {
+    let one = |one: &'v T| -> LazyRow<'v> { (row(one), Box::new(move || record(one))) };
     all.into_iter().map(one).collect()
 }
 

@@ -67,7 +67,7 @@ impl FromStr for KeyArn {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let (region, account, resource) = kms_parts(text)?;
+            let (region, account, resource) = parse_kms_arn(text)?;
             Some(Self { region, account, id: resource.strip_prefix("key/")?.parse().ok()? })
         };
         read().ok_or_else(|| InvalidIdentifier::new("key ARN", text))
@@ -95,14 +95,14 @@ impl FromStr for AliasArn {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let (region, account, resource) = kms_parts(text)?;
+            let (region, account, resource) = parse_kms_arn(text)?;
             Some(Self { region, account, name: resource.parse().ok()? })
         };
         read().ok_or_else(|| InvalidIdentifier::new("alias ARN", text))
     }
 }
 
-fn kms_parts(text: &str) -> Option<(Region, AccountId, &str)> {
+fn parse_kms_arn(text: &str) -> Option<(Region, AccountId, &str)> {
     let arn = Arn::parse(text)?;
     let ours = arn.partition == PARTITION && arn.service == "kms";
     ours.then_some((arn.region.parse().ok()?, arn.account.parse().ok()?, arn.resource))

@@ -27,8 +27,8 @@ pub use ids::{
     AccessKeyId, AccountId, AliasName, ClusterId, GrantId, Incarnation, InvalidIdentifier, KeyId,
     MaterialId, NodeId, Region, RequestId, lower_hex,
 };
-pub use network::Network;
+pub use network::IpNetwork;
 pub use oidc::{Issuer, OidcProviderArn};
-pub use principal::{Principal, PrincipalArn, SessionArn, SessionName};
+pub use principal::{Principal, RootOrUserArn, SessionArn, SessionName};
 pub use service::ServiceName;
 pub use time::UnixMillis;

@@ -8,12 +8,12 @@ use crate::InvalidIdentifier;
 
 /// A range of addresses in CIDR form (RFC 4632): `203.0.113.0/24`, `2001:db8::/32`, or one address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Network {
+pub struct IpNetwork {
     address: IpAddr,
     prefix_len: u32,
 }
 
-impl Network {
+impl IpNetwork {
     /// Returns whether an address is in the range. An IPv4-mapped IPv6 address counts as IPv4.
     pub fn contains(self, address: IpAddr) -> bool {
         let (ours, theirs, unused) = match (self.address, address.to_canonical()) {
@@ -29,13 +29,13 @@ impl Network {
     }
 }
 
-impl fmt::Display for Network {
+impl fmt::Display for IpNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.address, self.prefix_len)
     }
 }
 
-impl FromStr for Network {
+impl FromStr for IpNetwork {
     type Err = InvalidIdentifier;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -77,11 +77,11 @@ mod tests {
             ("::/0", "2001:db8::1", true),
             ("2001:db8::/33", "2001:db8:8000::", false),
         ] {
-            let contains = network.parse::<Network>().unwrap().contains(address.parse().unwrap());
+            let contains = network.parse::<IpNetwork>().unwrap().contains(address.parse().unwrap());
             assert_eq!(contains, expected, "{address} in {network}");
         }
         for bad in ["", "/", "1.2.3.4/33", "::/129", "1.2.3.4/", "1.2.3.4/+1", "1.2.3"] {
-            assert!(bad.parse::<Network>().is_err(), "{bad}");
+            assert!(bad.parse::<IpNetwork>().is_err(), "{bad}");
         }
     }
 }

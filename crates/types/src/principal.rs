@@ -223,13 +223,13 @@ impl FromStr for SessionArn {
 
 /// The ARN of an account's root or of an IAM user. The principal need not exist.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum PrincipalArn {
+pub enum RootOrUserArn {
     /// The account itself.
     Root(AccountId),
     User(IamArn),
 }
 
-impl PrincipalArn {
+impl RootOrUserArn {
     pub fn account(&self) -> AccountId {
         match self {
             Self::Root(account) => *account,
@@ -238,7 +238,7 @@ impl PrincipalArn {
     }
 }
 
-impl fmt::Display for PrincipalArn {
+impl fmt::Display for RootOrUserArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Root(account) => write!(f, "arn:{PARTITION}:iam::{account}:root"),
@@ -247,7 +247,7 @@ impl fmt::Display for PrincipalArn {
     }
 }
 
-impl FromStr for PrincipalArn {
+impl FromStr for RootOrUserArn {
     type Err = InvalidIdentifier;
 
     fn from_str(text: &str) -> Result<Self, InvalidIdentifier> {
@@ -303,7 +303,7 @@ mod tests {
             "arn:aws:iam::111122223333:user/alice",
             "arn:aws:iam::111122223333:user/team/a.b@c-d_e+f=g,h",
         ] {
-            assert_eq!(text.parse::<PrincipalArn>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<RootOrUserArn>().unwrap().to_string(), text);
         }
         for text in [
             "",
@@ -317,7 +317,7 @@ mod tests {
             "arn:aws-cn:iam::111122223333:root",
             "arn:aws:iam::11112222333:root",
         ] {
-            assert!(text.parse::<PrincipalArn>().is_err(), "{text}");
+            assert!(text.parse::<RootOrUserArn>().is_err(), "{text}");
         }
     }
 }

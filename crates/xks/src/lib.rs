@@ -10,7 +10,7 @@ pub use error::{ErrorName, ErrorResponse};
 pub use messages::*;
 
 /// The service name in the SigV4 credential scope.
-pub const SERVICE: &str = "kms-xks-proxy";
+pub const SIGV4_SERVICE: &str = "kms-xks-proxy";
 /// The base path of the API, after an optional prefix.
 pub const BASE_PATH: &str = "/kms/xks/v1";
 pub const AES_GCM: &str = "AES_GCM";
@@ -21,7 +21,7 @@ pub const ENABLED: &str = "ENABLED";
 pub const REQUIRED_KEY_USAGES: [&str; 2] = ["ENCRYPT", "DECRYPT"];
 
 // Limits, in bytes before base64.
-pub const MAX_TEXT_BYTES: usize = 4300;
+pub const MAX_PAYLOAD_BYTES: usize = 4300;
 pub const MAX_AAD_BYTES: usize = 8192;
 pub const MAX_METADATA_BYTES: usize = 20;
 pub const IV_LENGTHS: [usize; 2] = [12, 16];

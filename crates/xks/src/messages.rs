@@ -113,17 +113,17 @@ impl Ciphertext {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Health {
+pub struct GetHealthStatusResponse {
     pub xks_proxy_fleet_size: u32,
     pub xks_proxy_vendor: String,
     pub xks_proxy_model: String,
     pub ekm_vendor: String,
-    pub ekm_fleet_details: Vec<KeyManager>,
+    pub ekm_fleet_details: Vec<ExternalKeyManager>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct KeyManager {
+pub struct ExternalKeyManager {
     pub id: String,
     pub model: String,
     pub health_status: HealthStatus,

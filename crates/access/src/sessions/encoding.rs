@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use keystead_types::{AccountId, UnixMillis};
 
-use super::{Holder, Provider, Session, SessionTag, SourceAccessKey, ViaService};
+use super::{Session, SessionHolder, SessionOidcProvider, SessionTag, SourceAccessKey, ViaService};
 
 const VERSION: u8 = 1;
 
@@ -21,14 +21,14 @@ const HOLDER_FEDERATED: u8 = 4;
 
 const CHAINED_FLAG: u8 = 1;
 
-const FORWARDED_FLAG: u8 = 2;
+const VIA_SERVICE_FLAG: u8 = 2;
 
 const TRANSITIVE_FLAG: u8 = 1;
 
 /// Encodes a session. Returns `None` if a field is too long for the format.
 pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
     let flags = if session.chained { CHAINED_FLAG } else { 0 }
-        | if session.via_service.is_some() { FORWARDED_FLAG } else { 0 };
+        | if session.via_service.is_some() { VIA_SERVICE_FLAG } else { 0 };
     let mut content = vec![VERSION, flags];
     content.extend_from_slice(&session.id);
     content.extend_from_slice(&session.account.number().to_be_bytes());
@@ -36,17 +36,17 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
         content.extend_from_slice(&time.0.to_be_bytes());
     }
     match &session.holder {
-        Holder::Root => content.push(HOLDER_ROOT),
-        Holder::User(id) => {
+        SessionHolder::Root => content.push(HOLDER_ROOT),
+        SessionHolder::User(id) => {
             content.push(HOLDER_USER);
             write_string(&mut content, &id.to_string())?;
         }
-        Holder::Federated { id, name } => {
+        SessionHolder::Federated { id, name } => {
             content.push(HOLDER_FEDERATED);
             write_string(&mut content, &id.to_string())?;
             write_string(&mut content, name.as_str())?;
         }
-        Holder::Role { id, session } => {
+        SessionHolder::Role { id, session } => {
             content.push(HOLDER_ROLE);
             write_string(&mut content, &id.to_string())?;
             write_string(&mut content, session.as_str())?;
@@ -60,7 +60,8 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
         }
     }
     let provider = session.oidc_provider.as_ref();
-    let provider = provider.map(|Provider { id, arn }| format!("{id} {arn}")).unwrap_or_default();
+    let provider =
+        provider.map(|SessionOidcProvider { id, arn }| format!("{id} {arn}")).unwrap_or_default();
     for part in [&session.source_identity, &provider, &session.subject] {
         write_string(&mut content, part)?;
     }
@@ -105,21 +106,21 @@ fn write_string(content: &mut Vec<u8>, text: &str) -> Option<()> {
 pub(super) fn decode(content: &[u8]) -> Option<Session> {
     let mut rest = Reader(content);
     let [VERSION, flags] = rest.read_array()? else { return None };
-    let chained = parse_flag(flags & !FORWARDED_FLAG, CHAINED_FLAG)?;
+    let chained = parse_flag(flags & !VIA_SERVICE_FLAG, CHAINED_FLAG)?;
     let id = rest.read_array()?;
     let account = AccountId::from_number(rest.read_u64()?)?;
     let (issued_at, replicated_issue_time, expires_at) =
         (rest.read_time()?, rest.read_time()?, rest.read_time()?);
     let holder = match rest.read_u8()? {
-        HOLDER_ROOT => Holder::Root,
-        HOLDER_USER => Holder::User(rest.read_string()?.parse().ok()?),
+        HOLDER_ROOT => SessionHolder::Root,
+        HOLDER_USER => SessionHolder::User(rest.read_string()?.parse().ok()?),
         HOLDER_FEDERATED => {
             let id = rest.read_string()?.parse().ok()?;
-            Holder::Federated { id, name: rest.read_string()?.parse().ok()? }
+            SessionHolder::Federated { id, name: rest.read_string()?.parse().ok()? }
         }
         HOLDER_ROLE => {
             let id = rest.read_string()?.parse().ok()?;
-            Holder::Role { id, session: rest.read_string()?.parse().ok()? }
+            SessionHolder::Role { id, session: rest.read_string()?.parse().ok()? }
         }
         _ => return None,
     };
@@ -133,11 +134,11 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         "" => None,
         text => {
             let (id, arn) = text.split_once(' ')?;
-            Some(Provider { id: id.parse().ok()?, arn: arn.parse().ok()? })
+            Some(SessionOidcProvider { id: id.parse().ok()?, arn: arn.parse().ok()? })
         }
     };
     let subject = rest.read_string()?.to_owned();
-    let via = match flags & FORWARDED_FLAG {
+    let via = match flags & VIA_SERVICE_FLAG {
         0 => None,
         _ => {
             let service = rest.read_string()?.parse().ok()?;

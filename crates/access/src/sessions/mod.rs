@@ -26,7 +26,7 @@ pub struct Session {
     /// A random, unique id.
     pub id: [u8; 16],
     pub account: AccountId,
-    pub holder: Holder,
+    pub holder: SessionHolder,
     /// The long-term access key that started this session, or the chain of sessions that led to it.
     /// `None` if a certificate or an OIDC token identified the caller.
     pub source_access_key: Option<SourceAccessKey>,
@@ -40,7 +40,7 @@ pub struct Session {
     /// The value of `aws:SourceIdentity`; empty if not set.
     pub source_identity: String,
     /// The OIDC provider that authenticated the caller, at the start of any chain of sessions.
-    pub oidc_provider: Option<Provider>,
+    pub oidc_provider: Option<SessionOidcProvider>,
     /// The subject of the OIDC provider's token; empty without a provider.
     pub subject: String,
     /// The text of the inline session policy; empty if there is none.
@@ -61,7 +61,7 @@ pub struct ViaService {
 
 /// The OIDC provider behind a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Provider {
+pub struct SessionOidcProvider {
     /// The unique id, which changes if the provider is deleted and created again.
     pub id: OidcProviderId,
     pub arn: OidcProviderArn,
@@ -69,7 +69,7 @@ pub struct Provider {
 
 /// The principal that a session belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Holder {
+pub enum SessionHolder {
     Root,
     User(UserId),
     Role {
@@ -135,7 +135,7 @@ impl Session {
     }
 
     pub fn is_role_session(&self) -> bool {
-        matches!(self.holder, Holder::Role { .. })
+        matches!(self.holder, SessionHolder::Role { .. })
     }
 
     /// Returns the OIDC provider that authenticated this session directly, without role chaining.
@@ -154,7 +154,7 @@ impl Session {
             return Err(Rejection::ExpiredToken);
         }
         let principal =
-            self.dependencies_are_valid(view).then(|| self.live_principal(view)).flatten();
+            self.dependencies_are_valid(view).then(|| self.unrevoked_principal(view)).flatten();
         principal.ok_or(Rejection::InvalidToken)
     }
 
@@ -191,19 +191,19 @@ impl Session {
     }
 
     /// Returns the principal, unless the principal was deleted or its sessions were revoked.
-    fn live_principal(&self, view: &View) -> Option<Principal> {
+    fn unrevoked_principal(&self, view: &View) -> Option<Principal> {
         let account = self.account;
         let (principal, valid_after) = match &self.holder {
-            Holder::Root => {
+            SessionHolder::Root => {
                 let account = view.account(account)?;
                 (account.principal(), account.sessions_valid_after)
             }
-            Holder::User(id) => {
+            SessionHolder::User(id) => {
                 let user = view.user(id)?;
                 let (name, id) = (user.arn().path_and_name().into(), id.to_string().into());
                 (Principal::User { account, name, id }, user.sessions_valid_after)
             }
-            Holder::Federated { id, name } => {
+            SessionHolder::Federated { id, name } => {
                 let user = view.user(id)?;
                 let (id, name) = (id.to_string().into(), name.as_str().into());
                 let principal = Principal::Federated {
@@ -214,7 +214,7 @@ impl Session {
                 };
                 (principal, user.sessions_valid_after)
             }
-            Holder::Role { id, session } => {
+            SessionHolder::Role { id, session } => {
                 let role = view.role(id)?;
                 let (name, id) = (role.arn().path_and_name().into(), id.to_string().into());
                 let session = session.as_str().into();
@@ -228,7 +228,7 @@ impl Session {
     /// Returns the session policies as they are in `view`; empty if the session has none. A
     /// federated user without a session policy gets a policy that allows nothing.
     pub fn policies(&self, view: &View) -> Vec<SessionPolicy> {
-        if matches!(self.holder, Holder::Federated { .. })
+        if matches!(self.holder, SessionHolder::Federated { .. })
             && self.inline_policy.is_empty()
             && self.managed_policies.is_empty()
         {

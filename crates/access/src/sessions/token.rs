@@ -101,13 +101,15 @@ mod tests {
     use keystead_types::{AccountId, UnixMillis};
 
     use super::*;
-    use crate::sessions::{Holder, Provider, SessionTag, SourceAccessKey, ViaService};
+    use crate::sessions::{
+        SessionHolder, SessionOidcProvider, SessionTag, SourceAccessKey, ViaService,
+    };
 
     fn keyring() -> Keyring {
         Keyring::new(&RootKey::generate().unwrap()).unwrap()
     }
 
-    fn session(holder: Holder) -> Session {
+    fn session(holder: SessionHolder) -> Session {
         let tag = |value: &str, transitive| SessionTag { value: value.to_owned(), transitive };
         Session {
             id: [7; 16],
@@ -135,15 +137,15 @@ mod tests {
     }
 
     /// Returns a provider with the longest possible issuer.
-    fn longest_provider() -> Option<Provider> {
+    fn longest_provider() -> Option<SessionOidcProvider> {
         let arn = format!("arn:aws:iam::111122223333:oidc-provider/{}", "p".repeat(247));
         let id = "AOIPQ3EGVXKZ7N2YH5W40".parse().unwrap();
-        Some(Provider { id, arn: arn.parse().unwrap() })
+        Some(SessionOidcProvider { id, arn: arn.parse().unwrap() })
     }
 
     fn role_session() -> Session {
         let id = "AROAQ3EGVXKZ7N2YH5W40".parse().unwrap();
-        session(Holder::Role { id, session: "ci-1".parse().unwrap() })
+        session(SessionHolder::Role { id, session: "ci-1".parse().unwrap() })
     }
 
     fn forwarded_session() -> Session {
@@ -155,8 +157,9 @@ mod tests {
     #[test]
     fn sessions_round_trip_through_their_tokens() {
         let keyring = keyring();
-        let user = Holder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
-        let plain = Session { source_access_key: None, chained: false, ..session(Holder::Root) };
+        let user = SessionHolder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
+        let plain =
+            Session { source_access_key: None, chained: false, ..session(SessionHolder::Root) };
         let subject = "system:serviceaccount:a:b".to_owned();
         let federated = Session { oidc_provider: longest_provider(), subject, ..role_session() };
         for session in [role_session(), session(user), plain, federated, forwarded_session()] {
@@ -214,7 +217,7 @@ mod tests {
     fn largest_session_fits_the_token_size_limit() {
         let mut session = role_session();
         let name = "x".repeat(64);
-        if let Holder::Role { session, .. } = &mut session.holder {
+        if let SessionHolder::Role { session, .. } = &mut session.holder {
             *session = name.parse().unwrap();
         }
         session.source_identity = name;

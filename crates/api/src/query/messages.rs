@@ -78,7 +78,7 @@ pub fn user_has_access_keys() -> Fault {
     delete_conflict("Cannot delete entity, must delete access keys first.")
 }
 
-pub fn entity_has_policies() -> Fault {
+pub fn entity_has_inline_policies() -> Fault {
     delete_conflict("Cannot delete entity, must delete policies first.")
 }
 
@@ -117,7 +117,7 @@ pub fn invalid_simulated_policy(reason: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidInput, format!("Invalid policy: {reason}."))
 }
 
-pub fn policy_attached() -> Fault {
+pub fn policy_still_attached() -> Fault {
     delete_conflict("Cannot delete a policy attached to entities.")
 }
 
@@ -172,7 +172,7 @@ pub fn invalid_name(member: &str) -> Fault {
     )
 }
 
-pub fn invalid_status(status: &str) -> Fault {
+pub fn invalid_access_key_status(status: &str) -> Fault {
     let text = format!("The status {status} cannot be set.");
     Fault::new(FaultCode::ValidationError, text)
 }
@@ -231,7 +231,7 @@ pub fn forwarded_request_replayed() -> Fault {
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
 
-pub fn forward_requires_service(principal: impl Display) -> Fault {
+pub fn forward_access_requires_service(principal: impl Display) -> Fault {
     let text = format!(
         "User: {principal} is not authorized to perform: sts:GetForwardAccessToken because it is \
          no service"

@@ -11,7 +11,7 @@ pub use crate::xml::Xml;
 pub use document::encode_document;
 pub use fault::{Fault, FaultCode};
 pub use params::{FormError, Params, parse};
-pub use wire::{EMPTY_RESULT_RESPONSES, ResponseFormat, check, decode, encode};
+pub use wire::{EMPTY_RESULT_RESPONSES, ResponseFormat, decode, encode, validate_message};
 
 /// The namespace of IAM's only API version.
 pub const IAM_NAMESPACE: &str = "https://iam.amazonaws.com/doc/2010-05-08/";

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::form::FormNode;
 use super::{Fault, FaultCode, Params};
 use crate::Message;
-use crate::value::{read_object, validate, write_elements};
+use crate::value::{read_object, validate, write_xml_elements};
 use crate::violations::Violations;
 use crate::wire::Wire;
 use crate::xml::{Xml, success_response};
@@ -33,7 +33,7 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
 ///
 /// # Errors
 /// `ValidationError` with every violated constraint.
-pub fn check<M: Message>(message: &M) -> Result<(), Fault> {
+pub fn validate_message<M: Message>(message: &M) -> Result<(), Fault> {
     check_constraints(message, Violations::new(Wire::AwsJson))
 }
 
@@ -51,7 +51,7 @@ pub const EMPTY_RESULT_RESPONSES: [&str; 1] = ["UpdateRoleResponse"];
 /// Encodes a response as XML: `<{action}Response>` with the request id and `<{action}Result>`.
 /// Omits unset members. Omits the result if `M` has no members, except [`EMPTY_RESULT_RESPONSES`].
 pub fn encode<M: Message>(action: &str, namespace: &str, request_id: &str, message: &M) -> String {
-    let write = |xml: &mut Xml| write_elements(message, xml);
+    let write = |xml: &mut Xml| write_xml_elements(message, xml);
     success_response(action, namespace, request_id, has_result_element::<M>().then_some(write))
 }
 

@@ -15,8 +15,8 @@ use crate::violations::Violations;
 
 /// Limits on list items and map entries, far above what any operation accepts. Decoding stops as
 /// soon as a collection exceeds its limit, so that an oversized request costs little.
-const MAX_ITEMS: usize = 1000;
-const MAX_PAIRS: usize = 4096;
+const MAX_LIST_ITEMS: usize = 1000;
+const MAX_MAP_ENTRIES: usize = 4096;
 
 impl<V: Value> Value for Vec<V> {
     fn read<'de, D: Deserializer<'de>>(
@@ -44,7 +44,7 @@ impl<V: Value> Value for Vec<V> {
     }
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
-        if violations.exceeds_item_limit(self.len(), MAX_ITEMS) {
+        if violations.record_if_too_many_items(self.len(), MAX_LIST_ITEMS) {
             return;
         }
         violations.check_length(shape, self.len(), None);
@@ -94,7 +94,7 @@ impl Value for BTreeMap<String, String> {
     }
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
-        if !violations.exceeds_item_limit(self.len(), MAX_PAIRS) {
+        if !violations.record_if_too_many_items(self.len(), MAX_MAP_ENTRIES) {
             violations.check_length(shape, self.len(), None);
         }
     }
@@ -161,7 +161,7 @@ impl<'de, V: Value> Visitor<'de> for ListVisitor<'_, V> {
                 Some(value) => values.push(value),
                 None => return Ok(values),
             }
-            if violations.exceeds_item_limit(values.len(), MAX_ITEMS) {
+            if violations.record_if_too_many_items(values.len(), MAX_LIST_ITEMS) {
                 return Err(violations.fail_decoding("Too many items"));
             }
         }
@@ -169,45 +169,45 @@ impl<'de, V: Value> Visitor<'de> for ListVisitor<'_, V> {
 }
 
 /// A map value. Like AWS, it accepts a string, number or Boolean, and converts it to a string.
-struct Text(String);
+struct ScalarText(String);
 
-impl<'de> Deserialize<'de> for Text {
+impl<'de> Deserialize<'de> for ScalarText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(TextVisitor)
+        deserializer.deserialize_any(ScalarTextVisitor)
     }
 }
 
-struct TextVisitor;
+struct ScalarTextVisitor;
 
-impl Visitor<'_> for TextVisitor {
-    type Value = Text;
+impl Visitor<'_> for ScalarTextVisitor {
+    type Value = ScalarText;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a string, number or Boolean")
     }
 
-    fn visit_str<E>(self, text: &str) -> Result<Text, E> {
-        Ok(Text(text.to_owned()))
+    fn visit_str<E>(self, text: &str) -> Result<ScalarText, E> {
+        Ok(ScalarText(text.to_owned()))
     }
 
-    fn visit_string<E>(self, text: String) -> Result<Text, E> {
-        Ok(Text(text))
+    fn visit_string<E>(self, text: String) -> Result<ScalarText, E> {
+        Ok(ScalarText(text))
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Text, E> {
-        Ok(Text(value.to_string()))
+    fn visit_bool<E>(self, value: bool) -> Result<ScalarText, E> {
+        Ok(ScalarText(value.to_string()))
     }
 
-    fn visit_u64<E>(self, number: u64) -> Result<Text, E> {
-        Ok(Text(number.to_string()))
+    fn visit_u64<E>(self, number: u64) -> Result<ScalarText, E> {
+        Ok(ScalarText(number.to_string()))
     }
 
-    fn visit_i64<E>(self, number: i64) -> Result<Text, E> {
-        Ok(Text(number.to_string()))
+    fn visit_i64<E>(self, number: i64) -> Result<ScalarText, E> {
+        Ok(ScalarText(number.to_string()))
     }
 
-    fn visit_f64<E>(self, number: f64) -> Result<Text, E> {
-        Ok(Text(serde_json::Value::from(number).to_string()))
+    fn visit_f64<E>(self, number: f64) -> Result<ScalarText, E> {
+        Ok(ScalarText(serde_json::Value::from(number).to_string()))
     }
 }
 
@@ -225,12 +225,12 @@ impl<'de> Visitor<'de> for MapVisitor<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut pairs = BTreeMap::new();
-        while let Some((key, Text(value))) = map.next_entry::<String, Text>()? {
+        while let Some((key, ScalarText(value))) = map.next_entry::<String, ScalarText>()? {
             match pairs.entry(key) {
                 Entry::Vacant(entry) => entry.insert(value),
                 Entry::Occupied(_) => return Err(self.violations.fail_decoding("Duplicate key")),
             };
-            if self.violations.exceeds_item_limit(pairs.len(), MAX_PAIRS) {
+            if self.violations.record_if_too_many_items(pairs.len(), MAX_MAP_ENTRIES) {
                 return Err(self.violations.fail_decoding("Too many items"));
             }
         }

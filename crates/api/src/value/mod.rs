@@ -17,7 +17,7 @@ use crate::shape::{MemberShape, MessageShape, ValueShape};
 use crate::violations::Violations;
 
 pub(crate) use structure::{
-    debug_object, normalise, read_object, validate, write_elements, write_object,
+    debug_object, normalise, read_object, validate, write_object, write_xml_elements,
 };
 
 /// Generic access to the members of a message. Implemented by the generated messages only.
@@ -100,7 +100,7 @@ pub trait Field {
     fn get(&self) -> Option<&Self::Value>;
 
     /// Returns a list or map even if it is empty, and `None` for any other field.
-    fn value_if_absent(&self) -> Option<&Self::Value>;
+    fn collection_even_if_empty(&self) -> Option<&Self::Value>;
 
     fn set(&mut self, value: Option<Self::Value>);
 
@@ -115,7 +115,7 @@ impl<V: Value> Field for Option<V> {
         self.as_ref()
     }
 
-    fn value_if_absent(&self) -> Option<&V> {
+    fn collection_even_if_empty(&self) -> Option<&V> {
         None
     }
 
@@ -139,7 +139,7 @@ impl<V: Value> Field for Vec<V> {
         (!self.is_empty()).then_some(self)
     }
 
-    fn value_if_absent(&self) -> Option<&Self> {
+    fn collection_even_if_empty(&self) -> Option<&Self> {
         Some(self)
     }
 
@@ -159,7 +159,7 @@ impl Field for BTreeMap<String, String> {
         (!self.is_empty()).then_some(self)
     }
 
-    fn value_if_absent(&self) -> Option<&Self> {
+    fn collection_even_if_empty(&self) -> Option<&Self> {
         Some(self)
     }
 

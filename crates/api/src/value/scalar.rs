@@ -96,7 +96,7 @@ impl Value for i32 {
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
         match shape.kind {
             Kind::Enum(of) if of().name_of(*self).is_none() => {
-                violations.reject_enum_number(of(), *self);
+                violations.record_unknown_enum_number(of(), *self);
             }
             Kind::Enum(_) => {}
             _ => violations.check_range(shape, *self),
@@ -133,7 +133,7 @@ impl Visitor<'_> for EnumVisitor<'_> {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<i32, E> {
         Ok(self.shape.number_of(text).unwrap_or_else(|| {
-            self.violations.reject_enum_name(self.shape, text);
+            self.violations.record_unknown_enum_name(self.shape, text);
             UNKNOWN_ENUM_NUMBER
         }))
     }

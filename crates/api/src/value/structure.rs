@@ -33,8 +33,8 @@ pub(crate) fn write_object<M: Members, S: Serializer>(
 }
 
 /// Writes each member of a message as an XML element.
-pub(crate) fn write_elements<M: Members>(message: &M, xml: &mut Xml) {
-    let Ok(()) = message.visit(&mut ElementWriter(xml));
+pub(crate) fn write_xml_elements<M: Members>(message: &M, xml: &mut Xml) {
+    let Ok(()) = message.visit(&mut XmlElementWriter(xml));
 }
 
 pub(crate) fn validate<M: Members>(message: &M, violations: &mut Violations) {
@@ -69,7 +69,7 @@ impl<M: Members> Value for M {
     }
 
     fn write_xml(&self, _: &ValueShape, xml: &mut Xml) {
-        write_elements(self, xml);
+        write_xml_elements(self, xml);
     }
 
     fn check(&self, _: &ValueShape, violations: &mut Violations) {
@@ -92,7 +92,7 @@ impl<S: SerializeMap> MemberVisitor for JsonWriter<S> {
     type Error = S::Error;
 
     fn member<F: Field>(&mut self, shape: &'static MemberShape, field: &F) -> Result<(), S::Error> {
-        let empty = if shape.emit_empty { field.value_if_absent() } else { None };
+        let empty = if shape.emit_empty { field.collection_even_if_empty() } else { None };
         match field.get().or(empty) {
             Some(value) => self.0.serialize_entry(shape.name, &SerializeValue(value, &shape.value)),
             None => Ok(()),
@@ -100,9 +100,9 @@ impl<S: SerializeMap> MemberVisitor for JsonWriter<S> {
     }
 }
 
-struct ElementWriter<'a>(&'a mut Xml);
+struct XmlElementWriter<'a>(&'a mut Xml);
 
-impl MemberVisitor for ElementWriter<'_> {
+impl MemberVisitor for XmlElementWriter<'_> {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -110,7 +110,7 @@ impl MemberVisitor for ElementWriter<'_> {
         shape: &'static MemberShape,
         field: &F,
     ) -> Result<(), Infallible> {
-        let empty = if shape.emit_empty { field.value_if_absent() } else { None };
+        let empty = if shape.emit_empty { field.collection_even_if_empty() } else { None };
         if let Some(value) = field.get().or(empty) {
             self.0.element(shape.name, |xml| value.write_xml(&shape.value, xml));
         }
@@ -128,7 +128,7 @@ impl MemberVisitor for Validator<'_> {
         shape: &'static MemberShape,
         field: &F,
     ) -> Result<(), Infallible> {
-        self.0.enter(shape.name_in_errors);
+        self.0.enter_member(shape.name_in_errors);
         match field.get() {
             Some(value) => value.check(&shape.value, self.0),
             None if shape.required => self.0.record_missing(),
@@ -192,10 +192,10 @@ impl<'de, M: Members> Visitor<'de> for ObjectVisitor<'_, M> {
         let members = M::shape().members;
         let mut message = M::default();
         let mut seen = 0_u64;
-        while let Some(index) = map.next_key_seed(MemberIndex(members))? {
+        while let Some(index) = map.next_key_seed(MemberIndexReader(members))? {
             let bit = if index < members.len() { 1 << index } else { 0 };
             if seen & bit != 0 {
-                self.violations.enter(members[index].name_in_errors);
+                self.violations.enter_member(members[index].name_in_errors);
                 return Err(self.violations.fail_decoding("Duplicate member"));
             }
             seen |= bit;
@@ -208,9 +208,9 @@ impl<'de, M: Members> Visitor<'de> for ObjectVisitor<'_, M> {
 }
 
 /// Reads a member's name and returns its index in the slice, or the slice's length if unknown.
-struct MemberIndex(&'static [MemberShape]);
+struct MemberIndexReader(&'static [MemberShape]);
 
-impl<'de> DeserializeSeed<'de> for MemberIndex {
+impl<'de> DeserializeSeed<'de> for MemberIndexReader {
     type Value = usize;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<usize, D::Error> {
@@ -218,7 +218,7 @@ impl<'de> DeserializeSeed<'de> for MemberIndex {
     }
 }
 
-impl Visitor<'_> for MemberIndex {
+impl Visitor<'_> for MemberIndexReader {
     type Value = usize;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -243,8 +243,8 @@ impl<'de, A: MapAccess<'de>> MemberVisitorMut for MemberReader<'_, 'de, A> {
 
     fn member<F: Field>(self, shape: &'static MemberShape, field: &mut F) -> Result<(), A::Error> {
         // `leave` is called only on success, so that an error reports the member's path.
-        self.violations.enter(shape.name_in_errors);
-        let value = Nullable {
+        self.violations.enter_member(shape.name_in_errors);
+        let value = NullableReader {
             shape: &shape.value,
             violations: &mut *self.violations,
             marker: PhantomData,
@@ -260,13 +260,13 @@ impl<'de, A: MapAccess<'de>> MemberVisitorMut for MemberReader<'_, 'de, A> {
 }
 
 /// Reads a value, or `null` as an absent value.
-struct Nullable<'a, V> {
+struct NullableReader<'a, V> {
     shape: &'static ValueShape,
     violations: &'a mut Violations,
     marker: PhantomData<V>,
 }
 
-impl<'de, V: Value> DeserializeSeed<'de> for Nullable<'_, V> {
+impl<'de, V: Value> DeserializeSeed<'de> for NullableReader<'_, V> {
     type Value = Option<V>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Option<V>, D::Error> {
@@ -274,7 +274,7 @@ impl<'de, V: Value> DeserializeSeed<'de> for Nullable<'_, V> {
     }
 }
 
-impl<'de, V: Value> Visitor<'de> for Nullable<'_, V> {
+impl<'de, V: Value> Visitor<'de> for NullableReader<'_, V> {
     type Value = Option<V>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

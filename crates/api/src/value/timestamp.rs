@@ -45,7 +45,7 @@ impl Value for Timestamp {
     fn check(&self, _: &ValueShape, violations: &mut Violations) {
         let valid_nanos = (0..1_000_000_000).contains(&self.nanos);
         if !valid_nanos || !(MIN_SECONDS..=MAX_SECONDS).contains(&self.seconds) {
-            violations.reject_timestamp();
+            violations.record_invalid_timestamp();
         }
     }
 

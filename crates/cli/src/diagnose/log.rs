@@ -22,7 +22,7 @@ const PANIC_PREFIX: &str = "thread '";
 const PLAIN_LINE_PREFIXES: [&str; 3] = ["keystead: ", PANIC_PREFIX, "keystead.service: "];
 
 /// A word of at least this length may be a secret.
-const LONG_WORD_LEN: usize = 24;
+const MIN_REDACTED_WORD_LEN: usize = 24;
 
 /// Reads the log from a file, or from standard input for `-`.
 pub fn from_file(path: &Path) -> Result<Value> {
@@ -79,7 +79,7 @@ fn strip_source_name(line: &str) -> &str {
 /// Redacts long words, which may be secrets that an earlier run logged and that are unknown now.
 fn redact_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
-        word.len() < LONG_WORD_LEN
+        word.len() < MIN_REDACTED_WORD_LEN
             || word.contains(".rs:")
             || is_plausible_path(word.trim_end_matches(':'))
     };

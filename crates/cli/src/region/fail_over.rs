@@ -35,7 +35,7 @@ pub struct FailOverArguments {
 pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
     let FailOverArguments { region, lost, keys, yes, output } = arguments;
     let request = proto::FailOverRequest {
-        region: region.name(),
+        region: region.region_name(),
         lost: lost.to_string(),
         key_ids: keys,
         carry_out: false,
@@ -53,7 +53,9 @@ pub(super) async fn run(arguments: FailOverArguments) -> Result<()> {
     let done = client.api().fail_over(request).await.into_message()?;
     let promoted = done.keys.iter().filter(|key| key.promoted).count();
     match output {
-        OutputFormat::Table if promoted == 1 => print_line("1 replica key was promoted to primary key"),
+        OutputFormat::Table if promoted == 1 => {
+            print_line("1 replica key was promoted to primary key")
+        }
         OutputFormat::Table => {
             print_line(&format!("{promoted} replica keys were promoted to primary keys"))
         }
@@ -103,7 +105,7 @@ fn show_plan(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
 /// Lists the incidents of multi-Region keys: refused replicas and discarded changes.
 pub(super) async fn report_incidents(arguments: ShowRegionArguments) -> Result<()> {
     let ShowRegionArguments { region, output } = arguments;
-    let request = proto::ReportRegionsRequest { region: region.name() };
+    let request = proto::ReportRegionsRequest { region: region.region_name() };
     let found = region.connect().await?.api().report_regions(request).await.into_message()?;
     let rows = found.incidents.into_iter().map(|incident| {
         let (event, details) = match incident.what {

@@ -77,13 +77,14 @@ pub async fn run(command: RegionCommand) -> Result<()> {
         RegionCommand::Card(arguments) => print_card(arguments).await,
         RegionCommand::Peer(PeerCommand::Add { region, card, endpoints }) => {
             let peer = Some(read_card(&card)?);
-            let request = proto::AddRegionPeerRequest { region: region.name(), peer, endpoints };
+            let request =
+                proto::AddRegionPeerRequest { region: region.region_name(), peer, endpoints };
             region.connect().await?.api().add_region_peer(request).await.into_message()?;
             Ok(())
         }
         RegionCommand::Peer(PeerCommand::Remove { region, peer }) => {
             let peer = peer.to_string();
-            let request = proto::RemoveRegionPeerRequest { region: region.name(), peer };
+            let request = proto::RemoveRegionPeerRequest { region: region.region_name(), peer };
             region.connect().await?.api().remove_region_peer(request).await.into_message()?;
             Ok(())
         }
@@ -95,7 +96,7 @@ pub async fn run(command: RegionCommand) -> Result<()> {
 }
 
 async fn print_card(arguments: RegionArguments) -> Result<()> {
-    let request = proto::ShowRegionRequest { region: arguments.name() };
+    let request = proto::ShowRegionRequest { region: arguments.region_name() };
     let card = arguments.connect().await?.api().show_region(request).await.into_message()?;
     let card = Card {
         region: card.region,
@@ -124,7 +125,7 @@ fn format_cluster_id(bytes: &[u8]) -> String {
 }
 
 async fn fetch_peers(arguments: &RegionArguments) -> Result<proto::ListRegionPeersResponse> {
-    let request = proto::ListRegionPeersRequest { region: arguments.name() };
+    let request = proto::ListRegionPeersRequest { region: arguments.region_name() };
     Ok(arguments.connect().await?.api().list_region_peers(request).await.into_message()?)
 }
 

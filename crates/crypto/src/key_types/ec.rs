@@ -13,7 +13,7 @@ use super::get_or_try_init;
 use crate::der;
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::memory::LockedBytes;
-use crate::public::{PublicKey, import_digest};
+use crate::public_key::{PublicKey, import_digest};
 
 /// A private key on a NIST curve or on secp256k1. The secret is PKCS#8 in locked memory.
 pub struct EcKey {
@@ -48,7 +48,7 @@ impl EcKey {
     }
 
     /// Parses PKCS#8 or a bare `ECPrivateKey`.
-    pub(crate) fn from_any_der(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
+    pub(crate) fn from_pkcs8_or_sec1(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::from_private_key_der(curve.signing, der);
         Self::from_key_pair(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)

@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::secret::Key32;
 
 /// An Ed25519 private key. The secret is the seed, in locked memory.

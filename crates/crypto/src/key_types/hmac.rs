@@ -6,7 +6,7 @@ use keystead_types::{KeySpec, MacAlgorithm};
 use crate::error::{MaterialError, OperationError};
 use crate::memory::LockedBytes;
 use crate::random;
-use crate::spec::{self, MAX_HMAC_KEY_LEN, Usage};
+use crate::spec::{self, MAX_HMAC_KEY_LEN, UsageAlgorithms};
 
 /// The secret of an HMAC key, in locked memory.
 pub struct HmacKey {
@@ -69,7 +69,7 @@ impl HmacKey {
 /// Returns the length of a generated key, or `None` if `spec` is not an HMAC spec.
 fn key_len(spec: KeySpec) -> Option<usize> {
     match spec::lookup(spec).usages {
-        [Usage::GenerateVerifyMac([mac])] => Some(mac.key_len),
+        [UsageAlgorithms::GenerateVerifyMac([mac])] => Some(mac.key_len),
         _ => None,
     }
 }

@@ -9,7 +9,7 @@ use keystead_types::{KeySpec, MessageType};
 use super::get_or_try_init;
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi::Pkey;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::secret::Key32;
 
 /// An ML-DSA private key. The secret is the seed (FIPS 204's ξ), in locked memory.

@@ -8,7 +8,7 @@ use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi::Pkey;
 use crate::memory::LockedBytes;
 use crate::ml_kem::{Parameters, parameters};
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::random;
 
 pub(crate) use crate::ml_kem::SEED_LEN;

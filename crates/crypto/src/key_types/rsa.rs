@@ -13,7 +13,7 @@ use super::get_or_try_init;
 use crate::der;
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::memory::LockedBytes;
-use crate::public::{PublicKey, import_digest, oaep_algorithm};
+use crate::public_key::{PublicKey, import_digest, oaep_algorithm};
 
 /// An RSA private key. Its PKCS#8 encoding is kept in locked memory.
 pub struct RsaKey {

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use crate::error::DecryptError;
 use crate::memory::LockedBytes;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::secret::Key32;
 use crate::{ber, digest, kbkdf};
 
@@ -85,7 +85,7 @@ impl KeyMaterial {
             kind::HMAC if bytes.len() < BLOCK_LEN => {
                 Self::import(spec, &Zeroizing::new([bytes, &[0; BLOCK_LEN]].concat())[..BLOCK_LEN])
             }
-            kind::EC => EcKey::from_any_der(spec, bytes).map(Self::Ec),
+            kind::EC => EcKey::from_pkcs8_or_sec1(spec, bytes).map(Self::Ec),
             _ => Self::import(spec, bytes),
         }
     }

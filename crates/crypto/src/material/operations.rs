@@ -9,14 +9,14 @@ use zeroize::Zeroizing;
 
 use super::KeyMaterial;
 use crate::error::OperationError;
-use crate::public::EncapsulatedSecret;
+use crate::public_key::EncapsulatedSecret;
 use crate::spec;
 
 impl KeyMaterial {
     /// Encrypts with an RSA key. For symmetric keys, use [`blob::encrypt`](crate::blob::encrypt).
     ///
     /// # Errors
-    /// As [`PublicKey::encrypt`](crate::public::PublicKey::encrypt).
+    /// As [`PublicKey::encrypt`](crate::public_key::PublicKey::encrypt).
     pub fn encrypt(
         &self,
         algorithm: EncryptionAlgorithm,
@@ -67,7 +67,7 @@ impl KeyMaterial {
     /// Checks a signature.
     ///
     /// # Errors
-    /// As [`PublicKey::verify`](crate::public::PublicKey::verify).
+    /// As [`PublicKey::verify`](crate::public_key::PublicKey::verify).
     pub fn verify(
         &self,
         algorithm: SigningAlgorithm,
@@ -124,7 +124,7 @@ impl KeyMaterial {
     /// Makes a shared secret and its ciphertext.
     ///
     /// # Errors
-    /// As [`PublicKey::encapsulate`](crate::public::PublicKey::encapsulate).
+    /// As [`PublicKey::encapsulate`](crate::public_key::PublicKey::encapsulate).
     pub fn encapsulate(
         &self,
         algorithm: EncapsulationAlgorithm,

@@ -10,7 +10,7 @@ use super::{generate_key_material, join_prefixed, public_key_der, split_prefixed
 use crate::digest;
 use crate::error::{CryptoError, DecryptError, OperationError};
 use crate::material::KeyMaterial;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 
 const CLASSICAL_SPEC: KeySpec = KeySpec::EccNistP384;
 const POST_QUANTUM_SPEC: KeySpec = KeySpec::MlDsa65;

@@ -4,16 +4,16 @@
 //! terminates the TLS connection can neither read nor change their messages.
 
 mod identity;
-mod sealed_message;
+mod one_time_message;
 
 use keystead_types::KeySpec;
 
 use crate::error::CryptoError;
 use crate::material::{KeyMaterial, MaterialError};
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 
 pub use identity::{RegionIdentity, RegionPublicKeys};
-pub use sealed_message::{ReceiverKeys, encrypt_message};
+pub use one_time_message::{ReceiverKeys, encrypt_message};
 
 /// Splits `u16 length ‖ first ‖ second` into `first`, which has that length, and `second`.
 fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {

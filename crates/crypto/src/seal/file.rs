@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use super::{Kind, Seal, SealError};
+use super::{Seal, SealError, SealKind};
 use crate::secret::Key32;
 
 const KEY_LEN: u64 = 32;
@@ -13,7 +13,7 @@ const MODE: u32 = 0o400;
 
 /// Creates a seal file, which must not exist yet, and returns its seal once the file is on disk.
 pub fn create(path: &Path) -> Result<Seal, SealError> {
-    let seal = Seal::new(Kind::File, Vec::new(), Key32::generate()?)?;
+    let seal = Seal::new(SealKind::File, Vec::new(), Key32::generate()?)?;
     write_new(path, seal.key.expose())
         .map_err(|cause| SealError::File { path: path.to_owned(), cause })?;
     Ok(seal)
@@ -32,7 +32,7 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
         return Err(SealError::InvalidFile { path: path.to_owned(), problem });
     }
     let key = Key32::fill_with(|key| file.read_exact(key).map_err(failed))?;
-    Ok(Seal::new(Kind::File, Vec::new(), key)?)
+    Ok(Seal::new(SealKind::File, Vec::new(), key)?)
 }
 
 /// Like [`open`], for a file that is about to be used as a seal for the first time. Also rejects a

@@ -1,6 +1,6 @@
 //! Seals, which protect the root key at rest.
 //!
-//! Every seal is a 32-byte key that wraps the root key. [`Kind`] says where the seal's key is kept.
+//! Every seal is a 32-byte key that wraps the root key. [`SealKind`] says where the seal's key is kept.
 //! The cluster stores its root key only in wrapped form, as one [`WrappedRootKey`] per seal. Any
 //! single seal is enough to recover the root key.
 
@@ -24,7 +24,7 @@ const CHECK_LEN: usize = 16;
 
 /// Where the key of a seal is kept. A seal's id begins with the name of its kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum SealKind {
     /// In a file that only its owner can read.
     File,
     /// In this process only.
@@ -39,7 +39,7 @@ pub enum Kind {
     Kms,
 }
 
-impl Kind {
+impl SealKind {
     const ALL: [Self; 6] =
         [Self::File, Self::Memory, Self::Passphrase, Self::Shares, Self::Pkcs11, Self::Kms];
 
@@ -66,7 +66,7 @@ impl Kind {
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for SealKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -80,13 +80,13 @@ pub struct WrappedRootKey {
     pub parameters: Vec<u8>,
     /// 16 bytes, derived from the seal's key, that identify the seal.
     pub check_value: Vec<u8>,
-    pub blob: Vec<u8>,
+    pub ciphertext: Vec<u8>,
 }
 
 impl WrappedRootKey {
     /// Returns the root key's epoch (its generation number). Only unwrapping authenticates it.
     pub fn epoch(&self) -> Result<u32, DecryptError> {
-        envelope::epoch(&self.blob)
+        envelope::epoch(&self.ciphertext)
     }
 }
 
@@ -140,14 +140,14 @@ pub enum SealError {
 #[derive(Debug)]
 pub struct Seal {
     id: String,
-    kind: Kind,
+    kind: SealKind,
     parameters: Vec<u8>,
     check_value: [u8; CHECK_LEN],
     key: Key32,
 }
 
 impl Seal {
-    fn new(kind: Kind, parameters: Vec<u8>, key: Key32) -> Result<Self, CryptoError> {
+    fn new(kind: SealKind, parameters: Vec<u8>, key: Key32) -> Result<Self, CryptoError> {
         let mut check_value = [0; CHECK_LEN];
         kbkdf::derive(key.expose(), CHECK_LABEL, &[], &mut check_value)?;
         let [a, b, c, d, ..] = check_value;
@@ -157,16 +157,20 @@ impl Seal {
 
     /// Creates a seal whose random key exists only in this process, for in-memory clusters.
     pub fn in_memory() -> Result<Self, CryptoError> {
-        Self::generate(Kind::Memory)
+        Self::generate(SealKind::Memory)
     }
 
     /// Creates a seal with a random key, which the caller must store.
-    pub fn generate(kind: Kind) -> Result<Self, CryptoError> {
+    pub fn generate(kind: SealKind) -> Result<Self, CryptoError> {
         Self::new(kind, Vec::new(), Key32::generate()?)
     }
 
     /// Restores a seal from its externally stored key.
-    pub fn from_key(kind: Kind, parameters: Vec<u8>, key: &[u8; 32]) -> Result<Self, CryptoError> {
+    pub fn from_key(
+        kind: SealKind,
+        parameters: Vec<u8>,
+        key: &[u8; 32],
+    ) -> Result<Self, CryptoError> {
         Self::new(kind, parameters, Key32::from_bytes(key)?)
     }
 
@@ -193,7 +197,7 @@ impl Seal {
         &self.id
     }
 
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> SealKind {
         self.kind
     }
 
@@ -205,13 +209,13 @@ impl Seal {
     pub fn wrap(&self, root: &RootKey, cluster: ClusterId) -> Result<WrappedRootKey, CryptoError> {
         let binding = associated_data(cluster, &self.id);
         // The envelope records the root key's epoch. A seal has no epoch, as its key never changes.
-        let blob =
+        let ciphertext =
             envelope::encrypt(Label::RootKey, &self.key, root.epoch(), &binding, &root.encode())?;
         Ok(WrappedRootKey {
             seal_id: self.id.clone(),
             parameters: self.parameters.clone(),
             check_value: self.check_value.to_vec(),
-            blob,
+            ciphertext,
         })
     }
 
@@ -231,7 +235,7 @@ impl Seal {
         }
         let damaged = || SealError::Damaged(self.id.clone());
         let binding = associated_data(cluster, &sealed.seal_id);
-        let root = envelope::decrypt(Label::RootKey, &self.key, &binding, &sealed.blob)
+        let root = envelope::decrypt(Label::RootKey, &self.key, &binding, &sealed.ciphertext)
             .map_err(|_| damaged())?;
         RootKey::decode(&root).map_err(|_| damaged())
     }

@@ -14,7 +14,7 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use super::{Kind, Seal, SealError, WrappedRootKey};
+use super::{Seal, SealError, SealKind, WrappedRootKey};
 use crate::error::CryptoError;
 use crate::random;
 use crate::secret::Key32;
@@ -45,7 +45,7 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
     let Cost { memory_kib, passes, lanes } = COST;
     let numbers = [memory_kib, passes, lanes].map(u32::to_be_bytes).concat();
     let parameters = [&[VERSION][..], &numbers, &salt].concat();
-    Ok(Seal::new(Kind::Passphrase, parameters, key)?)
+    Ok(Seal::new(SealKind::Passphrase, parameters, key)?)
 }
 
 /// Recreates the seal of a wrapped root key from the passphrase. Takes as long as [`create`].
@@ -57,7 +57,7 @@ pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError
     let typed = (*composed != *passphrase).then_some(passphrase);
     for text in std::iter::once(composed.as_str()).chain(typed) {
         let key = derive_key(text, cost, salt)?;
-        let seal = Seal::new(Kind::Passphrase, sealed.parameters.clone(), key)?;
+        let seal = Seal::new(SealKind::Passphrase, sealed.parameters.clone(), key)?;
         if seal.matches(sealed) {
             return Ok(seal);
         }

@@ -20,7 +20,7 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use super::{Kind, Seal, SealError, WrappedRootKey};
+use super::{Seal, SealError, SealKind, WrappedRootKey};
 use crate::digest::sha256;
 use crate::error::CryptoError;
 use crate::secret::Key32;
@@ -74,7 +74,7 @@ impl Share {
         let (values, digest) = bytes.split_at_checked(KEY_LEN).ok_or(ShareError::Malformed)?;
         let number = number.parse().map_err(|_| ShareError::Malformed)?;
         if number == 0
-            || Kind::from_seal_id(seal_id) != Some(Kind::Shares)
+            || SealKind::from_seal_id(seal_id) != Some(SealKind::Shares)
             || digest != checksum(head, values)
         {
             return Err(ShareError::Malformed.into());
@@ -166,7 +166,7 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
         parameters.extend_from_slice(&check_value(number, values)?);
     }
     let key = Key32::from_bytes(coefficients[0].expose())?;
-    let seal = Seal::new(Kind::Shares, parameters, key)?;
+    let seal = Seal::new(SealKind::Shares, parameters, key)?;
     let share = |(number, values)| Share { seal_id: seal.id.clone(), number, values };
     let shares = (1..=count).zip(values).map(share).collect();
     Ok((seal, shares))
@@ -194,7 +194,7 @@ pub fn combine(shares: &[Share], sealed: &WrappedRootKey) -> Result<Seal, SealEr
         }
         Ok::<_, CryptoError>(())
     })?;
-    let seal = Seal::new(Kind::Shares, sealed.parameters.clone(), key)?;
+    let seal = Seal::new(SealKind::Shares, sealed.parameters.clone(), key)?;
     if seal.matches(sealed) { Ok(seal) } else { Err(SealError::Damaged(sealed.seal_id.clone())) }
 }
 

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use keystead_crypto::spec::{self, Signing, Spec, Usage};
+use keystead_crypto::spec::{self, SigningEntry, Spec, UsageAlgorithms};
 use keystead_types::KeySpec;
 
 const DOCUMENT: &str = "../../docs/cryptography.md";
@@ -62,39 +62,39 @@ fn render_table() -> String {
 
 type Row = (&'static str, &'static str, String, String);
 
-fn rows_for_usage(of: &Usage) -> Vec<Row> {
+fn rows_for_usage(of: &UsageAlgorithms) -> Vec<Row> {
     let usage = of.key_usage().as_str();
     let row = |algorithm, input, output| (usage, algorithm, input, output);
     match of {
-        Usage::EncryptDecrypt(all) => {
+        UsageAlgorithms::EncryptDecrypt(all) => {
             let each = all.iter().map(|one| {
                 let input = format!("plaintext to {}", one.max_plaintext_len);
                 row(one.algorithm.as_str(), input, format!("ciphertext {}", one.max_ciphertext_len))
             });
             each.collect()
         }
-        Usage::SignVerify(all) => {
+        UsageAlgorithms::SignVerify(all) => {
             let each = all.iter().map(|one| {
                 let output = format!("signature {}", one.max_signature_len);
                 row(one.algorithm.as_str(), message_types(one), output)
             });
             each.collect()
         }
-        Usage::GenerateVerifyMac(all) => {
+        UsageAlgorithms::GenerateVerifyMac(all) => {
             let each = all.iter().map(|one| {
                 let input = format!("message; key {}", one.key_len);
                 row(one.algorithm.as_str(), input, format!("MAC {}", one.mac_len))
             });
             each.collect()
         }
-        Usage::KeyAgreement(all) => {
+        UsageAlgorithms::KeyAgreement(all) => {
             let each = all.iter().map(|one| {
                 let output = format!("shared secret {}", one.shared_secret_len);
                 row(one.algorithm.as_str(), "public key of the other".to_owned(), output)
             });
             each.collect()
         }
-        Usage::EncapsulateDecapsulate(all) => {
+        UsageAlgorithms::EncapsulateDecapsulate(all) => {
             let each = all.iter().map(|one| {
                 let input = format!("ciphertext {}", one.ciphertext_len);
                 row(
@@ -108,7 +108,7 @@ fn rows_for_usage(of: &Usage) -> Vec<Row> {
     }
 }
 
-fn message_types(of: &Signing) -> String {
+fn message_types(of: &SigningEntry) -> String {
     let each = of.message_rules.iter().map(|message| match message.length {
         Some(length) => format!("`{}` {length}", message.message_type),
         None => format!("`{}`", message.message_type),

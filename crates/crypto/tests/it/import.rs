@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use aws_lc_rs::key_wrap::{AES_128, AES_256, AesKek, KeyWrapPadded};
 use keystead_crypto::import::{self, WrappingAlgorithm, WrappingKey};
 use keystead_crypto::material::{DataKeyPair, KeyMaterial, MaterialError};
-use keystead_crypto::public::PublicKey;
+use keystead_crypto::public_key::PublicKey;
 use keystead_crypto::{DecryptError, OperationError};
 use keystead_types::{EncryptionAlgorithm, KeySpec};
 
@@ -16,7 +16,7 @@ static WRAPPING_KEYS: LazyLock<Vec<(KeySpec, WrappingKey)>> =
 
 fn oaep_algorithm(algorithm: WrappingAlgorithm) -> EncryptionAlgorithm {
     match algorithm {
-        WrappingAlgorithm::OaepSha1 | WrappingAlgorithm::AesSha1 => {
+        WrappingAlgorithm::OaepSha1 | WrappingAlgorithm::AesKeyWrapSha1 => {
             EncryptionAlgorithm::RsaesOaepSha1
         }
         _ => EncryptionAlgorithm::RsaesOaepSha256,
@@ -126,7 +126,10 @@ fn rsa_aes_key_wrap_rejects_a_128_bit_aes_key() {
     let by_aes = kek.wrap_with_padding(&[5; 32], &mut wrapped).unwrap();
     let by_rsa = public.encrypt(EncryptionAlgorithm::RsaesOaepSha256, &[7; 16]).unwrap();
     let wrapped = [by_rsa, by_aes.to_vec()].concat();
-    assert_eq!(key.unwrap(WrappingAlgorithm::AesSha256, &wrapped).unwrap_err(), DecryptError);
+    assert_eq!(
+        key.unwrap(WrappingAlgorithm::AesKeyWrapSha256, &wrapped).unwrap_err(),
+        DecryptError
+    );
 }
 
 #[test]
@@ -146,7 +149,7 @@ fn oaep_can_wrap_only_material_within_its_size_limit() {
         {
             let fits = longest(spec) <= oaep;
             assert_eq!(WrappingAlgorithm::OaepSha256.can_wrap(wrapping, spec), fits, "{spec}");
-            assert!(WrappingAlgorithm::AesSha1.can_wrap(wrapping, spec));
+            assert!(WrappingAlgorithm::AesKeyWrapSha1.can_wrap(wrapping, spec));
         }
     }
 }

@@ -3,7 +3,7 @@
 use k256::ecdsa::signature::{Signer as _, Verifier as _};
 use k256::pkcs8::{DecodePrivateKey, DecodePublicKey, EncodePublicKey};
 use keystead_crypto::material::{DataKeyPair, KeyMaterial};
-use keystead_crypto::public::PublicKey;
+use keystead_crypto::public_key::PublicKey;
 use keystead_types::{EncapsulationAlgorithm, KeySpec, MessageType, SigningAlgorithm};
 use ml_dsa::{MlDsa44, MlDsa65, MlDsa87, MlDsaParams};
 use ml_kem::array::Array;

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use keystead_crypto::material::{KeyMaterial, MaterialError};
-use keystead_crypto::public::PublicKey;
+use keystead_crypto::public_key::PublicKey;
 use keystead_crypto::{OperationError, spec, wrap};
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, KeySpec, MessageType,

@@ -2,7 +2,7 @@
 
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_crypto::seal::shares::{self, Share, ShareError, ShareScheme};
-use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, passphrase};
+use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, passphrase};
 use keystead_types::ClusterId;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
@@ -126,7 +126,7 @@ fn share_threshold_must_be_between_2_and_the_share_count() {
 #[test]
 fn only_the_correct_passphrase_unseals() {
     let seal = passphrase::create("correct horse battery").unwrap();
-    assert_eq!(Kind::from_seal_id(seal.id()), Some(Kind::Passphrase));
+    assert_eq!(SealKind::from_seal_id(seal.id()), Some(SealKind::Passphrase));
     let (root, sealed) = new_wrapped_root_key(&seal);
     assert_opens(&passphrase::open("correct horse battery", &sealed).unwrap(), &sealed, &root);
     let wrong = passphrase::open("correct horse batterz", &sealed).unwrap_err();

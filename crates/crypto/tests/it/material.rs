@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use keystead_crypto::material::{DataKeyPair, KeyMaterial, MaterialError};
-use keystead_crypto::public::PublicKey;
-use keystead_crypto::spec::{self, Usage};
+use keystead_crypto::public_key::PublicKey;
+use keystead_crypto::spec::{self, UsageAlgorithms};
 use keystead_crypto::{DecryptError, OperationError, digest};
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, KeyId, KeySpec,
@@ -112,7 +112,7 @@ fn sign_and_verify_follow_the_spec_table() {
 
 fn check_signature(
     material: &KeyMaterial,
-    entry: &spec::Signing,
+    entry: &spec::SigningEntry,
     message_type: MessageType,
     message: &[u8],
 ) {
@@ -185,11 +185,11 @@ fn run_each_operation(material: &KeyMaterial) {
     let der = material.public_key().unwrap().der();
     for entry in spec::lookup(material.spec()).usages {
         match entry {
-            Usage::EncryptDecrypt(all) => {
+            UsageAlgorithms::EncryptDecrypt(all) => {
                 let ciphertext = material.encrypt(all[0].algorithm, b"plaintext").unwrap();
                 assert_eq!(*material.decrypt(all[0].algorithm, &ciphertext).unwrap(), b"plaintext");
             }
-            Usage::SignVerify(all) => {
+            UsageAlgorithms::SignVerify(all) => {
                 for message in all[0].message_rules {
                     let input = vec![7; message.length.unwrap_or(10)];
                     let (algorithm, message_type) = (all[0].algorithm, message.message_type);
@@ -197,15 +197,15 @@ fn run_each_operation(material: &KeyMaterial) {
                     material.verify(algorithm, message_type, &input, &signed).unwrap();
                 }
             }
-            Usage::KeyAgreement(all) => {
+            UsageAlgorithms::KeyAgreement(all) => {
                 assert!(material.derive_shared_secret(all[0].algorithm, der).is_ok())
             }
-            Usage::EncapsulateDecapsulate(all) => {
+            UsageAlgorithms::EncapsulateDecapsulate(all) => {
                 let made = material.encapsulate(all[0].algorithm).unwrap();
                 let secret = material.decapsulate(all[0].algorithm, &made.ciphertext).unwrap();
                 assert_eq!(secret, made.shared_secret);
             }
-            Usage::GenerateVerifyMac(_) => unreachable!("no MAC key is asked"),
+            UsageAlgorithms::GenerateVerifyMac(_) => unreachable!("no MAC key is asked"),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;
-use keystead_crypto::public::PublicKey;
-use keystead_crypto::spec::{self, Usage};
+use keystead_crypto::public_key::PublicKey;
+use keystead_crypto::spec::{self, UsageAlgorithms};
 use keystead_types::{ClusterId, KeyAgreementAlgorithm, KeySpec, MessageType};
 use serde_json::{Value, json};
 
@@ -101,10 +101,10 @@ pub(crate) fn material_vectors() -> Vec<Value> {
 }
 
 /// Produces one output of each kind that the key usage allows.
-fn make_outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
+fn make_outputs(material: &KeyMaterial, one: &UsageAlgorithms) -> Vec<Value> {
     match one {
-        Usage::EncryptDecrypt(all) => {
-            let make = |entry: &spec::Encryption| {
+        UsageAlgorithms::EncryptDecrypt(all) => {
+            let make = |entry: &spec::EncryptionEntry| {
                 let ciphertext = material.encrypt(entry.algorithm, b"plaintext").unwrap();
                 json!({
                     "what": "ciphertext",
@@ -115,11 +115,11 @@ fn make_outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
             };
             all.iter().map(make).collect()
         }
-        Usage::SignVerify(all) => {
+        UsageAlgorithms::SignVerify(all) => {
             all.iter().flat_map(|entry| make_signatures(material, entry)).collect()
         }
-        Usage::GenerateVerifyMac(all) => {
-            let make = |entry: &spec::Mac| {
+        UsageAlgorithms::GenerateVerifyMac(all) => {
+            let make = |entry: &spec::MacEntry| {
                 let mac = material.mac(entry.algorithm, b"message").unwrap();
                 json!({
                     "what": "mac",
@@ -130,7 +130,7 @@ fn make_outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
             };
             all.iter().map(make).collect()
         }
-        Usage::KeyAgreement(_) => {
+        UsageAlgorithms::KeyAgreement(_) => {
             let peer = KeyMaterial::generate(material.spec()).unwrap();
             let peer = peer.public_key().unwrap().der();
             vec![json!({
@@ -140,8 +140,8 @@ fn make_outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
                 "secret": hex::encode(&*material.derive_shared_secret(ECDH, peer).unwrap()),
             })]
         }
-        Usage::EncapsulateDecapsulate(all) => {
-            let make = |entry: &spec::Encapsulation| {
+        UsageAlgorithms::EncapsulateDecapsulate(all) => {
+            let make = |entry: &spec::EncapsulationEntry| {
                 let made = material.encapsulate(entry.algorithm).unwrap();
                 json!({
                     "what": "encapsulation",
@@ -155,7 +155,7 @@ fn make_outputs(material: &KeyMaterial, one: &Usage) -> Vec<Value> {
     }
 }
 
-fn make_signatures(material: &KeyMaterial, entry: &spec::Signing) -> Vec<Value> {
+fn make_signatures(material: &KeyMaterial, entry: &spec::SigningEntry) -> Vec<Value> {
     let make = |message: &spec::MessageRule| {
         let input = vec![0x6d; message.length.unwrap_or(10)];
         let signed = material.sign(entry.algorithm, message.message_type, &input).unwrap();
@@ -199,7 +199,7 @@ pub(crate) fn wrapped_material_vector() -> Value {
         "root": {
             "seal_id": sealed.seal_id,
             "check_value": hex::encode(sealed.check_value),
-            "blob": hex::encode(sealed.blob),
+            "blob": hex::encode(sealed.ciphertext),
         },
         "domain_keys": [{ "epoch": 1, "wrapped": hex::encode(&domain_key) }],
         "materials": generate_materials().into_iter().map(wrap).collect::<Vec<_>>(),

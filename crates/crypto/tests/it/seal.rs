@@ -3,7 +3,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
-use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, file};
+use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file};
 use keystead_types::ClusterId;
 use tempfile::TempDir;
 
@@ -45,7 +45,7 @@ fn reopened_seal_file_unwraps_the_root_key() {
     let root = RootKey::generate().unwrap();
     let sealed = created.wrap(&root, cluster(1)).unwrap();
     let opened = file::open(&path).unwrap();
-    assert_eq!((opened.id(), opened.kind()), (created.id(), Kind::File));
+    assert_eq!((opened.id(), opened.kind()), (created.id(), SealKind::File));
     assert!(root_keys_equal(&opened.unwrap(&sealed, cluster(1)).unwrap(), &root));
     assert!(!root_keys_equal(&RootKey::generate().unwrap(), &root));
 }
@@ -120,9 +120,9 @@ fn sealed_root_that_is_corrupt_or_from_another_cluster_is_rejected() {
         matches!(seal.unwrap(sealed, cluster).unwrap_err(), SealError::Damaged(_))
     };
     assert!(refused(&sealed, cluster(2)));
-    for blob in damaged_copies(&sealed.blob) {
+    for blob in damaged_copies(&sealed.ciphertext) {
         let mut changed = sealed.clone();
-        changed.blob = blob;
+        changed.ciphertext = blob;
         assert!(refused(&changed, cluster(1)));
     }
     let mut renamed = sealed.clone();

@@ -105,7 +105,7 @@ pub(crate) fn rebuild_keyring(vector: &Value) -> Keyring {
         seal_id: as_str(&vector["root"]["seal_id"]).into(),
         parameters: Vec::new(),
         check_value: unhex(&vector["root"]["check_value"]),
-        blob: unhex(&vector["root"]["blob"]),
+        ciphertext: unhex(&vector["root"]["blob"]),
     };
     assert_eq!(seal.id(), sealed.seal_id);
     let cluster = as_str(&vector["cluster_id"]).parse().unwrap();
@@ -244,7 +244,7 @@ fn hierarchy_vector() -> Value {
         "root": {
             "seal_id": sealed.seal_id,
             "check_value": hex::encode(sealed.check_value),
-            "blob": hex::encode(sealed.blob),
+            "blob": hex::encode(sealed.ciphertext),
         },
         "domain_keys": domain_keys,
         "materials": materials,

@@ -11,7 +11,7 @@ use keystead_aws_client::ServiceError;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use super::identity::ClientCredentials;
+use super::credentials::ClientCredentials;
 
 /// The delay before a hedged request to the next node. The earlier attempt keeps running.
 const HEDGE_DELAY: Duration = Duration::from_millis(400);
@@ -61,7 +61,7 @@ impl FailoverClient {
                 }
                 Err(error) => error,
             };
-            if let Some(refusal) = non_retryable_error(&error) {
+            if let Some(refusal) = permanent_error_status(&error) {
                 return Err(refusal);
             }
             failures[at] = format!("{error:#}");
@@ -79,7 +79,7 @@ impl FailoverClient {
 }
 
 /// Returns the gRPC status if the error is permanent, so that trying another node is pointless.
-fn non_retryable_error(error: &anyhow::Error) -> Option<Status> {
+fn permanent_error_status(error: &anyhow::Error) -> Option<Status> {
     let ServiceError { code, message } = error.downcast_ref()?;
     let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;
     let message = if message.is_empty() { code.description() } else { message };

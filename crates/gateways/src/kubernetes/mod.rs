@@ -2,11 +2,11 @@
 //!
 //! The plugin is an ordinary client of a Keystead cluster, and keeps neither keys nor state.
 
+mod credentials;
 mod failover_client;
-mod identity;
 mod plugin;
 pub mod socket;
 
+pub use credentials::ClientCredentials;
 pub use failover_client::FailoverClient;
-pub use identity::ClientCredentials;
 pub use plugin::Plugin;

@@ -42,7 +42,7 @@ impl Credentials {
     pub fn is_authentic(&self, request: &sigv4::Request<'_>) -> bool {
         let Ok(claim) = sigv4::parse(request) else { return false };
         let regions = [claim.region];
-        let expect = ExpectedScope::new(&regions, &[keystead_xks::SERVICE]);
+        let expect = ExpectedScope::new(&regions, &[keystead_xks::SIGV4_SERVICE]);
         // Hide the access key id from `verify`, which applies IAM's rule that an id beginning with
         // `ASIA` needs a session token. The prefix of an XKS id has no meaning.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };

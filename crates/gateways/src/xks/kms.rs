@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 /// AWS waits only 250 ms for the proxy. A slower call may still finish, so that the next call can
 /// reuse its connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
-const STALE_CREDENTIAL_ERRORS: [&str; 3] =
+const REJECTED_CREDENTIAL_ERRORS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
 pub struct Kms {
@@ -35,7 +35,7 @@ impl Kms {
             let client = self.client.lock().await.clone();
             let result = client.call_pooled(&self.pool, operation, &input).await;
             let code = result.as_ref().err().and_then(error_code);
-            if !code.is_some_and(|code| STALE_CREDENTIAL_ERRORS.contains(&code)) {
+            if !code.is_some_and(|code| REJECTED_CREDENTIAL_ERRORS.contains(&code)) {
                 return result;
             }
             self.reload_client(&client).await?.call_pooled(&self.pool, operation, &input).await

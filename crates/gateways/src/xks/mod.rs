@@ -3,12 +3,12 @@
 //! The proxy accepts connections from AWS, so it runs in its own process as an ordinary client of
 //! the cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
 
+mod api;
 mod credentials;
-mod keys;
 mod kms;
 mod service;
 
+pub use api::XksApi;
 pub use credentials::Credentials;
-pub use keys::XksApi;
 pub use kms::Kms;
 pub use service::XksService;

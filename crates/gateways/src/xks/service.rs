@@ -21,8 +21,8 @@ use rustls::ServerConnection;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::api::XksApi;
 use super::credentials::Credentials;
-use super::keys::XksApi;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 

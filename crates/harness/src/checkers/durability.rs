@@ -43,12 +43,12 @@ pub fn check(history: &[Operation], final_reads: &[Operation], nodes: usize) -> 
 #[derive(Default)]
 struct KeyHistory {
     has_acked_write: bool,
-    last_enables: LastMutations,
-    last_disables: LastMutations,
+    last_enables: LatestMutationTimes,
+    last_disables: LatestMutationTimes,
 }
 
 #[derive(Default)]
-struct LastMutations {
+struct LatestMutationTimes {
     /// The latest time at which a mutation of this kind can have taken effect.
     latest_possible_effect: Option<u64>,
     /// The latest invocation time of an acknowledged mutation of this kind.
@@ -85,7 +85,9 @@ impl KeyHistory {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{history_after_create, observed_state, succeeded, unknown_outcome};
+    use super::super::test_histories::{
+        history_after_create, observed_state, succeeded, unknown_outcome,
+    };
     use super::*;
     use crate::history::OperationKind::{Create, Describe, Disable, Enable};
 

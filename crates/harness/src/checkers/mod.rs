@@ -5,13 +5,13 @@
 //! large. The simpler checkers always reach a verdict.
 
 pub mod durability;
-pub mod index;
 pub mod linearisability;
+pub mod log_index;
 pub mod race;
 pub mod revocation;
 
 #[cfg(test)]
-pub(crate) mod example;
+pub(crate) mod test_histories;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {

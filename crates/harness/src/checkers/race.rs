@@ -84,7 +84,7 @@ pub fn check(race: &Race) -> Findings {
     let refused = race
         .uses
         .iter()
-        .filter(|one| one.outcome == UseOutcome::Refused && !race.ended_before_revocation(one));
+        .filter(|one| one.outcome == UseOutcome::Refused && !race.returned_before_revoking(one));
     let revoked_at = refused.filter_map(|one| one.index).chain(race.index).min();
     for one in &race.uses {
         found.counts.count_use(race, one);
@@ -106,7 +106,7 @@ pub fn check(race: &Race) -> Findings {
             UseOutcome::Succeeded if later => {
                 found.violations.push(race.describe(one, "done in a state without the right"));
             }
-            UseOutcome::Refused if race.ended_before_revocation(one) => {
+            UseOutcome::Refused if race.returned_before_revoking(one) => {
                 found.violations.push(race.describe(one, "refused before the revocation began"));
             }
             _ => {}
@@ -131,7 +131,7 @@ impl Findings {
 }
 
 impl Race {
-    fn ended_before_revocation(&self, one: &KeyUse) -> bool {
+    fn returned_before_revoking(&self, one: &KeyUse) -> bool {
         one.returned_at < self.invoked_at
     }
 
@@ -174,7 +174,7 @@ impl Counts {
             self.succeeded_after_ack += usize::from(done);
         } else {
             self.before_ack += 1;
-            let overlaps = !race.ended_before_revocation(one);
+            let overlaps = !race.returned_before_revoking(one);
             self.overlapping += usize::from(overlaps);
             self.overlapping_refused += usize::from(overlaps && refused);
         }

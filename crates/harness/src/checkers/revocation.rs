@@ -51,7 +51,9 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{history_after_create, observed_state, succeeded, unknown_outcome};
+    use super::super::test_histories::{
+        history_after_create, observed_state, succeeded, unknown_outcome,
+    };
     use super::*;
     use crate::history::OperationKind::{Decrypt, Disable, Enable, Encrypt};
 

@@ -14,7 +14,7 @@ use clap::Args;
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use super::{CommonArgs, Outcome, worker_rng};
+use super::{CheckReport, CommonArgs, worker_rng};
 use crate::client::{Client, Reply, Target};
 use crate::node::{Mode, Node};
 use crate::secret_scanner::SecretScanner;
@@ -42,7 +42,7 @@ pub struct Options {
 ///
 /// # Errors
 /// The node did not restart, or a response was an unexpected error or had a wrong plaintext.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
     let progress = Arc::new(Progress::default());
     let workers: Vec<_> = (0..CONNECTIONS)
@@ -57,11 +57,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     for worker in workers {
         seen.merge(worker.await??);
     }
-    let mut outcome = Outcome::default();
+    let mut outcome = CheckReport::default();
     check_durability(&node, &seen, &mut outcome).await?;
     node.kill()?;
 
-    let scanner = scanner_for(&node, &seen)?;
+    let scanner = build_secret_scanner(&node, &seen)?;
     let trail = AuditSummary::read(&node.audit_path(), &scanner)?;
     outcome.summary = format!(
         "{} replies, {kills} kills, {} requests cut off; {} audit lines, {} cut short; {} secrets \
@@ -274,7 +274,11 @@ fn encryption_context() -> Value {
 }
 
 /// Checks that all acknowledged aliases exist and that a sample of the ciphertexts decrypts.
-async fn check_durability(node: &Node, seen: &Observations, outcome: &mut Outcome) -> Result<()> {
+async fn check_durability(
+    node: &Node,
+    seen: &Observations,
+    outcome: &mut CheckReport,
+) -> Result<()> {
     let mut client = Client::new(node.target().clone());
     let (mut there, mut marker) = (HashSet::new(), Value::Null);
     loop {
@@ -300,7 +304,7 @@ async fn check_durability(node: &Node, seen: &Observations, outcome: &mut Outcom
 }
 
 /// Returns a scanner for all the secrets that no audit line may contain.
-fn scanner_for(node: &Node, seen: &Observations) -> Result<SecretScanner> {
+fn build_secret_scanner(node: &Node, seen: &Observations) -> Result<SecretScanner> {
     let mut scanner = SecretScanner::default();
     for secret in &seen.secrets {
         scanner.add(secret);
@@ -343,7 +347,7 @@ impl AuditSummary {
         Ok(trail)
     }
 
-    fn report_violations(&self, seen: &Observations, outcome: &mut Outcome) {
+    fn report_violations(&self, seen: &Observations, outcome: &mut CheckReport) {
         let count = |id: &String| self.lines_per_request.get(id).copied().unwrap_or_default();
         let wrong: Vec<_> = seen.request_ids.iter().filter(|id| count(id) != 1).collect();
         for id in wrong.iter().take(MAX_VIOLATIONS_SHOWN) {

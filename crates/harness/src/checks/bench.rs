@@ -23,7 +23,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
-use super::{CommonArgs, Outcome, decision_cost, run_workers};
+use super::{CheckReport, CommonArgs, decision_cost, run_workers};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
 
@@ -61,7 +61,7 @@ pub struct BareServerOptions {
 }
 
 /// Measures the bare server, AWS JSON and gRPC in turn.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let encrypt = EncryptCall::prepare(node.target()).await?;
     let bare = BareServer::start(&encrypt.reply)?;
@@ -69,13 +69,13 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     for _ in 0..options.rounds {
         let request = encrypt.request()?;
         rounds.push(Round {
-            bare_rate: http_rate(bare.address, &request, options)
+            bare_rate: measure_http_rate(bare.address, &request, options)
                 .await
                 .context("the bare server")?,
-            json_rate: http_rate(node.target().address, &request, options)
+            json_rate: measure_http_rate(node.target().address, &request, options)
                 .await
                 .context("AWS JSON")?,
-            grpc_rate: grpc_rate(&encrypt, options).await.context("gRPC")?,
+            grpc_rate: measure_grpc_rate(&encrypt, options).await.context("gRPC")?,
         });
     }
     let authorisation = measure_policy_cost(&node, &encrypt, options).await?;
@@ -92,7 +92,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         rate(|round| round.json_rate),
         rate(|round| round.grpc_rate),
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(json >= options.least, || format!("AWS JSON is below {}", options.least));
     Ok(outcome)
 }
@@ -126,7 +126,7 @@ async fn measure_policy_cost(
 /// Returns the node's CPU time per Encrypt, in microseconds.
 async fn cpu_time_per_call(node: &Node, encrypt: &EncryptCall, options: &Options) -> Result<f64> {
     let before = node.cpu_seconds()?;
-    let rate = http_rate(node.target().address, &encrypt.request()?, options).await?;
+    let rate = measure_http_rate(node.target().address, &encrypt.request()?, options).await?;
     let used = node.cpu_seconds()? - before;
     Ok(used * 1e6 / (rate * options.seconds as f64))
 }
@@ -229,7 +229,7 @@ impl Drop for BareServer {
     }
 }
 
-async fn http_rate(
+async fn measure_http_rate(
     address: SocketAddr,
     request: &Request<Full<Bytes>>,
     options: &Options,
@@ -254,7 +254,7 @@ async fn http_rate(
     Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }
 
-async fn grpc_rate(encrypt: &EncryptCall, options: &Options) -> Result<f64> {
+async fn measure_grpc_rate(encrypt: &EncryptCall, options: &Options) -> Result<f64> {
     let target = &encrypt.target;
     let endpoint = Endpoint::from_shared(format!("http://{}", target.address))?;
     let token = format!("Bearer {}:{}", target.access_key_id, target.secret_access_key);

@@ -19,12 +19,12 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use etcd::Etcd;
 use fastrand::Rng;
-use keystead::Keystead;
+use keystead::KeysteadCluster;
 use load::{LoadClient, LoadRun};
 use measurements::{Latency, Measurements};
 use tempfile::TempDir;
 
-use super::{CommonArgs, Outcome, worker_rng};
+use super::{CheckReport, CommonArgs, worker_rng};
 use crate::client::Target;
 use crate::node::{ACCOUNT, REGION};
 use crate::process::{Process, idle_cpu_seconds, own_cpu_seconds};
@@ -103,23 +103,24 @@ trait Cluster {
 struct Fixture {
     dir: TempDir,
     server_ca: TestCa,
-    client: Identity,
+    client_identity: Identity,
 }
 
 struct Bench<'a> {
     options: &'a Options,
     duration: Duration,
     measurements: Measurements,
-    outcome: Outcome,
+    outcome: CheckReport,
 }
 
 /// Measures disk syncs, both systems' write throughput, and Encrypt with and without writers.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let fixture = Fixture::new(&options.folder)?;
     let keystead = match options.only {
         Some(System::Etcd) => None,
         _ => {
-            let started = Keystead::start(&options.common.binary, &fixture, options.writers).await;
+            let started =
+                KeysteadCluster::start(&options.common.binary, &fixture, options.writers).await;
             Some(started.context("Keystead")?)
         }
     };
@@ -128,7 +129,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         _ => Some(Etcd::start(&options.etcd, &fixture).await.context("etcd")?),
     };
     let time = Duration::from_secs(options.seconds);
-    let (measured, outcome) = (Measurements::default(), Outcome::default());
+    let (measured, outcome) = (Measurements::default(), CheckReport::default());
     let mut bench = Bench { options, duration: time, measurements: measured, outcome };
     if let Some(cluster) = &keystead {
         let (confirm, read_index) = cluster.read_barrier_latency(READ_BARRIER_BENCH_TIME).await?;
@@ -151,7 +152,7 @@ impl Bench<'_> {
     async fn run_round(
         &mut self,
         fixture: &Fixture,
-        keystead: Option<&Keystead>,
+        keystead: Option<&KeysteadCluster>,
         etcd: Option<&Etcd>,
     ) -> Result<()> {
         let took = disk::median_sync_ms(fixture.dir.path())?;
@@ -188,16 +189,17 @@ impl Bench<'_> {
             load.rate(),
             cpu.format_usage(self.duration)
         ));
-        self.report_violations(&what, cluster, leader, &load).await?;
+        self.check_run_is_valid(&what, cluster, leader, &load).await?;
         self.measurements.record_rate(side, route, load.rate());
         Ok(())
     }
 
-    async fn measure_encrypt(&mut self, cluster: &Keystead, busy: bool) -> Result<()> {
+    async fn measure_encrypt(&mut self, cluster: &KeysteadCluster, busy: bool) -> Result<()> {
         let what = if busy { "Encrypt beside the writers" } else { "Encrypt alone" };
         let leader = cluster.leader().await?;
         let callers = 0..self.options.connections;
-        let callers = callers.map(|number| cluster.encrypter(number, number % NODES)).collect();
+        let callers =
+            callers.map(|number| cluster.encrypt_client(number, number % NODES)).collect();
         let before = cpu_time(cluster.processes())?;
         let encrypts = LoadRun::run(callers, self.duration);
         let load = if busy {
@@ -205,7 +207,7 @@ impl Bench<'_> {
                 LoadRun::run(self.writers(cluster, leader, WriteRoute::All), self.duration);
             let (load, writes) = tokio::try_join!(encrypts, writers)?;
             print_progress(&format!("beside Encrypt: {:.0} mutations/s", writes.rate()));
-            self.report_violations("the writers beside Encrypt", cluster, leader, &writes).await?;
+            self.check_run_is_valid("the writers beside Encrypt", cluster, leader, &writes).await?;
             load
         } else {
             encrypts.await?
@@ -217,7 +219,7 @@ impl Bench<'_> {
             load.rate(),
             cpu.format_usage(self.duration)
         ));
-        self.report_violations(what, cluster, leader, &load).await?;
+        self.check_run_is_valid(what, cluster, leader, &load).await?;
         self.measurements.record_encrypt(busy, latency);
         Ok(())
     }
@@ -231,7 +233,7 @@ impl Bench<'_> {
     }
 
     /// Adds a violation if calls failed or the leader changed: either invalidates the measurement.
-    async fn report_violations(
+    async fn check_run_is_valid(
         &mut self,
         what: &str,
         cluster: &impl Cluster,
@@ -283,8 +285,8 @@ impl Fixture {
         let parent = parent.canonicalize()?;
         let root = tempfile::Builder::new().prefix("cluster-").tempdir_in(parent)?;
         let (server_ca, clients) = (TestCa::new("servers")?, TestCa::new("clients")?);
-        let client = clients.issue_client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
-        let fixture = Self { dir: root, server_ca, client };
+        let client_identity = clients.issue_client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
+        let fixture = Self { dir: root, server_ca, client_identity };
         fs::write(fixture.path("clients.crt"), clients.pem())?;
         write_identity(
             &fixture.server_ca.issue_server([Ipv4Addr::LOCALHOST.into()])?,
@@ -307,7 +309,7 @@ impl Fixture {
     fn target(&self, address: SocketAddr) -> Result<Target> {
         // One TLS config per node: the session cache is keyed by IP address, which all nodes
         // share, but a node can resume only its own sessions.
-        let tls = ClientTls::new(&self.server_ca, "h2", Some(&self.client))?;
+        let tls = ClientTls::new(&self.server_ca, "h2", Some(&self.client_identity))?;
         Ok(Target::new(address, REGION, Some(tls)))
     }
 }

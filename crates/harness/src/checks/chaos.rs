@@ -17,8 +17,8 @@ use self::final_check::{FinalCheckResult, FinalChecker};
 use self::nemesis::{Nemesis, Report};
 use self::recording_client::ClientLog;
 use self::workload::{CLIENTS, Workload};
-use super::{CommonArgs, Outcome};
-use crate::checkers::{Verdict, durability, index, linearisability, revocation};
+use super::{CheckReport, CommonArgs};
+use crate::checkers::{Verdict, durability, linearisability, log_index, revocation};
 use crate::cluster::{Cluster, NODES};
 use crate::history::{self, ObservedResult};
 
@@ -50,7 +50,7 @@ pub struct Options {
 }
 
 /// Forms a cluster, injects faults under load, and checks the history and the final state.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let folder = tempfile::Builder::new().prefix("keystead-chaos-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
     let (seed, run_start) = (options.common.seed, Instant::now());
@@ -108,10 +108,10 @@ impl ChaosRun {
         [&self.log.history[..], &self.final_check.log.history].concat()
     }
 
-    fn evaluate(&self, options: &Options) -> Outcome {
+    fn evaluate(&self, options: &Options) -> CheckReport {
         let history = self.history();
         let verdicts = [
-            ("index", index::check(&history)),
+            ("index", log_index::check(&history)),
             ("revocation", revocation::check(&history)),
             ("linearizability", linearisability::check(&history)),
             (
@@ -119,7 +119,8 @@ impl ChaosRun {
                 durability::check(&self.log.history, &self.final_check.final_reads, NODES),
             ),
         ];
-        let mut outcome = Outcome { summary: self.summary(&verdicts), ..Outcome::default() };
+        let mut outcome =
+            CheckReport { summary: self.summary(&verdicts), ..CheckReport::default() };
         if options.expect_caught {
             let caught = verdicts.iter().filter(|(_, verdict)| !verdict.violations.is_empty());
             let caught: Vec<_> =
@@ -166,7 +167,7 @@ impl ChaosRun {
         &self,
         options: &Options,
         verdicts: &[(&str, Verdict)],
-        outcome: &mut Outcome,
+        outcome: &mut CheckReport,
     ) {
         for panic in &self.panics {
             outcome.add_violation(format!("a panic: {panic}"));

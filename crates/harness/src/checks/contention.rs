@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::bench::median;
-use super::{CommonArgs, Outcome, run_workers};
+use super::{CheckReport, CommonArgs, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
@@ -31,7 +31,7 @@ pub struct Options {
 }
 
 /// Tags one key repeatedly. Each round measures the rate of one caller, then that of all callers.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
     let key = Client::new(node.target().clone()).create_key(&json!({})).await?;
     let lasts = Duration::from_secs(options.seconds);
@@ -49,7 +49,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         median(rounds.iter().map(|(_, together)| *together)),
         options.callers,
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(ratio >= options.least, || format!("the ratio is below {}", options.least));
     Ok(outcome)
 }

@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use keystead_policy::{Caller, Context, Document, Kind, Policies, Query, Rules, decide};
+use keystead_policy::{Caller, Context, Document, Kind, Policies, Query, RulesVersion, decide};
 use serde_json::{Value, json};
 
 const DECISION_COUNT: u32 = 200_000;
@@ -48,7 +48,7 @@ pub(super) fn nanoseconds_per_decision(account: &str) -> Result<f64> {
         owner,
         context: &context,
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     let policies = Policies { resource: Some(&document), ..Policies::default() };
     let start = Instant::now();

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::bench::median;
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
@@ -44,7 +44,7 @@ pub struct Options {
 }
 
 /// Measures Encrypt with and without the greedy account's load, in turn.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let (quota, asked) = (options.quota, options.quota * options.times);
     let extra_config =
         format!("[[request_quota]]\naccount = {GREEDY_ACCOUNT:?}\nsymmetric = {quota}\n");
@@ -76,7 +76,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         middle(&alone),
         middle(&beside),
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     let rounds = u64::try_from(ROUNDS)?;
     // Per round, allow the quota for each second, plus 1 s of burst and 2 s for a busy machine.
     let allowed = rounds * u64::from(quota) * u64::from(options.seconds + 3);

@@ -10,13 +10,13 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::{ACCOUNT, Node};
 
 const CONNECTIONS: usize = 32;
 /// The number of keys to which the measurements are extrapolated.
-const PROJECTED_KEYS: f64 = 1_000_000.0;
+const EXTRAPOLATED_KEY_COUNT: f64 = 1_000_000.0;
 
 /// Arguments of `listings`.
 #[derive(Debug, Args)]
@@ -29,7 +29,7 @@ pub struct Options {
 }
 
 /// Creates the keys, pages through the listings during concurrent changes, and restarts the node.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let most = options.keys * 2 + 1000;
     let extra_config = format!("[quotas]\nkeys_per_account = {}\n", most.min(1_000_000));
     let mut node = Node::start_with_config(&options.common.binary, &extra_config).await?;
@@ -40,7 +40,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
     let stop = Arc::new(AtomicBool::new(false));
     let others = tokio::spawn(churn(node.target().clone(), stop.clone()));
-    let mut outcome = Outcome::default();
+    let mut outcome = CheckReport::default();
     let keys = list_all(node.target(), "ListKeys", "Keys", "KeyId", &json!({})).await?;
     let aliases =
         list_all(node.target(), "ListAliases", "Aliases", "TargetKeyId", &json!({})).await?;
@@ -79,8 +79,9 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         keys.len(),
         aliases.len(),
         grants.len(),
-        per_key as f64 * PROJECTED_KEYS / f64::from(1 << 20),
-        started_empty + (started - started_empty) * PROJECTED_KEYS / options.keys.max(1) as f64,
+        per_key as f64 * EXTRAPOLATED_KEY_COUNT / f64::from(1 << 20),
+        started_empty
+            + (started - started_empty) * EXTRAPOLATED_KEY_COUNT / options.keys.max(1) as f64,
     );
     Ok(outcome)
 }

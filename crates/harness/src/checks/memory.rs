@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 
-use super::{CommonArgs, Outcome, run_workers};
+use super::{CheckReport, CommonArgs, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
@@ -38,7 +38,7 @@ pub struct Options {
 }
 
 /// Creates keys and measures memory before and after a restart of the node.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
     create_keys(node.target(), options.from).await?;
     let few = MemoryUsage::measure(&mut node, options, options.from).await?;
@@ -61,7 +61,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         many.after_restart >> 20,
         many.before_restart >> 20,
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(after_restart <= options.most, || format!("more than {} bytes", options.most));
     Ok(outcome)
 }

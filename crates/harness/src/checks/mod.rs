@@ -45,14 +45,14 @@ pub struct CommonArgs {
 }
 
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct CheckReport {
     /// A one-line summary of the counts and measurements.
     pub summary: String,
     /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
 }
 
-impl Outcome {
+impl CheckReport {
     /// Keeps the temporary folder if there are violations or `always` is set. Then adds its path to
     /// the report. `what` names the folder's contents, such as "history and logs".
     fn keep_dir_if_needed(mut self, folder: TempDir, always: bool, what: &str) -> Self {

@@ -16,13 +16,13 @@ use http::header::CONTENT_TYPE;
 use keystead_api::OperationShape;
 use serde_json::json;
 
-use super::{CommonArgs, Outcome, run_workers};
+use super::{CheckReport, CommonArgs, run_workers};
 use crate::client::{Client, Target};
 use crate::inputs::{KnownResources, OperationCatalogue};
 use crate::mutate::{self, proto};
 use crate::node::{Mode, Node};
 use crate::{damage, grpc};
-use counts::Counts;
+use counts::ResponseCounts;
 
 const CONNECTIONS: usize = 16;
 const KEY_COUNT: usize = 20;
@@ -48,7 +48,7 @@ pub struct Options {
 ///
 /// # Errors
 /// If the node does not start, or no longer works at the end.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     // Only a development node accepts an access key as a gRPC bearer token, without TLS.
     let mut node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let known = create_resources(node.target()).await?;
@@ -58,7 +58,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         Arc::new(Fuzzer { target: node.target().clone(), known_resources: known, catalogue, seed });
     let flooded = send_all_requests(&node, &job, options.requests).await;
 
-    let mut outcome = Outcome::default();
+    let mut outcome = CheckReport::default();
     outcome.require(node.is_alive(), || format!("the node ended:\n{}", node.log_tail()));
     for panic in node.panics()?.iter().take(MAX_PANICS_SHOWN) {
         outcome.add_violation(format!("a panic: {panic}"));
@@ -112,7 +112,7 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
             known.disposable_keys.push(key);
         }
     }
-    for (spec, usage) in EXTRA_KEY_SPECS {
+    for (spec, usage) in NON_SYMMETRIC_KEY_SPECS {
         let input = json!({ "KeySpec": spec, "KeyUsage": usage });
         known.keys.push(client.create_key(&input).await?);
     }
@@ -126,7 +126,7 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
 }
 
 /// The specs and usages of the keys to create besides the symmetric ones. They cover every usage.
-const EXTRA_KEY_SPECS: [(&str, &str); 8] = [
+const NON_SYMMETRIC_KEY_SPECS: [(&str, &str); 8] = [
     ("RSA_2048", "ENCRYPT_DECRYPT"),
     ("RSA_2048", "SIGN_VERIFY"),
     ("ECC_NIST_P256", "SIGN_VERIFY"),
@@ -142,7 +142,7 @@ async fn send_all_requests(
     node: &Node,
     job: &Arc<Fuzzer>,
     requests: usize,
-) -> Result<(Counts, u64)> {
+) -> Result<(ResponseCounts, u64)> {
     let tenth = requests / 10;
     let mut counts = send_requests(job, 0..tenth).await?;
     let before = node.resident_bytes()?;
@@ -150,22 +150,25 @@ async fn send_all_requests(
     Ok((counts, before))
 }
 
-async fn send_requests(job: &Arc<Fuzzer>, requests: std::ops::Range<usize>) -> Result<Counts> {
+async fn send_requests(
+    job: &Arc<Fuzzer>,
+    requests: std::ops::Range<usize>,
+) -> Result<ResponseCounts> {
     let next = Arc::new(AtomicUsize::new(requests.start));
     let worker = |_| {
         let (job, next, end) = (job.clone(), next.clone(), requests.end);
         async move { job.run_worker(&next, end).await }
     };
-    let mut counts = Counts::default();
+    let mut counts = ResponseCounts::default();
     run_workers(CONNECTIONS, worker).await?.into_iter().for_each(|one| counts.merge(one));
     Ok(counts)
 }
 
 impl Fuzzer {
-    async fn run_worker(&self, next: &AtomicUsize, end: usize) -> Result<Counts> {
+    async fn run_worker(&self, next: &AtomicUsize, end: usize) -> Result<ResponseCounts> {
         let mut json = Client::new(self.target.clone());
         let mut grpc = grpc::Client::new(self.target.clone());
-        let mut counts = Counts::default();
+        let mut counts = ResponseCounts::default();
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
             if number >= end {
@@ -190,7 +193,7 @@ impl Fuzzer {
         client: &mut Client,
         rng: &mut Rng,
         operation: &OperationShape,
-        counts: &mut Counts,
+        counts: &mut ResponseCounts,
     ) -> Result<()> {
         let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let body = Bytes::from(mutate::mutate(rng, input));
@@ -216,7 +219,7 @@ impl Fuzzer {
         &self,
         rng: &mut Rng,
         operation: &OperationShape,
-        counts: &mut Counts,
+        counts: &mut ResponseCounts,
     ) -> Result<()> {
         let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let body = Bytes::from(input.to_string());
@@ -234,7 +237,7 @@ impl Fuzzer {
         client: &mut grpc::Client,
         rng: &mut Rng,
         operation: &OperationShape,
-        counts: &mut Counts,
+        counts: &mut ResponseCounts,
     ) -> Result<()> {
         let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let other = rng.choice(keystead_api::kms_operations()).unwrap_or(operation);
@@ -257,7 +260,7 @@ impl Fuzzer {
         &self,
         rng: &mut Rng,
         operation: &OperationShape,
-        counts: &mut Counts,
+        counts: &mut ResponseCounts,
     ) -> Result<()> {
         let input = self.catalogue.random_input(rng, operation.name, &self.known_resources);
         let body = proto::frame(&proto::encode((operation.input)(), &input));

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::bench::median;
 use super::fairness::FixedRateLoad;
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
@@ -73,8 +73,8 @@ fn heavy_loads(key: &str) -> [HeavyLoad; 5] {
 }
 
 /// Measures Encrypt with and without each heavy load, in turn.
-pub async fn run(options: &Options) -> Result<Outcome> {
-    let (mut summaries, mut outcome) = (Vec::new(), Outcome::default());
+pub async fn run(options: &Options) -> Result<CheckReport> {
+    let (mut summaries, mut outcome) = (Vec::new(), CheckReport::default());
     for number in 0..5 {
         let (name, alone, beside, answered) =
             measure(&options.common.binary, options, number).await?;

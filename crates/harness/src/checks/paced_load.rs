@@ -61,7 +61,7 @@ impl PacedLoad {
             });
         }
         let times: Result<_> = calls.join_all().await.into_iter().collect();
-        Ok(Latencies::from_times(times?))
+        Ok(Latencies::from_millis(times?))
     }
 }
 
@@ -71,7 +71,7 @@ pub(super) struct Latencies {
 }
 
 impl Latencies {
-    fn from_times(mut times: Vec<f64>) -> Self {
+    fn from_millis(mut times: Vec<f64>) -> Self {
         times.sort_by(f64::total_cmp);
         let at = |percent: usize| times.get(times.len() * percent / 100).copied();
         Self { p50_ms: at(50).unwrap_or(f64::NAN), p99_ms: at(99).unwrap_or(f64::NAN) }

@@ -11,7 +11,7 @@ use fastrand::Rng;
 use http::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use super::{CommonArgs, Outcome, run_workers, worker_rng};
+use super::{CheckReport, CommonArgs, run_workers, worker_rng};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 use crate::proxy::ReplyDroppingProxy;
@@ -34,7 +34,7 @@ pub struct Options {
 ///
 /// # Errors
 /// The node failed, or a call had no response in any of its attempts.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
     let proxy = ReplyDroppingProxy::start(node.target().address, "CreateKey").await?;
     let target = Target { address: proxy.address(), ..node.target().clone() };
@@ -55,7 +55,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         returned.len(),
         listed.len(),
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(proxy.dropped_count() == options.calls, || {
         "not every first reply was lost".into()
     });

@@ -25,9 +25,9 @@ use tokio::task::JoinHandle;
 
 use self::clock::Clock;
 use self::leader_changes::{LeaderChanges, LeaderDisruptor};
-use self::race_runner::{RaceRunner, Results};
+use self::race_runner::{RaceResults, RaceRunner};
 use self::right::KINDS;
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::checkers::race::{Counts, SuspectMutation};
 use crate::checks::revocation::keys::OTHER_ACCOUNT;
 use crate::cluster::Cluster;
@@ -59,7 +59,7 @@ pub struct Options {
 }
 
 /// Forms a cluster, runs the races while the leader changes, and checks the results.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let folder = tempfile::Builder::new().prefix("keystead-revocation-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
     let tenant_key = cluster.add_account(OTHER_ACCOUNT).await?;
@@ -85,8 +85,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Waits for all lanes (tasks that each run a sequence of races), then sets `over` to true.
-async fn join_lanes(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> Result<Results> {
-    let mut results = Results::default();
+async fn join_lanes(
+    lanes: Vec<JoinHandle<RaceResults>>,
+    over: watch::Sender<bool>,
+) -> Result<RaceResults> {
+    let mut results = RaceResults::default();
     let mut failure = None;
     for lane in lanes {
         match lane.await {
@@ -99,13 +102,13 @@ async fn join_lanes(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) 
 }
 
 struct RevocationRun {
-    results: Results,
+    results: RaceResults,
     leader_changes: LeaderChanges,
     elapsed_seconds: f64,
 }
 
 impl RevocationRun {
-    fn evaluate(mut self, options: &Options, panics: &[String]) -> Outcome {
+    fn evaluate(mut self, options: &Options, panics: &[String]) -> CheckReport {
         let changes = &self.leader_changes;
         let explained = |suspect: &SuspectMutation| {
             let SuspectMutation { invoked_at: invoked, returned_at: returned, .. } = *suspect;
@@ -113,7 +116,7 @@ impl RevocationRun {
                 || returned.saturating_sub(invoked) >= RESEND_AFTER_NS
         };
         let open = self.results.findings.resolve_suspects(explained);
-        let mut outcome = Outcome { summary: self.summary(open), ..Outcome::default() };
+        let mut outcome = CheckReport { summary: self.summary(open), ..CheckReport::default() };
         let caught = &self.results.findings.violations;
         if options.expect_caught {
             let outlived = self.results.findings.counts.succeeded_after_ack > 0;
@@ -145,7 +148,7 @@ impl RevocationRun {
     }
 
     /// Requires enough races, uses during a revocation, and leader changes for a meaningful run.
-    fn check_coverage(&self, races: usize, outcome: &mut Outcome) {
+    fn check_coverage(&self, races: usize, outcome: &mut CheckReport) {
         let Counts {
             overlapping,
             refused_after_ack: after_refused,
@@ -176,8 +179,11 @@ impl RevocationRun {
     }
 
     fn summary(&self, open: usize) -> String {
-        let Results {
-            race_counts: races, findings, already_deleted_count: already_deleted, ..
+        let RaceResults {
+            race_counts: races,
+            findings,
+            already_deleted_count: already_deleted,
+            ..
         } = &self.results;
         let counts = &findings.counts;
         let mut text =

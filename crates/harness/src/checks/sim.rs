@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::{Result, anyhow};
 use clap::Args;
 
-use super::Outcome;
+use super::CheckReport;
 use crate::sim::{self, Report};
 
 /// Each of these events must occur in some seed, or the run has tested too little. A "guest" is a
@@ -56,11 +56,11 @@ pub struct Options {
 }
 
 /// Runs the seeds, as many at a time as there are processors.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub fn run(options: &Options) -> Result<CheckReport> {
     let began = Instant::now();
     let reports = run_all_seeds(options)?;
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut outcome = Outcome::default();
+    let mut outcome = CheckReport::default();
     for report in &reports {
         for (what, count) in &report.counts {
             *counts.entry(what).or_default() += count;

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::bench::median;
 use super::paced_load::{Latencies, PacedLoad};
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
@@ -40,7 +40,7 @@ pub struct Options {
 }
 
 /// Measures Encrypt with and without concurrent key creation, in turn.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let load = PacedLoad::prepare(&[node.target().clone()], options.rate).await?;
     load.measure(options.seconds).await?;
@@ -66,7 +66,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         middle(|(_, beside)| beside.p99_ms),
         options.spec,
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(created > 0, || "no key was created".into());
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)

@@ -5,7 +5,7 @@ use clap::Args;
 use keystead_api::Wire;
 
 use super::paced_load::PacedLoad;
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::cluster::{Cluster, NODES};
 
 /// Arguments of `slow-member`.
@@ -28,7 +28,7 @@ pub struct Options {
 }
 
 /// Measures Encrypt with three members, with two, and with three again.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let folder = tempfile::Builder::new().prefix("keystead-member-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
     let leader = cluster.wait_for_leader(std::time::Duration::from_secs(60)).await?.leader;
@@ -58,7 +58,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         after.p50_ms,
         after.p99_ms,
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, interval};
 
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::cluster::{Cluster, NODES};
 use crate::node::ACCOUNT;
@@ -38,7 +38,7 @@ pub struct Options {
 }
 
 /// Runs the load, and samples the resident memory of each node every second.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let folder = tempfile::Builder::new().prefix("keystead-soak-").tempdir()?;
     let cluster = Cluster::form(&options.common.binary, folder.path()).await?;
     let seconds = options.minutes * 60;
@@ -69,7 +69,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
          ratio of the last third to the time before {ratio:.2})",
         options.minutes
     );
-    let mut outcome = Outcome { summary, violations: Vec::new() };
+    let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
 }

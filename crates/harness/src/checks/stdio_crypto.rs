@@ -20,7 +20,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, bail};
 use keystead_crypto::OperationError;
 use keystead_crypto::material::KeyMaterial;
-use keystead_crypto::public::PublicKey;
+use keystead_crypto::public_key::PublicKey;
 use keystead_types::{KeySpec, MessageType};
 use serde_json::{Value, json};
 
@@ -73,35 +73,35 @@ impl KeyCache {
 
 impl Key {
     fn parse(request: &Value) -> Result<Result<Self, String>> {
-        let spec: KeySpec = parse_member(request, "spec")?;
+        let spec: KeySpec = parse_field(request, "spec")?;
         if request.get("public").is_some() {
-            let parsed = PublicKey::parse(spec, &hex_member(request, "public")?);
+            let parsed = PublicKey::parse(spec, &hex_field(request, "public")?);
             return Ok(parsed.map(|key| Self::Public(key.into())).map_err(|e| e.to_string()));
         }
-        let imported = KeyMaterial::import(spec, &hex_member(request, "imported")?);
+        let imported = KeyMaterial::import(spec, &hex_field(request, "imported")?);
         Ok(imported.map(|key| Self::Material(key.into())).map_err(|e| e.to_string()))
     }
 
     fn handle_request(&self, request: &Value) -> Result<Value> {
-        let done = match text_member(request, "do")? {
+        let done = match text_field(request, "do")? {
             "public_key" => {
                 Ok(bytes_response(self.public_key().context("it has no public key")?.der()))
             }
             "mac" => self
                 .material()?
-                .mac(parse_member(request, "algorithm")?, &hex_member(request, "message")?)
+                .mac(parse_field(request, "algorithm")?, &hex_field(request, "message")?)
                 .map(|mac| bytes_response(&mac)),
             "verify_mac" => verify_response(self.material()?.verify_mac(
-                parse_member(request, "algorithm")?,
-                &hex_member(request, "message")?,
-                &hex_member(request, "proof")?,
+                parse_field(request, "algorithm")?,
+                &hex_field(request, "message")?,
+                &hex_field(request, "proof")?,
             )),
             "sign" => self
                 .material()?
                 .sign(
-                    parse_member(request, "algorithm")?,
+                    parse_field(request, "algorithm")?,
                     message_type(request)?,
-                    &hex_member(request, "message")?,
+                    &hex_field(request, "message")?,
                 )
                 .map(|signature| bytes_response(&signature)),
             "verify" => verify_response(self.verify(request)?),
@@ -126,8 +126,8 @@ impl Key {
 
     fn verify(&self, request: &Value) -> Result<Result<(), OperationError>> {
         let (algorithm, message_type) =
-            (parse_member(request, "algorithm")?, message_type(request)?);
-        let (message, signature) = (hex_member(request, "message")?, hex_member(request, "proof")?);
+            (parse_field(request, "algorithm")?, message_type(request)?);
+        let (message, signature) = (hex_field(request, "message")?, hex_field(request, "proof")?);
         Ok(match self {
             Self::Material(key) => key.verify(algorithm, message_type, &message, &signature),
             Self::Public(key) => key.verify(algorithm, message_type, &message, &signature),
@@ -151,18 +151,18 @@ fn verify_response(verdict: Result<(), OperationError>) -> Result<Value, Operati
 }
 
 fn message_type(request: &Value) -> Result<MessageType> {
-    parse_member(request, "message_type")
+    parse_field(request, "message_type")
 }
 
-fn parse_member<T: FromStr>(request: &Value, member: &str) -> Result<T> {
-    let text = text_member(request, member)?;
+fn parse_field<T: FromStr>(request: &Value, member: &str) -> Result<T> {
+    let text = text_field(request, member)?;
     text.parse().ok().with_context(|| format!("`{text}` is no {member}"))
 }
 
-fn hex_member(request: &Value, member: &str) -> Result<Vec<u8>> {
-    hex::decode(text_member(request, member)?).with_context(|| format!("`{member}` is not in hex"))
+fn hex_field(request: &Value, member: &str) -> Result<Vec<u8>> {
+    hex::decode(text_field(request, member)?).with_context(|| format!("`{member}` is not in hex"))
 }
 
-fn text_member<'a>(request: &'a Value, member: &str) -> Result<&'a str> {
+fn text_field<'a>(request: &'a Value, member: &str) -> Result<&'a str> {
     request[member].as_str().with_context(|| format!("there is no text `{member}`"))
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::{CommonArgs, Outcome};
+use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Reply};
 use crate::node::{Mode, Node};
 use crate::strace::{self, Syscall};
@@ -37,7 +37,7 @@ struct AckedMutation {
 }
 
 /// Runs mutations under `strace` and checks the order of each one's write, sync and response.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let mut node =
         Node::start_with_wrapper(&options.common.binary, Mode::Server, strace_argv).await?;
     let mut client = Client::new(node.target().clone());
@@ -46,7 +46,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let calls = strace::parse(&wait_for_trace(&node.path(TRACE_FILE)).await?);
     let audit = node.audit_path().display().to_string();
 
-    let mut outcome = Outcome::default();
+    let mut outcome = CheckReport::default();
     let (mut synced, mut unsynced) = (0, 0);
     for mutation in &acknowledged {
         match check_order(&calls, mutation, &audit) {

@@ -17,7 +17,7 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::material::KeyMaterial;
 use keystead_types::{KeyId, KeySpec};
 
-use super::Outcome;
+use super::CheckReport;
 
 const PLAINTEXT_LEN: usize = 64;
 const COMMITMENT_OFFSET: usize = 60;
@@ -49,7 +49,7 @@ enum Corruption {
 const CORRUPTIONS: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corruption::Context];
 
 /// Measures how long decryption takes to fail for each kind of [`Corruption`], in random order.
-pub fn run(options: &Options) -> Result<Outcome> {
+pub fn run(options: &Options) -> Result<CheckReport> {
     let mut rng = Rng::with_seed(options.seed);
     let subject = Fixture::new()?;
     let mut times: [Vec<f64>; 3] = Default::default();
@@ -61,7 +61,7 @@ pub fn run(options: &Options) -> Result<Outcome> {
     for class in order {
         times[class].push(subject.time_rejection(CORRUPTIONS[class], &mut rng)?);
     }
-    let mut outcome = Outcome::default();
+    let mut outcome = CheckReport::default();
     let mut summaries = Vec::new();
     let samples = times.map(SampleStats::from_times);
     for (one, other) in [(0, 1), (0, 2), (1, 2)] {

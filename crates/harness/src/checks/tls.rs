@@ -13,7 +13,7 @@ use rustls::{ClientConfig, NamedGroup, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::Outcome;
+use super::CheckReport;
 
 /// The hybrid key exchange, which is secure as long as either of its two parts is.
 const EXPECTED_GROUP: NamedGroup = NamedGroup::X25519MLKEM768;
@@ -33,7 +33,7 @@ pub struct Options {
 }
 
 /// Offers rustls's default key exchange groups, and checks that the node picks `EXPECTED_GROUP`.
-pub async fn run(options: &Options) -> Result<Outcome> {
+pub async fn run(options: &Options) -> Result<CheckReport> {
     let connector = TlsConnector::from(Arc::new(client_config(options)?));
     let name = ServerName::try_from(options.name.clone())?;
     let stream = TcpStream::connect(options.target).await?;
@@ -41,7 +41,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let (_, session) = stream.get_ref();
     let version = session.protocol_version().context("no version")?;
     let group = session.negotiated_key_exchange_group().context("no key exchange")?.name();
-    let mut outcome = Outcome { summary: format!("{version:?}, {group:?}"), violations: vec![] };
+    let mut outcome =
+        CheckReport { summary: format!("{version:?}, {group:?}"), violations: vec![] };
     outcome.require(group == EXPECTED_GROUP, || {
         format!("{group:?} was chosen where {EXPECTED_GROUP:?} could be")
     });

@@ -88,7 +88,7 @@ impl Cluster {
                 node::init_cluster(binary, &config)?
                     .apply_to(&mut cluster.client_credentials.target);
             }
-            let mut argv = Network::netns_prefix(number);
+            let mut argv = Network::netns_exec_prefix(number);
             argv.push(binary.into());
             argv.extend(["server", "--config"].map(OsString::from));
             argv.push(config.into());
@@ -291,7 +291,7 @@ impl Cluster {
 
     /// Returns the number of voters that `keystead cluster status` reports.
     async fn voter_count(&self) -> Result<usize> {
-        let members = node::members(&self.binary, "--data-dir", &self.nodes[0].data_dir)?;
+        let members = node::cluster_members(&self.binary, "--data-dir", &self.nodes[0].data_dir)?;
         Ok(members.iter().filter(|member| member["Voter"] == true).count())
     }
 
@@ -309,7 +309,7 @@ impl Node {
     }
 
     async fn connect_admin(&self) -> Result<AdminClient> {
-        Ok(AdminClient::connect(&self.admin_socket()).await?)
+        Ok(AdminClient::connect_local(&self.admin_socket()).await?)
     }
 
     fn admin_socket(&self) -> PathBuf {

@@ -60,7 +60,7 @@ impl Network {
     }
 
     /// Returns the command prefix that runs a program in a node's network namespace.
-    pub fn netns_prefix(node: usize) -> Vec<OsString> {
+    pub fn netns_exec_prefix(node: usize) -> Vec<OsString> {
         ["ip", "netns", "exec", &node_name(node)].map(OsString::from).into()
     }
 

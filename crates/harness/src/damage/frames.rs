@@ -49,7 +49,7 @@ pub fn damaged_call(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) 
     let mut frames = encode_request(request, body);
     match rng.u8(..8) {
         // Cases 0 to 5 damage whole frames.
-        0 | 1 => corrupt_header(rng, &mut frames),
+        0 | 1 => corrupt_random_frame_header(rng, &mut frames),
         2 => {
             let at = rng.usize(..=frames.len());
             frames.insert(at, unexpected_frame(rng));
@@ -138,12 +138,12 @@ fn encode_request(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
     let uri = request.uri();
     let mut block = Vec::new();
     let authority = uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
-    put_header(&mut block, ":method", request.method().as_str().as_bytes());
-    put_header(&mut block, ":scheme", b"http");
-    put_header(&mut block, ":path", uri.path().as_bytes());
-    put_header(&mut block, ":authority", authority.as_bytes());
+    put_hpack_header(&mut block, ":method", request.method().as_str().as_bytes());
+    put_hpack_header(&mut block, ":scheme", b"http");
+    put_hpack_header(&mut block, ":path", uri.path().as_bytes());
+    put_hpack_header(&mut block, ":authority", authority.as_bytes());
     for (name, value) in request.headers() {
-        put_header(&mut block, name.as_str(), value.as_bytes());
+        put_hpack_header(&mut block, name.as_str(), value.as_bytes());
     }
     let mut frames = vec![HTTP2_PREFACE.to_vec(), frame(SETTINGS, 0, 0, &[])];
     frames.push(frame(HEADERS, END_HEADERS, 1, &block));
@@ -153,7 +153,7 @@ fn encode_request(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Appends a literal HPACK header, neither indexed nor compressed.
-fn put_header(block: &mut Vec<u8>, name: &str, value: &[u8]) {
+fn put_hpack_header(block: &mut Vec<u8>, name: &str, value: &[u8]) {
     block.push(0);
     for text in [name.as_bytes(), value] {
         // Lengths of 127 and more continue in groups of seven bits.
@@ -179,7 +179,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&start[..], &stream.to_be_bytes(), payload].concat()
 }
 
-fn corrupt_header(rng: &mut Rng, frames: &mut [Vec<u8>]) {
+fn corrupt_random_frame_header(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     let at = rng.usize(1..frames.len());
     let Some(header) = frames[at].get_mut(..FRAME_HEADER_LEN) else { return };
     match rng.u8(..5) {

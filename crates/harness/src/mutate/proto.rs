@@ -123,17 +123,17 @@ fn put_value(message: &mut Vec<u8>, number: u64, shape: &ValueShape, value: &Val
         (Kind::Map, Value::Object(pairs)) => {
             for (name, value) in pairs {
                 let mut pair = Vec::new();
-                put_bytes(&mut pair, 1, name.as_bytes());
-                put_bytes(&mut pair, 2, value.as_str().unwrap_or_default().as_bytes());
-                put_bytes(message, number, &pair);
+                put_bytes_field(&mut pair, 1, name.as_bytes());
+                put_bytes_field(&mut pair, 2, value.as_str().unwrap_or_default().as_bytes());
+                put_bytes_field(message, number, &pair);
             }
         }
         (Kind::Structure(inner), Value::Object(_)) => {
-            put_bytes(message, number, &encode(inner(), value));
+            put_bytes_field(message, number, &encode(inner(), value));
         }
         (Kind::Blob, Value::String(text)) => {
             let bytes = STANDARD.decode(text).unwrap_or_else(|_| text.clone().into_bytes());
-            put_bytes(message, number, &bytes);
+            put_bytes_field(message, number, &bytes);
         }
         (Kind::Enum(texts), Value::String(text)) => {
             let known = texts().number_of(text).and_then(|number| u64::try_from(number).ok());
@@ -142,16 +142,16 @@ fn put_value(message: &mut Vec<u8>, number: u64, shape: &ValueShape, value: &Val
         (Kind::Timestamp, Value::Number(seconds)) => {
             let mut time = Vec::new();
             put_varint_field(&mut time, 1, seconds.as_u64().unwrap_or(u64::MAX));
-            put_bytes(message, number, &time);
+            put_bytes_field(message, number, &time);
         }
         (_, Value::Bool(value)) => put_varint_field(message, number, u64::from(*value)),
         (_, Value::Number(value)) => match value.as_i64() {
             // Two's complement in 64 bits, as protobuf writes negative numbers.
             Some(value) => put_varint_field(message, number, value.cast_unsigned()),
-            None => put_fixed(message, number, value.as_f64().unwrap_or_default()),
+            None => put_double_field(message, number, value.as_f64().unwrap_or_default()),
         },
-        (_, Value::String(text)) => put_bytes(message, number, text.as_bytes()),
-        (_, other) => put_bytes(message, number, other.to_string().as_bytes()),
+        (_, Value::String(text)) => put_bytes_field(message, number, text.as_bytes()),
+        (_, other) => put_bytes_field(message, number, other.to_string().as_bytes()),
     }
 }
 
@@ -160,12 +160,12 @@ fn put_varint_field(message: &mut Vec<u8>, number: u64, value: u64) {
     put_varint(message, value);
 }
 
-fn put_fixed(message: &mut Vec<u8>, number: u64, value: f64) {
+fn put_double_field(message: &mut Vec<u8>, number: u64, value: f64) {
     put_tag(message, number, FIXED64);
     message.extend_from_slice(&value.to_le_bytes());
 }
 
-fn put_bytes(message: &mut Vec<u8>, number: u64, value: &[u8]) {
+fn put_bytes_field(message: &mut Vec<u8>, number: u64, value: &[u8]) {
     put_tag(message, number, LENGTH_DELIMITED);
     put_varint(message, value.len() as u64);
     message.extend_from_slice(value);
@@ -210,7 +210,7 @@ fn corrupt_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
         7 => splice_fields(rng, message, other),
         8 => repeat_or_drop_field(rng, message),
         9 => put_unknown_field(rng, message),
-        10 => retype_field(rng, message),
+        10 => change_wire_type(rng, message),
         11 => {
             put_tag(message, rng.u64(1..20), LENGTH_DELIMITED);
             put_varint(message, rng.choice(HUGE_LENGTHS).copied().unwrap_or(u64::MAX));
@@ -220,7 +220,7 @@ fn corrupt_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
             message.extend(std::iter::repeat_n(0xff, rng.usize(9..40)));
         }
         13 => *message = deeply_nested_message(rng),
-        14 if rng.u8(..20) == 0 => put_bytes(message, 15_000, &vec![0; OVERSIZED_LEN]),
+        14 if rng.u8(..20) == 0 => put_bytes_field(message, 15_000, &vec![0; OVERSIZED_LEN]),
         14 => *message = (0..rng.usize(..2000)).map(|_| rng.u8(..)).collect(),
         _ => message.clear(),
     }
@@ -249,15 +249,15 @@ fn put_unknown_field(rng: &mut Rng, message: &mut Vec<u8>) {
     let number = rng.choice(UNKNOWN_NUMBERS).copied().unwrap_or_default();
     match rng.u8(..4) {
         0 => put_varint_field(message, number, rng.u64(..)),
-        1 => put_fixed(message, number, rng.f64()),
-        2 => put_bytes(message, number, &vec![rng.u8(..); rng.usize(..3000)]),
+        1 => put_double_field(message, number, rng.f64()),
+        2 => put_bytes_field(message, number, &vec![rng.u8(..); rng.usize(..3000)]),
         // Unterminated groups, and wire types that do not exist.
         _ => put_tag(message, number, rng.u8(START_GROUP..8)),
     }
 }
 
 /// Changes the wire type of a random field and keeps its value.
-fn retype_field(rng: &mut Rng, message: &mut [u8]) {
+fn change_wire_type(rng: &mut Rng, message: &mut [u8]) {
     let start = rng.choice(parse_fields(message)).map(|field| field.start);
     if let Some(tag) = start.and_then(|start| message.get_mut(start)) {
         *tag = *tag & !7 | rng.u8(..8);
@@ -275,7 +275,7 @@ fn deeply_nested_message(rng: &mut Rng) -> Vec<u8> {
     }
     for _ in 0..depth.min(1000) {
         let inner = std::mem::take(&mut message);
-        put_bytes(&mut message, number, &inner);
+        put_bytes_field(&mut message, number, &inner);
     }
     message
 }

@@ -38,21 +38,21 @@ async fn run_writer(world: Arc<World>, first: u64, mut rng: Rng) {
         if world.is_stopped() {
             return;
         }
-        if !propose_with_retries(&world, number, &mut rng).await {
+        if !create_account_with_retries(&world, number, &mut rng).await {
             world.increment_counter("commands left open");
         }
     }
 }
 
 /// Creates account `number` through random nodes, with retries. Returns true if acknowledged.
-async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool {
+async fn create_account_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool {
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             world.increment_counter("proposals repeated");
             sleep(Duration::from_millis(rng.u64(5..100))).await;
         }
         let Some((host, running)) = world.random_running_node(rng) else { continue };
-        if propose(world, number, &running).await {
+        if try_create_account(world, number, &running).await {
             world.trace_event(format!("account {number} through host {host}"));
             return true;
         }
@@ -61,7 +61,7 @@ async fn propose_with_retries(world: &World, number: u64, rng: &mut Rng) -> bool
 }
 
 /// Proposes the creation of account `number` once. Returns whether it was acknowledged.
-pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
+pub(super) async fn try_create_account(world: &World, number: u64, running: &RunningNode) -> bool {
     let proposed_at = world.has_only_clock_faults().then(|| world.true_time());
     let proposed = running.unless_crashed(running.node.propose(create_account(number))).await;
     let Some(Ok((outcome, index))) = proposed else { return false };

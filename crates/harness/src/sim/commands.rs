@@ -26,14 +26,14 @@ pub(super) fn timings() -> Timings {
 pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The identity and the keys that all nodes of the Region share.
-pub(super) struct Cluster {
+pub(super) struct SimulatedRegion {
     pub(super) cluster_id: ClusterId,
     pub(super) region: Region,
     pub(super) keyring: Arc<Keyring>,
     wrapped_domain_key: Vec<u8>,
 }
 
-impl Cluster {
+impl SimulatedRegion {
     pub(super) fn new() -> Result<Self> {
         let keyring = Keyring::new(&RootKey::generate()?)?;
         let wrapped_domain_key = keyring.wrap_domain_key(&DomainKey::generate(1)?)?;

@@ -30,7 +30,7 @@ impl Disk {
 
     /// Returns the contents after a power failure, which keeps a random prefix of unsynced writes.
     pub(super) fn after_crash(&self, rng: &mut Rng) -> SimStore {
-        self.store.after_crash(rng.usize(0..=self.store.unsynced_count()))
+        self.store.after_crash(rng.usize(0..=self.store.unsynced_batch_count()))
     }
 
     /// Returns the contents after the disk has lost some of its most recently synced writes.
@@ -39,7 +39,7 @@ impl Disk {
     }
 
     pub(super) fn fail_next_sync(&self) {
-        self.store.fail_sync(1);
+        self.store.fail_nth_sync(1);
     }
 }
 
@@ -68,7 +68,7 @@ async fn serve_syncs(
 impl fmt::Debug for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Disk")
-            .field("unsynced", &self.store.unsynced_count())
+            .field("unsynced", &self.store.unsynced_batch_count())
             .finish_non_exhaustive()
     }
 }

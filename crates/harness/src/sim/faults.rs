@@ -8,17 +8,20 @@ use keystead_raft::{MembershipChange, MembershipStatus};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use super::fault_schedule::{Fault, ScheduledFault, TEMPORARY_HOST, Target};
 use super::network::HostId;
-use super::plan::{Fault, Step, TEMPORARY_HOST, Target};
 use super::world::World;
 
 /// The wait after a skewed clock is reset, so that the other nodes' reports of that clock expire.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Injects the planned faults and returns their tasks, some of which may still be running.
-pub(super) async fn execute_plan(world: &Arc<World>, plan: Vec<Step>) -> Vec<JoinHandle<()>> {
+pub(super) async fn execute_plan(
+    world: &Arc<World>,
+    plan: Vec<ScheduledFault>,
+) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
     for step in plan {
         sleep(step.delay).await;
@@ -30,13 +33,13 @@ pub(super) async fn execute_plan(world: &Arc<World>, plan: Vec<Step>) -> Vec<Joi
     tasks
 }
 
-async fn inject(world: Arc<World>, step: Step) {
-    let Step { fault, duration, .. } = step;
+async fn inject(world: Arc<World>, step: ScheduledFault) {
+    let ScheduledFault { fault, duration, .. } = step;
     world.trace_event(step.to_string());
     match fault {
         Fault::Crash(target) => crash(&world, target, duration).await,
         Fault::PowerFailure => power_failure(&world, duration).await,
-        Fault::FailDisk(target) => fail_disk(&world, target, duration).await,
+        Fault::FailDisk(target) => fail_sync_and_restart(&world, target, duration).await,
         Fault::DamageDisk(target) => damage_disk(&world, target, duration).await,
         Fault::LoseDisk(target) => lose_disk(&world, target, duration).await,
         Fault::Isolate(target) => cut_links(&world, target, duration, true, true).await,
@@ -52,7 +55,7 @@ async fn inject(world: Arc<World>, step: Step) {
 }
 
 async fn crash(world: &World, target: Target, duration: Duration) {
-    let Some(host) = world.resolve(target) else { return };
+    let Some(host) = world.resolve_target(target) else { return };
     world.crash(host);
     sleep(duration).await;
     world.start_node(host).await;
@@ -72,8 +75,8 @@ pub(super) async fn power_failure(world: &World, duration: Duration) {
     }
 }
 
-async fn fail_disk(world: &World, target: Target, duration: Duration) {
-    let Some(host) = world.resolve(target) else { return };
+async fn fail_sync_and_restart(world: &World, target: Target, duration: Duration) {
+    let Some(host) = world.resolve_target(target) else { return };
     if !world.hosts[host].fail_next_sync() {
         return;
     }
@@ -92,7 +95,7 @@ async fn lose_disk(world: &World, target: Target, duration: Duration) {
 
 /// Resolves `target` to a host. Returns `None` for the temporary member, which is never replaced.
 fn replaceable_host(world: &World, target: Target) -> Option<HostId> {
-    world.resolve(target).filter(|host| *host != TEMPORARY_HOST)
+    world.resolve_target(target).filter(|host| *host != TEMPORARY_HOST)
 }
 
 /// Replaces a host's node by a new one with an empty disk. Returns whether that happened.
@@ -128,7 +131,7 @@ async fn damage_disk(world: &World, target: Target, duration: Duration) {
 }
 
 async fn cut_links(world: &World, target: Target, duration: Duration, inward: bool, outward: bool) {
-    let Some(host) = world.resolve(target) else { return };
+    let Some(host) = world.resolve_target(target) else { return };
     let others = || (0..world.hosts.len()).filter(|other| *other != host);
     let inward = others().filter(|_| inward).map(|other| (other, host));
     let outward = others().filter(|_| outward).map(|other| (host, other));
@@ -147,7 +150,7 @@ async fn cut_links(world: &World, target: Target, duration: Duration, inward: bo
 }
 
 async fn cut_one_way(world: &World, from: Target, to: HostId, duration: Duration) {
-    let Some(from) = world.resolve(from).filter(|from| *from != to) else { return };
+    let Some(from) = world.resolve_target(from).filter(|from| *from != to) else { return };
     world.increment_counter("one-way cuts");
     world.network.cut(from, to);
     sleep(duration).await;
@@ -164,7 +167,7 @@ async fn degrade_network(world: &World, duration: Duration) {
 /// Skews one clock by `by` milliseconds, then by `-by`, then resets it.
 pub(super) async fn skew_clock(world: &World, target: Target, by: i64, duration: Duration) {
     let Ok(_turn) = world.clock_skew_lock.try_lock() else { return };
-    let Some(host) = world.resolve(target) else { return };
+    let Some(host) = world.resolve_target(target) else { return };
     world.increment_counter("clocks attacked");
     for off in [by, -by, 0] {
         world.trace_event(format!("host {host}'s clock is off by {off} ms"));
@@ -185,7 +188,7 @@ async fn transfer_leader(world: &World, to: Option<HostId>) {
 }
 
 async fn take_snapshot(world: &World, target: Target) {
-    let Some(host) = world.resolve(target) else { return };
+    let Some(host) = world.resolve_target(target) else { return };
     if let Some(running) = world.hosts[host].running_node() {
         // A node that is stopping takes no snapshot, so errors are ignored.
         let _ = running.unless_crashed(running.node.trigger_snapshot()).await;
@@ -238,5 +241,5 @@ async fn change_membership(
             sleep(RETRY_INTERVAL).await;
         }
     };
-    timeout(CHANGE_TIMEOUT, trying).await.is_ok()
+    timeout(MEMBERSHIP_CHANGE_TIMEOUT, trying).await.is_ok()
 }

@@ -15,16 +15,16 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::clock::HostClock;
-use super::commands::{Cluster, PROPOSE_TIMEOUT, timings};
+use super::commands::{PROPOSE_TIMEOUT, SimulatedRegion, timings};
 use super::derive_seed;
 use super::disk::Disk;
 use super::network::{BootId, HostId, Network};
-use super::transport::{SimTransport, address};
+use super::transport::{SimTransport, host_address};
 
 pub(super) struct Host {
     pub(super) id: HostId,
     pub(super) clock: HostClock,
-    cluster: Arc<Cluster>,
+    cluster: Arc<SimulatedRegion>,
     network: Arc<Network>,
     next_boot_id: Arc<AtomicU64>,
     state: Mutex<State>,
@@ -73,7 +73,7 @@ impl Host {
         id: HostId,
         seed: u64,
         sim_start: Instant,
-        cluster: Arc<Cluster>,
+        cluster: Arc<SimulatedRegion>,
         network: Arc<Network>,
         next_boot_id: Arc<AtomicU64>,
     ) -> Self {
@@ -96,7 +96,7 @@ impl Host {
     }
 
     pub(super) fn member(&self) -> Member {
-        Member { name: format!("kms-{}", self.id), address: address(self.id) }
+        Member { name: format!("kms-{}", self.id), address: host_address(self.id) }
     }
 
     pub(super) fn node_id(&self) -> NodeId {
@@ -119,7 +119,7 @@ impl Host {
                 return Ok(None);
             }
             let snapshots = state.snapshots.as_ref().map(SnapshotStore::after_crash);
-            self.options(&state, boot_id, snapshots.unwrap_or_else(SnapshotStore::in_memory))
+            self.node_options(&state, boot_id, snapshots.unwrap_or_else(SnapshotStore::in_memory))
         };
         self.network.begin_boot(self.id, boot_id);
         let started = Node::start(options).await;
@@ -136,15 +136,15 @@ impl Host {
 
     /// Simulates a power failure. Returns the node that was running, if any.
     pub(super) fn crash(&self) -> Option<RunningNode> {
-        self.end_boot(false)
+        self.crash_node(false)
     }
 
     /// Kills the node and drops some of the disk's most recently synced writes.
     pub(super) fn damage_disk(&self) -> Option<RunningNode> {
-        self.end_boot(true)
+        self.crash_node(true)
     }
 
-    fn end_boot(&self, damaged: bool) -> Option<RunningNode> {
+    fn crash_node(&self, damaged: bool) -> Option<RunningNode> {
         let mut state = self.lock();
         let (ended, _end) = state.running.take()?;
         let disk = Arc::clone(&state.disk);
@@ -198,7 +198,12 @@ impl Host {
         self.lock().disk_damaged
     }
 
-    fn options(&self, state: &State, boot_id: BootId, snapshots: SnapshotStore) -> NodeOptions {
+    fn node_options(
+        &self,
+        state: &State,
+        boot_id: BootId,
+        snapshots: SnapshotStore,
+    ) -> NodeOptions {
         let format = NodeMetadata {
             cluster_id: self.cluster.cluster_id,
             node_id: state.node_id,

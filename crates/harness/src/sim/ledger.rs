@@ -27,10 +27,10 @@ pub(super) struct Ledger {
     highest_index: u64,
     // The index at which each account was created, according to the first View that showed it.
     creation_indexes: BTreeMap<u64, u64>,
-    digests: BTreeMap<u64, Digest>,
+    state_digests: BTreeMap<u64, Digest>,
     snapshot_digests: BTreeMap<u64, [u8; 32]>,
     // Each host and index at which the nodes' own divergence check compared several states.
-    comparisons: BTreeSet<(HostId, u64)>,
+    divergence_checks: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
     last_votes: BTreeMap<HostId, (BootId, Vote)>,
     observations: BTreeMap<HostId, Observation>,
@@ -43,7 +43,7 @@ pub(super) type Vote = (u64, NodeId);
 
 #[derive(Clone, Copy)]
 struct Ack {
-    account: u64,
+    created_account: u64,
     index: u64,
 }
 
@@ -81,24 +81,24 @@ impl Ledger {
     }
 
     /// Returns how often members compared their states.
-    pub(super) fn comparison_count(&self) -> usize {
-        self.comparisons.len()
+    pub(super) fn divergence_check_count(&self) -> usize {
+        self.divergence_checks.len()
     }
 
     pub(super) fn ack_count(&self) -> usize {
         self.acks.len()
     }
 
-    /// Records that the command creating `account` was acknowledged, and checks that `view` has it.
+    /// Records that the command creating `created_account` was acknowledged, and checks that `view` has it.
     /// With `proposed_at` (true time), also checks that the replicated clock is not behind it.
     pub(super) fn record_ack(
         &mut self,
-        account: u64,
+        created_account: u64,
         index: u64,
         view: &View,
         proposed_at: Option<UnixMillis>,
     ) {
-        let acknowledged = Ack { account, index };
+        let acknowledged = Ack { created_account, index };
         self.acks.push(acknowledged);
         self.highest_index = self.highest_index.max(index);
         self.check_ack(acknowledged, view, "its own node, at once");
@@ -142,7 +142,7 @@ impl Ledger {
         self.check_leader(host, boot_id, status);
         if let Some(comparison) = &status.last_state_comparison {
             if comparison.digests.len() > 1 {
-                self.comparisons.insert((host, comparison.index));
+                self.divergence_checks.insert((host, comparison.index));
             }
             if comparison.differing_members().next().is_some() {
                 self.record_violation(format!(
@@ -189,7 +189,7 @@ impl Ledger {
     /// Compares a host's state with that of other hosts at the same index.
     pub(super) fn compare_state(&mut self, host: HostId, view: &View) {
         let (index, value) = (view.applied_index(), digest(view));
-        let first = self.digests.entry(index).or_insert(Digest { host, value });
+        let first = self.state_digests.entry(index).or_insert(Digest { host, value });
         if first.value != value {
             let other = first.host;
             self.record_violation(format!("hosts {other} and {host} differ at index {index}"));
@@ -199,18 +199,18 @@ impl Ledger {
     /// Checks that the command is in the View, at the same index as in every other View. That index
     /// may be below the acknowledged one, if the acknowledgement was for a retry, but not above.
     fn check_ack(&mut self, acknowledged: Ack, view: &View, whose: &str) {
-        let Ack { account, index } = acknowledged;
-        let Some(at) = creation_index(view, account) else {
+        let Ack { created_account, index } = acknowledged;
+        let Some(at) = creation_index(view, created_account) else {
             let applied = view.applied_index();
             return self.record_violation(format!(
-                "lost: account {account} was acknowledged at index {index} and is not in the View \
+                "lost: account {created_account} was acknowledged at index {index} and is not in the View \
                  of {whose} at index {applied}"
             ));
         };
-        let first = *self.creation_indexes.entry(account).or_insert(at);
+        let first = *self.creation_indexes.entry(created_account).or_insert(at);
         if first != at || at > index {
             self.record_violation(format!(
-                "account {account}, acknowledged at index {index}, was created at {first} and at \
+                "account {created_account}, acknowledged at index {index}, was created at {first} and at \
                  {at}; the latter says {whose}"
             ));
         }

@@ -16,13 +16,13 @@ mod clients;
 mod clock;
 mod commands;
 mod disk;
+mod fault_schedule;
 mod faults;
 mod host;
 mod ledger;
 mod network;
 #[cfg(test)]
 mod partial_partition;
-mod plan;
 mod run;
 mod transport;
 mod world;

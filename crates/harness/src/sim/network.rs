@@ -31,7 +31,7 @@ struct State {
     // For each (sender, receiver), the number of active faults that drop its messages.
     cuts: BTreeMap<(HostId, HostId), u32>,
     active_degradations: u32,
-    sent_counts: BTreeMap<(HostId, HostId, ConnectionPurpose), u64>,
+    messages_per_link: BTreeMap<(HostId, HostId, ConnectionPurpose), u64>,
     snapshot_count: u64,
 }
 
@@ -122,7 +122,7 @@ impl Network {
     ) -> Delivery {
         let mut state = self.lock();
         let quality = if state.active_degradations > 0 { LOSSY_LINK } else { NORMAL_LINK };
-        let number = state.sent_counts.entry((from, to, link)).or_default();
+        let number = state.messages_per_link.entry((from, to, link)).or_default();
         *number += 1;
         let way = [from as u64, to as u64, link as u64, *number];
         let mut rng = Rng::with_seed(derive_seed(self.seed, &way));

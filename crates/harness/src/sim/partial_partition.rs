@@ -38,7 +38,7 @@ fn assert_leader_is_replaced(
     inject_fault: impl AsyncFn(&World, HostId, &[HostId]),
 ) {
     for seed in 1..=5 {
-        keystead_raft::seed_elections(seed);
+        keystead_raft::seed_openraft_rng(seed);
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let run = async {
             let world = World::new(seed, members).expect("a region");

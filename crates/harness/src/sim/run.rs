@@ -10,9 +10,11 @@ use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::fault_schedule::{
+    MEMBER_COUNT, TEMPORARY_HOST, Target, generate_schedule, random_skew_ms,
+};
 use super::host::RunningNode;
 use super::network::HostId;
-use super::plan::{MEMBER_COUNT, TEMPORARY_HOST, Target, plan, random_skew_ms};
 use super::world::World;
 use super::{clients, derive_seed, faults};
 
@@ -42,7 +44,7 @@ pub struct Report {
 /// # Errors
 /// The Region could not be bootstrapped, before any fault was injected.
 pub fn run(seed: u64, steps: usize) -> Result<Report> {
-    keystead_raft::seed_elections(derive_seed(seed, &[3]));
+    keystead_raft::seed_openraft_rng(derive_seed(seed, &[3]));
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build()?;
     runtime.block_on(simulate(seed, steps))
 }
@@ -69,7 +71,7 @@ async fn wait_for_violation(world: &World) {
 }
 
 async fn run_phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) {
-    let fault_tasks = faults::execute_plan(world, plan(world.seed, steps)).await;
+    let fault_tasks = faults::execute_plan(world, generate_schedule(world.seed, steps)).await;
     world.trace_event("no more faults");
     if timeout(DRAIN_TIMEOUT, wait_for_tasks(fault_tasks)).await.is_err() {
         let text = format!(
@@ -102,7 +104,7 @@ async fn wait_for_tasks(tasks: Vec<JoinHandle<()>>) {
 /// Checks that there is a leader, and that every member accepts a command and answers a read.
 async fn check_liveness(world: &World, round: u64) {
     let began = Instant::now();
-    while agreed_members(world).is_none() {
+    while members_if_all_follow_leader(world).is_none() {
         if began.elapsed() > RECOVERY_TIMEOUT {
             let text =
                 format!("no leader of all within {RECOVERY_TIMEOUT:?}: {}", describe_hosts(world));
@@ -111,10 +113,11 @@ async fn check_liveness(world: &World, round: u64) {
         sleep(POLL_INTERVAL).await;
     }
     world.trace_event(format!("a leader after {:?}", began.elapsed()));
-    for (host, running) in agreed_members(world).unwrap_or_default() {
+    for (host, running) in members_if_all_follow_leader(world).unwrap_or_default() {
         let number = round * 1000 + host as u64 + 1;
         let limit = Instant::now() + RECOVERY_TIMEOUT;
-        let proposed = timeout(RECOVERY_TIMEOUT, clients::propose(world, number, &running)).await;
+        let proposed =
+            timeout(RECOVERY_TIMEOUT, clients::try_create_account(world, number, &running)).await;
         if proposed != Ok(true) {
             world.ledger().record_violation(format!(
                 "host {host} takes no command within {RECOVERY_TIMEOUT:?}"
@@ -131,7 +134,7 @@ async fn check_liveness(world: &World, round: u64) {
 }
 
 /// Returns the leader's members, if all of them are running and follow it in the same term.
-fn agreed_members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
+fn members_if_all_follow_leader(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
     let leader = world.hosts[world.leader()?].running_node()?.node.status();
     let member = |id| {
         let host = world.hosts.iter().find(|host| host.node_id() == id)?;
@@ -184,7 +187,7 @@ async fn check_convergence(world: &World) {
     let began = Instant::now();
     let applied = |(_, running): &(HostId, RunningNode)| running.node.status().applied_index;
     loop {
-        let members = agreed_members(world).unwrap_or_default();
+        let members = members_if_all_follow_leader(world).unwrap_or_default();
         let first = members.first().and_then(applied);
         if first.is_some() && members.iter().all(|member| applied(member) == first) {
             break;
@@ -194,7 +197,7 @@ async fn check_convergence(world: &World) {
         }
         sleep(POLL_INTERVAL).await;
     }
-    for (host, running) in agreed_members(world).unwrap_or_default() {
+    for (host, running) in members_if_all_follow_leader(world).unwrap_or_default() {
         let (view, mut ledger) = (running.node.view(), world.ledger());
         let before = ledger.read_floor();
         ledger.check_read(host, before, &view);
@@ -207,7 +210,7 @@ fn build_report(world: &World) -> Report {
     let ledger = world.ledger();
     counts.insert("terms with a leader", ledger.term_count() as u64);
     counts.insert("commands acknowledged", ledger.ack_count() as u64);
-    counts.insert("states compared", ledger.comparison_count() as u64);
+    counts.insert("states compared", ledger.divergence_check_count() as u64);
     counts.insert("snapshots sent", world.network.snapshot_count());
     let violations = ledger.violations().to_vec();
     Report { seed: world.seed, counts, violations, trace, trace_digest }

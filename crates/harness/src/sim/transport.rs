@@ -31,7 +31,7 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before a lost message of a stream is retransmitted.
 const RESEND_AFTER: Duration = Duration::from_millis(200);
 
-pub(super) fn address(host: HostId) -> String {
+pub(super) fn host_address(host: HostId) -> String {
     format!("host-{host}")
 }
 

@@ -13,12 +13,12 @@ use keystead_types::UnixMillis;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::clock::true_time;
-use super::commands::Cluster;
+use super::commands::SimulatedRegion;
+use super::fault_schedule::{MEMBER_COUNT, Target};
 use super::host::{Host, RunningNode, stop_reason};
 use super::ledger::{Ledger, Vote};
 use super::network::{HostId, Network};
-use super::plan::{MEMBER_COUNT, Target};
-use super::transport::address;
+use super::transport::host_address;
 
 /// The interval at which all nodes are observed.
 const TICK_INTERVAL: Duration = Duration::from_millis(10);
@@ -39,7 +39,7 @@ pub(super) struct World {
     pub(super) clock_skew_lock: tokio::sync::Mutex<()>,
     /// Held while a temporary member is added and removed, so that there is at most one.
     pub(super) temp_member_lock: tokio::sync::Mutex<()>,
-    cluster: Arc<Cluster>,
+    cluster: Arc<SimulatedRegion>,
     sim_start: Instant,
     ledger: Mutex<Ledger>,
     trace: Mutex<Trace>,
@@ -60,7 +60,7 @@ impl World {
     /// Creates a Region with `members` hosts, plus one host for the temporary member.
     pub(super) fn new(seed: u64, members: usize) -> Result<Arc<Self>> {
         let (sim_start, network) = (Instant::now(), Arc::new(Network::new(seed)));
-        let (cluster, next_boot_id) = (Arc::new(Cluster::new()?), Arc::default());
+        let (cluster, next_boot_id) = (Arc::new(SimulatedRegion::new()?), Arc::default());
         let host = |id| {
             let (cluster, network) = (Arc::clone(&cluster), Arc::clone(&network));
             Host::new(id, seed, sim_start, cluster, network, Arc::clone(&next_boot_id))
@@ -139,7 +139,8 @@ impl World {
     /// A temporary member is still a voter if its last removal failed. If the cluster has removed
     /// the node, this erases the host's disk and enrols a new node.
     pub(super) async fn enrol(&self, host: HostId, until: MembershipStatus) {
-        let seeds: Vec<String> = (0..MEMBER_COUNT).filter(|id| *id != host).map(address).collect();
+        let seeds: Vec<String> =
+            (0..MEMBER_COUNT).filter(|id| *id != host).map(host_address).collect();
         while !self.is_stopped() {
             if let Some(running) = self.hosts[host].running_node() {
                 let learner = until == MembershipStatus::Learner;
@@ -217,7 +218,7 @@ impl World {
     }
 
     /// Returns the host that `target` currently refers to.
-    pub(super) fn resolve(&self, target: Target) -> Option<HostId> {
+    pub(super) fn resolve_target(&self, target: Target) -> Option<HostId> {
         match target {
             Target::Leader => self.leader(),
             Target::Host(host) => Some(host),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use keystead_admin_api::proto::{DeclaredAccount, DeclaredState};
-use keystead_policy::{Caller, Context, Policies, Query, Rules, decide, matches_action};
+use keystead_policy::{Caller, Context, Policies, Query, RulesVersion, decide, matches_action};
 use keystead_state::{NamedPolicy, View};
 use keystead_types::{AccountId, PARTITION};
 use serde_json::Value;
@@ -53,7 +53,7 @@ pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
             owner: account,
             context: &Context::new(),
             encryption_context: &[],
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         decide(&query, &policies).is_allow()
     })

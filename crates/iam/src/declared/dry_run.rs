@@ -1,12 +1,12 @@
 //! The dry run of a plan: the real state machine applies the steps to a copy of the state.
 
-use keystead_access::author::Operation;
+use keystead_access::author::StateChange;
 use keystead_region::access_key;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, outcome};
 use keystead_state::{View, apply};
 
-use super::step::{Action, Step};
+use super::step::{Step, StepAction};
 
 /// Returns the steps in an order that the state machine accepts, and the resulting View. A rejected
 /// step is retried after the others, which may create an entity or free quota that it needs. If all
@@ -64,9 +64,9 @@ impl DryRun<'_> {
         }
     }
 
-    fn build_operation(&self, step: &Step) -> Result<Operation, String> {
+    fn build_operation(&self, step: &Step) -> Result<StateChange, String> {
         match &step.action {
-            Action::CreateAccount => {
+            StepAction::CreateAccount => {
                 let (id, _) = access_key::generate().map_err(|error| error.to_string())?;
                 let (account, access_key_id) = (step.account.number(), id.to_string());
                 let sealed_secret = Vec::new();
@@ -78,7 +78,7 @@ impl DryRun<'_> {
                 }
                 .into())
             }
-            Action::Request(request) => request
+            StepAction::Request(request) => request
                 .command(self.region, &self.view, step.account)
                 .map_err(|fault| fault.message().to_owned()),
         }
@@ -88,7 +88,7 @@ impl DryRun<'_> {
 /// Returns the message for operators when the state machine rejects a step.
 pub(super) fn rejection_message(step: &Step, reason: proto::Reason) -> String {
     match &step.action {
-        Action::CreateAccount => reason.to_string(),
-        Action::Request(request) => request.rejection_error(reason).message().to_owned(),
+        StepAction::CreateAccount => reason.to_string(),
+        StepAction::Request(request) => request.rejection_error(reason).message().to_owned(),
     }
 }

@@ -34,9 +34,14 @@ impl AccountPlanner<'_, '_, '_> {
             self.push(step.with_new_value(document::canonicalise(&desired.document)));
             return;
         };
-        self.reject_case_mismatch(&entity, &found.arn());
-        self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
-        self.reject_change(&entity, "description", &found.description, &desired.description);
+        self.report_case_mismatch(&entity, &found.arn());
+        self.reject_immutable_change(&entity, "path", found.path.as_str(), path.as_str());
+        self.reject_immutable_change(
+            &entity,
+            "description",
+            &found.description,
+            &desired.description,
+        );
         self.plan_policy_version(&entity, found, document);
         self.plan_tags(&entity, Some(&found.arn().to_string()), &found.tags, &desired.tags);
     }
@@ -81,7 +86,7 @@ impl AccountPlanner<'_, '_, '_> {
             self.push(self.create_step(&entity, request).with_detail(path_detail(&path)));
             return self.plan_permissions(&entity, &Permissions::default(), declared);
         };
-        self.reject_case_mismatch(&entity, &found.arn());
+        self.report_case_mismatch(&entity, &found.arn());
         if found.path != path {
             let request = iam::UpdateGroupRequest {
                 group_name: Some(desired.name.clone()),
@@ -116,11 +121,11 @@ impl AccountPlanner<'_, '_, '_> {
                 tags_detail(&desired.tags),
             ];
             let step = self.create_step(&entity, request).with_detail(join_details(details));
-            self.push(step.with_dependency(boundary_policy(&desired.boundary)));
+            self.push(step.with_dependency(boundary_dependency(&desired.boundary)));
             self.plan_permissions(&entity, &Permissions::default(), declared);
             return self.plan_memberships(&entity, None, desired);
         };
-        self.reject_case_mismatch(&entity, &found.arn());
+        self.report_case_mismatch(&entity, &found.arn());
         if found.path != path {
             let request = iam::UpdateUserRequest {
                 user_name: Some(desired.name.clone()),
@@ -159,7 +164,7 @@ impl AccountPlanner<'_, '_, '_> {
                 let found = name.parse().ok();
                 let found = found.and_then(|name| self.view.group_named(self.account, &name));
                 let exists = found.is_some_and(|group| group.name.as_str() == name);
-                self.check_reference(entity, EntityKind::Group, name, exists);
+                self.check_undeclared_reference(entity, EntityKind::Group, name, exists);
             }
             if !current.iter().any(|group| group.name.as_str() == name) {
                 let (group_name, user_name) = (Some(name.clone()), Some(entity.name.clone()));
@@ -210,11 +215,11 @@ impl AccountPlanner<'_, '_, '_> {
             details.extend([boundary_detail(&desired.boundary), tags_detail(&desired.tags)]);
             let step = self.create_step(&entity, request).with_detail(join_details(details));
             let step = step.with_new_value(document::canonicalise(&desired.trust_policy));
-            self.push(step.with_dependency(boundary_policy(&desired.boundary)));
+            self.push(step.with_dependency(boundary_dependency(&desired.boundary)));
             return self.plan_permissions(&entity, &Permissions::default(), declared);
         };
-        self.reject_case_mismatch(&entity, &found.arn());
-        self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
+        self.report_case_mismatch(&entity, &found.arn());
+        self.reject_immutable_change(&entity, "path", found.path.as_str(), path.as_str());
         self.plan_role_settings(&entity, found, desired, seconds);
         self.plan_tags(&entity, None, &found.tags, &desired.tags);
         let boundary = self.boundary_step(&entity, found.boundary, &desired.boundary);
@@ -250,7 +255,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
         // Compare with the principals' current ARNs. A deleted principal then appears as its id, so
         // the policy is updated if a new principal has taken its name.
-        let old = document::canonicalise(&policy_text::policy_with_current_names(
+        let old = document::canonicalise(&policy_text::policy_with_current_arns(
             self.view,
             &found.trust_policy,
         ));
@@ -297,7 +302,7 @@ fn order_boundary_step(step: Option<Step>, desired: &str) -> (Option<Step>, Opti
     if desired.is_empty() { (None, step) } else { (step, None) }
 }
 
-fn boundary_policy(name: &str) -> Option<Entity> {
+fn boundary_dependency(name: &str) -> Option<Entity> {
     (!name.is_empty()).then(|| Entity::new(EntityKind::Policy, name))
 }
 

@@ -13,9 +13,9 @@ mod checks;
 mod document;
 mod dry_run;
 mod entities;
+mod oidc_providers;
 mod permissions;
 mod planner;
-mod providers;
 mod prune;
 mod requests;
 mod run;
@@ -60,9 +60,9 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Problems found in declared state. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problems(Vec<String>);
+pub struct DeclarationProblems(Vec<String>);
 
-impl fmt::Display for Problems {
+impl fmt::Display for DeclarationProblems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "what is declared cannot be; nothing was changed:")?;
         for problem in self.0.iter().take(MAX_REPORTED_PROBLEMS) {
@@ -79,13 +79,13 @@ impl fmt::Display for Problems {
     }
 }
 
-impl std::error::Error for Problems {}
+impl std::error::Error for DeclarationProblems {}
 
 /// The steps that turn the current state into the declared state.
 pub struct Plan {
     steps: Vec<Step>,
     /// The log index of the state that the plan was computed from.
-    index: u64,
+    view_index: u64,
     /// The number of entities in the declared accounts before the plan is applied.
     entity_count: usize,
     warnings: Vec<String>,
@@ -101,10 +101,10 @@ impl Plan {
         view: &View,
         desired: &DeclaredState,
         prune: bool,
-    ) -> Result<Self, Problems> {
-        let steps = Planner::new(view, prune).plan(desired).map_err(Problems)?;
-        let (steps, after) =
-            dry_run::order_steps(region, view, steps).map_err(|problem| Problems(vec![problem]))?;
+    ) -> Result<Self, DeclarationProblems> {
+        let steps = Planner::new(view, prune).plan(desired).map_err(DeclarationProblems)?;
+        let (steps, after) = dry_run::order_steps(region, view, steps)
+            .map_err(|problem| DeclarationProblems(vec![problem]))?;
         let accounts: Vec<AccountId> =
             desired.accounts.iter().filter_map(|account| account.id.parse().ok()).collect();
         let orphaned = accounts.iter().filter(|account| {
@@ -113,11 +113,11 @@ impl Plan {
         });
         let orphaned: Vec<_> = orphaned.map(no_administrator_message).collect();
         if !orphaned.is_empty() {
-            return Err(Problems(orphaned));
+            return Err(DeclarationProblems(orphaned));
         }
         let entities = accounts.iter().map(|account| checks::count_entities(view, *account)).sum();
         let warnings = checks::unknown_action_warnings(desired);
-        Ok(Self { steps, index: view.applied_index(), entity_count: entities, warnings })
+        Ok(Self { steps, view_index: view.applied_index(), entity_count: entities, warnings })
     }
 
     /// Converts the plan to its admin API message. The fingerprint is a hash of that message. It
@@ -147,7 +147,7 @@ fn no_administrator_message(account: &AccountId) -> String {
 pub enum DeclaredStateError {
     /// The declared state is invalid. Nothing was changed.
     #[error(transparent)]
-    Problems(#[from] Problems),
+    Problems(#[from] DeclarationProblems),
     /// The latest state could not be read. Nothing was changed.
     #[error("the newest state is not known: {0}")]
     Unavailable(String),

@@ -34,7 +34,7 @@ impl AccountPlanner<'_, '_, '_> {
             if desired.inline.iter().any(|declared| declared.name == name.as_str()) {
                 continue;
             }
-            let request = requests::delete_inline(entity, name.as_str());
+            let request = requests::delete_inline_policy(entity, name.as_str());
             let step =
                 self.change_step(entity, request).with_detail(format!("inline policy {name}"));
             self.push(step.with_old_value(document::canonicalise(&policy.text)));
@@ -83,7 +83,7 @@ impl AccountPlanner<'_, '_, '_> {
             if old.as_ref() == Some(&new) {
                 continue;
             }
-            let request = requests::put_inline(entity, name, &policy.document);
+            let request = requests::put_inline_policy(entity, name, &policy.document);
             let step =
                 self.change_step(entity, request).with_detail(format!("inline policy {name}"));
             let step = step.with_new_value(new);
@@ -156,7 +156,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Reports a declared name that differs only in case from the existing entity's name.
-    pub(super) fn reject_case_mismatch(&mut self, entity: &Entity, arn: &IamArn) {
+    pub(super) fn report_case_mismatch(&mut self, entity: &Entity, arn: &IamArn) {
         let friendly = arn.path_and_name();
         let name = friendly.rsplit('/').next().unwrap_or_default();
         if name != entity.name {

@@ -128,7 +128,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Records a problem if an immutable attribute differs from its declared value.
-    pub(super) fn reject_change(
+    pub(super) fn reject_immutable_change(
         &mut self,
         entity: &Entity,
         what: &str,
@@ -191,13 +191,13 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let found = self.view.managed_policy_named(self.account, &parsed);
         let arn = found.filter(|policy| policy.name == parsed).map(|policy| policy.arn());
-        self.check_reference(entity, EntityKind::Policy, name, arn.is_some());
+        self.check_undeclared_reference(entity, EntityKind::Policy, name, arn.is_some());
         arn.map(|arn| arn.to_string())
     }
 
     /// Checks a reference from `entity` to the undeclared entity `name`. Records a problem if
     /// `name` does not exist or would be pruned.
-    pub(super) fn check_reference(
+    pub(super) fn check_undeclared_reference(
         &mut self,
         entity: &Entity,
         kind: EntityKind,

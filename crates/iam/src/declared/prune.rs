@@ -74,7 +74,7 @@ impl AccountPlanner<'_, '_, '_> {
 
     fn prune_permissions(&mut self, entity: &Entity, held: &Permissions) {
         for name in held.inline.keys() {
-            let request = requests::delete_inline(entity, name.as_str());
+            let request = requests::delete_inline_policy(entity, name.as_str());
             self.push(
                 self.delete_step(entity, request).with_detail(format!("inline policy {name}")),
             );

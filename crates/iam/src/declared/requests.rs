@@ -34,14 +34,14 @@ macro_rules! user_or_role_request {
     }};
 }
 
-pub(super) fn put_inline(of: &Entity, name: &str, document: &str) -> Request {
+pub(super) fn put_inline_policy(of: &Entity, name: &str, document: &str) -> Request {
     entity_request!(of; PutUserPolicyRequest PutGroupPolicyRequest PutRolePolicyRequest {
         policy_name: Some(name.to_owned()),
         policy_document: Some(document.to_owned())
     })
 }
 
-pub(super) fn delete_inline(of: &Entity, name: &str) -> Request {
+pub(super) fn delete_inline_policy(of: &Entity, name: &str) -> Request {
     entity_request!(of; DeleteUserPolicyRequest DeleteGroupPolicyRequest DeleteRolePolicyRequest {
         policy_name: Some(name.to_owned())
     })

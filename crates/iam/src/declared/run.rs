@@ -13,7 +13,7 @@ use keystead_types::AccountId;
 
 use super::Plan;
 use super::dry_run::rejection_message;
-use super::step::{Action, Entity, Step};
+use super::step::{Entity, Step, StepAction};
 use crate::iam::OperatorRequest;
 
 /// Why a step failed. The earlier steps remain applied.
@@ -64,8 +64,10 @@ impl PlanRun {
         let Some(step) = self.plan.steps.get(self.next_step) else { return Ok(None) };
         self.audit_step(step)?;
         let (created, index) = match &step.action {
-            Action::CreateAccount => (Some(self.create_account(step).await?), None),
-            Action::Request(request) => (None, Some(self.propose_request(step, &**request).await?)),
+            StepAction::CreateAccount => (Some(self.create_account(step).await?), None),
+            StepAction::Request(request) => {
+                (None, Some(self.propose_request(step, &**request).await?))
+            }
         };
         if let Some(index) = index {
             let entities = std::iter::once(&step.entity).chain(&step.dependency);
@@ -80,8 +82,12 @@ impl PlanRun {
     /// Writes the step's audit record. As for all operator calls, this precedes the change.
     fn audit_step(&self, step: &Step) -> Result<(), StepError> {
         let (account, parameters) = (step.account, step.audit_parameters());
-        let event =
-            self.operator.change_event(step.operation_name(), clock::now(), account, parameters);
+        let event = self.operator.account_change_event(
+            step.operation_name(),
+            clock::now(),
+            account,
+            parameters,
+        );
         event.and_then(|event| self.audit.append(&event)).map_err(|error| {
             tracing::error!(%error, operation = step.operation_name(), "a step could not be audited");
             StepError::AuditFailed(step.to_string())
@@ -111,7 +117,7 @@ impl PlanRun {
         let request_id = random::bytes().map_err(|error| refusal(error.to_string()))?;
         let operator = self.operator.principal_id();
         let command =
-            operation.into_operator_command(operator, request_id, self.staleness_index(step));
+            operation.into_operator_command(operator, request_id, self.stale_after_index(step));
         let applied = self.region.propose(command).await;
         let applied = applied
             .map_err(|error| StepError::Unacknowledged(step.to_string(), error.to_string()))?;
@@ -126,10 +132,10 @@ impl PlanRun {
 
     /// Returns the log index after which a change to the step's entities makes the step stale.
     /// This is `plan.index`, or the index of the last applied step that involved those entities.
-    fn staleness_index(&self, step: &Step) -> u64 {
+    fn stale_after_index(&self, step: &Step) -> u64 {
         let entities = std::iter::once(&step.entity).chain(&step.dependency);
         let changed_at =
             entities.filter_map(|entity| self.changed_at.get(&(step.account, entity.clone())));
-        changed_at.copied().fold(self.plan.index, u64::max)
+        changed_at.copied().fold(self.plan.view_index, u64::max)
     }
 }

@@ -51,7 +51,7 @@ impl fmt::Display for Entity {
     }
 }
 
-pub(super) enum Action {
+pub(super) enum StepAction {
     CreateAccount,
     Request(Box<dyn OperatorRequest>),
 }
@@ -63,7 +63,7 @@ pub(super) struct Step {
     pub(super) entity: Entity,
     /// Another entity of the same account that the step depends on.
     pub(super) dependency: Option<Entity>,
-    pub(super) action: Action,
+    pub(super) action: StepAction,
     detail: String,
     old_value: Option<String>,
     new_value: Option<String>,
@@ -72,7 +72,7 @@ pub(super) struct Step {
 impl Step {
     pub(super) fn create_account(account: AccountId) -> Self {
         let entity = Entity::new(EntityKind::Account, account);
-        Self::with_action(StepKind::Create, account, entity, Action::CreateAccount)
+        Self::with_action(StepKind::Create, account, entity, StepAction::CreateAccount)
     }
 
     pub(super) fn new(
@@ -81,10 +81,10 @@ impl Step {
         entity: &Entity,
         request: Box<dyn OperatorRequest>,
     ) -> Self {
-        Self::with_action(kind, account, entity.clone(), Action::Request(request))
+        Self::with_action(kind, account, entity.clone(), StepAction::Request(request))
     }
 
-    fn with_action(kind: StepKind, account: AccountId, entity: Entity, action: Action) -> Self {
+    fn with_action(kind: StepKind, account: AccountId, entity: Entity, action: StepAction) -> Self {
         let (dependency, what, before, after) = (None, String::new(), None, None);
         Self {
             kind,
@@ -118,15 +118,15 @@ impl Step {
 
     pub(super) fn operation_name(&self) -> &'static str {
         match &self.action {
-            Action::CreateAccount => "CreateAccount",
-            Action::Request(request) => request.operation_name(),
+            StepAction::CreateAccount => "CreateAccount",
+            StepAction::Request(request) => request.operation_name(),
         }
     }
 
     pub(super) fn audit_parameters(&self) -> Parameters {
         match &self.action {
-            Action::CreateAccount => Parameters::new(),
-            Action::Request(request) => request.audit_parameters(),
+            StepAction::CreateAccount => Parameters::new(),
+            StepAction::Request(request) => request.audit_parameters(),
         }
     }
 

@@ -66,7 +66,7 @@ impl Fixture {
         let entity = EntityRef { kind: EntityKind::User.into(), account, name: name.into() };
         let tags = [("team".to_owned(), "x".to_owned())].into();
         let tag = state::TagEntity { entity: Some(entity), tags };
-        self.region.apply_system(Operation::TagEntity(tag)).await.unwrap();
+        self.region.propose_system_checked(Operation::TagEntity(tag)).await.unwrap();
     }
 }
 

@@ -9,8 +9,8 @@ use keystead_state::{AccessKey, User};
 use keystead_types::AccessKeyId;
 
 use super::call::Call;
-use super::entities::to_timestamp;
 use super::listing::{Listing, paged};
+use super::to_response::to_timestamp;
 use super::{Change, Operation, Query, operation};
 
 operation!(
@@ -28,12 +28,12 @@ operation!(
 );
 
 impl Change for iam::CreateAccessKeyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let (id, secret) = access_key::generate().map_err(|_| messages::internal())?;
         Ok(proto::CreateAccessKey {
             account: call.account().number(),
             user: call.access_key_owner_name(self.user_name.as_deref())?,
-            sealed_secret: call.region.encrypt_secret(id.as_str(), &secret)?,
+            sealed_secret: call.region.encrypt_access_key_secret(id.as_str(), &secret)?,
             access_key_id: id.to_string(),
         }
         .into())
@@ -47,7 +47,7 @@ impl Change for iam::CreateAccessKeyRequest {
         let gone = || messages::access_key_not_found(&created.access_key_id);
         let id: AccessKeyId = created.access_key_id.parse().map_err(|_| messages::internal())?;
         let credential = call.view.access_key(&id).ok_or_else(gone)?;
-        let secret = call.region.decrypt_secret(credential)?;
+        let secret = call.region.decrypt_access_key_secret(credential)?;
         let secret = std::str::from_utf8(&secret).map_err(|_| messages::internal())?;
         let access_key = iam::AccessKey {
             user_name: owner(call, credential).map(|user| user.name.to_string()),
@@ -88,11 +88,11 @@ impl Query for iam::ListAccessKeysRequest {
 }
 
 impl Change for iam::UpdateAccessKeyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let active = match self.status() {
             iam::StatusType::Active => true,
             iam::StatusType::Inactive => false,
-            _ => return Err(messages::invalid_status(self.status().as_text())),
+            _ => return Err(messages::invalid_access_key_status(self.status().as_text())),
         };
         let (account, user, access_key_id) =
             access_key_ref(call, &self.user_name, self.access_key_id())?;
@@ -101,7 +101,7 @@ impl Change for iam::UpdateAccessKeyRequest {
 }
 
 impl Change for iam::DeleteAccessKeyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let (account, user, access_key_id) =
             access_key_ref(call, &self.user_name, self.access_key_id())?;
         Ok(proto::DeleteAccessKey { account, user, access_key_id }.into())

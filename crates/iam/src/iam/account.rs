@@ -11,8 +11,8 @@ use keystead_state::{Group, ManagedPolicy, Permissions, Role, User, limits};
 use serde::Serialize;
 
 use super::call::Call;
-use super::entities::{self, to_timestamp};
 use super::listing::Listing;
+use super::to_response::{self, to_timestamp};
 use super::{Operation, Query, operation, tags};
 
 operation!(
@@ -118,7 +118,7 @@ impl PageCursor {
 
 /// The maximum size of one entity's inline policies in a response. The quotas do not count white
 /// space, so a role's inline policies can exceed 20 MiB.
-const MAX_INLINE_BYTES: usize = 4 * 1024 * 1024;
+const MAX_INLINE_POLICY_BYTES: usize = 4 * 1024 * 1024;
 
 impl ListedEntity<'_> {
     /// Rejects an entity whose inline policies are too large, as an entity must fit on one page.
@@ -130,11 +130,11 @@ impl ListedEntity<'_> {
             Self::Policy(_) => return Ok(()),
         };
         let bytes: usize = permissions.inline.values().map(|policy| policy.text.len()).sum();
-        if bytes <= MAX_INLINE_BYTES {
+        if bytes <= MAX_INLINE_POLICY_BYTES {
             return Ok(());
         }
         let text = format!(
-            "The inline policies of {arn} have {bytes} bytes, and at most {MAX_INLINE_BYTES} can \
+            "The inline policies of {arn} have {bytes} bytes, and at most {MAX_INLINE_POLICY_BYTES} can \
              be shown. Put them again with less white space."
         );
         Err(Fault::new(FaultCode::LimitExceeded, text))
@@ -235,7 +235,7 @@ fn inline_policies(permissions: &Permissions) -> Vec<iam::PolicyDetail> {
 
 fn attached_policies(call: Call<'_>, permissions: &Permissions) -> Vec<iam::AttachedPolicy> {
     let policies = permissions.attached.iter().filter_map(|id| call.view.managed_policy(id));
-    policies.map(|policy| entities::to_attached_policy(policy)).collect()
+    policies.map(|policy| to_response::to_attached_policy(policy)).collect()
 }
 
 fn user_detail(call: Call<'_>, user: &User) -> iam::UserDetail {
@@ -249,7 +249,7 @@ fn user_detail(call: Call<'_>, user: &User) -> iam::UserDetail {
         user_policy_list: inline_policies(&user.permissions),
         group_list: groups.map(|group| group.name.to_string()).collect(),
         attached_managed_policies: attached_policies(call, &user.permissions),
-        permissions_boundary: entities::to_attached_boundary(call.view, user.boundary),
+        permissions_boundary: to_response::to_attached_boundary(call.view, user.boundary),
         tags: tags::to_list(&user.tags),
     }
 }
@@ -267,7 +267,7 @@ fn group_detail(call: Call<'_>, group: &Group) -> iam::GroupDetail {
 }
 
 fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
-    let trust = policy_text::policy_with_current_names(call.view, &role.trust_policy);
+    let trust = policy_text::policy_with_current_arns(call.view, &role.trust_policy);
     iam::RoleDetail {
         path: Some(role.path.to_string()),
         role_name: Some(role.name.to_string()),
@@ -278,17 +278,17 @@ fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
         instance_profile_list: Vec::new(),
         role_policy_list: inline_policies(&role.permissions),
         attached_managed_policies: attached_policies(call, &role.permissions),
-        permissions_boundary: entities::to_attached_boundary(call.view, role.boundary),
+        permissions_boundary: to_response::to_attached_boundary(call.view, role.boundary),
         tags: tags::to_list(&role.tags),
-        role_last_used: Some(entities::role_last_used(call, role)),
+        role_last_used: Some(to_response::role_last_used(call, role)),
     }
 }
 
 fn policy_detail(call: Call<'_>, policy: &ManagedPolicy) -> iam::ManagedPolicyDetail {
-    let shown = entities::detailed_policy(call, policy);
+    let shown = to_response::detailed_policy(call, policy);
     let versions = policy.versions.iter().map(|version| iam::PolicyVersion {
         document: Some(encode_document(&version.policy.text)),
-        ..entities::version_summary(policy, version)
+        ..to_response::version_summary(policy, version)
     });
     iam::ManagedPolicyDetail {
         policy_name: shown.policy_name,

@@ -8,8 +8,8 @@ use keystead_state::{ManagedPolicy, Permissions, proto};
 
 use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
-use super::policies::marker_key;
-use super::{Change, Operation, Query, entities, operation};
+use super::policies::marker_text;
+use super::{Change, Operation, Query, operation, to_response};
 
 operation!(
     AttachUserPolicy: AttachUserPolicyRequest => AttachUserPolicyResponse,
@@ -58,22 +58,28 @@ operation!(
 macro_rules! impl_attachment_operations {
     ($name:ident, $reference:ident, $find:ident; $attach:ident $detach:ident $list:ident) => {
         impl Change for iam::$attach {
-            fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+            fn command(
+                &self,
+                call: Call<'_>,
+            ) -> Result<keystead_access::author::StateChange, Fault> {
                 let arn = self.policy_arn();
                 call.policy_resource(arn)?;
                 let entity = Some(call.$reference(self.$name())?);
-                let policy = call.attachable_policy_name(arn);
+                let policy = call.attachable_policy_name_or_arn(arn);
                 let policy = policy.ok_or_else(|| messages::policy_not_attachable(arn))?;
                 Ok(proto::AttachPolicy { entity, policy }.into())
             }
         }
 
         impl Change for iam::$detach {
-            fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+            fn command(
+                &self,
+                call: Call<'_>,
+            ) -> Result<keystead_access::author::StateChange, Fault> {
                 call.policy_resource(self.policy_arn())?;
                 let entity = Some(call.$reference(self.$name())?);
                 let arn = self.policy_arn();
-                let policy = call.attachable_policy_name(arn);
+                let policy = call.attachable_policy_name_or_arn(arn);
                 let policy = policy.ok_or_else(|| messages::policy_not_found(arn))?;
                 Ok(proto::DetachPolicy { entity, policy }.into())
             }
@@ -88,8 +94,8 @@ macro_rules! impl_attachment_operations {
                     .filter(|policy| policy.path.as_str().starts_with(self.path_prefix()));
                 let page = listing.sorted_page(
                     policies,
-                    |policy| marker_key(policy),
-                    |policy| entities::to_attached_policy(policy),
+                    |policy| marker_text(policy),
+                    |policy| to_response::to_attached_policy(policy),
                 )?;
                 Ok(paged!(page, attached_policies))
             }

@@ -114,7 +114,7 @@ impl<'a> Call<'a> {
     }
 
     /// Like `policy_name`, but also accepts AWS managed policies, which commands name by ARN.
-    pub(super) fn attachable_policy_name(&self, arn: &str) -> Option<String> {
+    pub(super) fn attachable_policy_name_or_arn(&self, arn: &str) -> Option<String> {
         match self.find_policy(arn).filter(|policy| policy.account == AccountId::AWS) {
             Some(policy) => Some(policy.arn().to_string()),
             None => self.policy_name(arn),
@@ -153,9 +153,9 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the name or ARN by which a command sets the policy `arn` as a permissions boundary.
-    pub(super) fn boundary_name(&self, arn: &str) -> Result<String, Fault> {
+    pub(super) fn boundary_name_or_arn(&self, arn: &str) -> Result<String, Fault> {
         self.policy_resource(arn)?;
-        self.attachable_policy_name(arn).ok_or_else(|| messages::policy_not_attachable(arn))
+        self.attachable_policy_name_or_arn(arn).ok_or_else(|| messages::policy_not_attachable(arn))
     }
 
     fn entity_ref(&self, kind: EntityKind, name: String) -> EntityRef {
@@ -174,7 +174,7 @@ impl<'a> Call<'a> {
 
     /// Returns a user as a resource, with its permissions boundary as a condition key.
     pub(super) fn user_resource_with_boundary(&self, name: &str) -> Resource<'a> {
-        self.with_boundary_key(
+        self.with_boundary_condition(
             self.user_resource(name),
             self.find_user(name).and_then(|user| user.boundary),
         )
@@ -189,13 +189,13 @@ impl<'a> Call<'a> {
 
     /// Returns a role as a resource, with its permissions boundary as a condition key.
     pub(super) fn role_resource_with_boundary(&self, name: &str) -> Resource<'a> {
-        self.with_boundary_key(
+        self.with_boundary_condition(
             self.role_resource(name),
             self.find_role(name).and_then(|role| role.boundary),
         )
     }
 
-    fn with_boundary_key(
+    fn with_boundary_condition(
         &self,
         mut resource: Resource<'a>,
         boundary: Option<PolicyId>,
@@ -245,7 +245,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// `InvalidInput` if `arn` is not an OIDC provider ARN.
-    pub(super) fn provider_resource(&self, arn: &str) -> Result<Resource<'a>, Fault> {
+    pub(super) fn oidc_provider_resource(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: OidcProviderArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let provider = self.view.oidc_provider_by_arn(&parsed);
         let tags = provider.map(|provider| tag_condition_keys(&provider.tags)).unwrap_or_default();
@@ -312,7 +312,7 @@ impl<'a> Call<'a> {
             action: "",
             condition_values: ConditionValues::default(),
             authorising_grant: None,
-            unused_days: None,
+            days_without_key_usage: None,
             requested_name: RequestedName::IamEntity(shown),
             owner: Some(self.account()),
             resolved_target: ResolvedTarget::IamEntity(IamEntity { arn, condition_values }),
@@ -326,7 +326,7 @@ pub(super) trait ResourceExt<'a>: Sized {
     fn with_condition_key(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
     fn with_request_tags(self, tags: &'a [Tag]) -> Self;
     /// Adds the tag keys that the request removes.
-    fn with_tag_keys(self, keys: &'a [String]) -> Self;
+    fn with_removed_tag_keys(self, keys: &'a [String]) -> Self;
     /// Authorises this resource with `action` instead of the operation's action.
     fn with_action(self, action: &'static str) -> Self;
 }
@@ -342,7 +342,7 @@ impl<'a> ResourceExt<'a> for Resource<'a> {
         self
     }
 
-    fn with_tag_keys(mut self, keys: &'a [String]) -> Self {
+    fn with_removed_tag_keys(mut self, keys: &'a [String]) -> Self {
         self.condition_values.set_removed_tag_keys(keys);
         self
     }

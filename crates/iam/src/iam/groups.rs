@@ -9,7 +9,7 @@ use keystead_types::{GroupId, GroupName};
 
 use super::call::Call;
 use super::listing::{Listing, paged};
-use super::{Change, Operation, Query, entities, names, operation};
+use super::{Change, Operation, Query, names, operation, to_response};
 
 operation!(CreateGroup: CreateGroupRequest => CreateGroupResponse, |this, call| {
     call.resource_at_path("group", names::parse_path(this.path.as_deref())?.as_str(), this.group_name())
@@ -44,7 +44,7 @@ operation!(
 );
 
 impl Change for iam::CreateGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let id = GroupId::from_random(random::bytes().map_err(|_| messages::internal())?);
         Ok(proto::CreateGroup {
             group_id: id.to_string(),
@@ -57,7 +57,7 @@ impl Change for iam::CreateGroupRequest {
 
     fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let group = call.group(self.group_name())?;
-        Ok(Self::Output { group: Some(entities::group_summary(group)) })
+        Ok(Self::Output { group: Some(to_response::group_summary(group)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
@@ -74,10 +74,10 @@ impl Query for iam::GetGroupRequest {
         let page = listing.sorted_page(
             members,
             |user| user.name.case_folded().to_string(),
-            |user| entities::user_summary(user),
+            |user| to_response::user_summary(user),
         )?;
         Ok(Self::Output {
-            group: Some(entities::group_summary(group)),
+            group: Some(to_response::group_summary(group)),
             users: page.items,
             is_truncated: Some(page.next_marker.is_some()),
             marker: page.next_marker,
@@ -98,7 +98,7 @@ impl Query for iam::ListGroupsRequest {
             listing.page(
                 groups,
                 |group| group.name.to_string(),
-                |group| entities::group_summary(group)
+                |group| to_response::group_summary(group)
             )?,
             groups
         ))
@@ -114,14 +114,14 @@ impl Query for iam::ListGroupsForUserRequest {
         let page = listing.sorted_page(
             groups,
             |group| group.name.case_folded().to_string(),
-            |group| entities::group_summary(group),
+            |group| to_response::group_summary(group),
         )?;
         Ok(paged!(page, groups))
     }
 }
 
 impl Change for iam::UpdateGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = call.group_ref(self.group_name())?;
         let name = self.new_group_name.as_deref();
         names::rename_command::<GroupName>(entity, name, "newGroupName", self.new_path.as_deref())
@@ -129,14 +129,14 @@ impl Change for iam::UpdateGroupRequest {
 }
 
 impl Change for iam::DeleteGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = Some(call.group_ref(self.group_name())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::AddUserToGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let (user, group) = (call.user_ref(self.user_name())?, call.group_ref(self.group_name())?);
         let account = user.account;
         Ok(proto::AddUserToGroup { account, user: user.name, group: group.name }.into())
@@ -144,7 +144,7 @@ impl Change for iam::AddUserToGroupRequest {
 }
 
 impl Change for iam::RemoveUserFromGroupRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let (user, group) = (call.user_ref(self.user_name())?, call.group_ref(self.group_name())?);
         let account = user.account;
         Ok(proto::RemoveUserFromGroup { account, user: user.name, group: group.name }.into())

@@ -48,7 +48,10 @@ macro_rules! inline_policies {
         $put:ident $get:ident $list:ident $delete:ident
     ) => {
         impl Change for iam::$put {
-            fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+            fn command(
+                &self,
+                call: Call<'_>,
+            ) -> Result<keystead_access::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 let document = documents::validate_identity_policy(self.policy_document())?;
                 let name = names::validate_name::<PolicyName>(self.policy_name(), "policyName")?;
@@ -80,7 +83,10 @@ macro_rules! inline_policies {
         }
 
         impl Change for iam::$delete {
-            fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+            fn command(
+                &self,
+                call: Call<'_>,
+            ) -> Result<keystead_access::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 let name = self.policy_name();
                 let name = names::validate_name::<PolicyName>(name, "policyName")

@@ -63,7 +63,7 @@ impl<'a> Listing<'a> {
         id: impl Fn(&S) -> String,
         show: impl FnMut(S) -> Result<(T, bool), Fault>,
     ) -> Result<Page<T>, Fault> {
-        self.paginator.page_until(self.limit, items, id, show)
+        self.paginator.page_until_full(self.limit, items, id, show)
     }
 
     /// Sorts all `items` and builds the page after the marker. For short lists of small items.

@@ -8,7 +8,6 @@ mod account;
 mod attachments;
 mod call;
 pub mod documents;
-mod entities;
 mod groups;
 mod inline_policies;
 mod listing;
@@ -22,6 +21,7 @@ mod roles;
 mod run;
 mod simulation;
 mod tags;
+mod to_response;
 mod users;
 
 use keystead_access::resource::Resource;
@@ -35,7 +35,7 @@ use self::run::{run_change, run_query};
 use crate::query_call::Handler;
 
 pub use self::operator_request::OperatorRequest;
-pub use self::run::{authorise, authorise_by_parameters};
+pub use self::run::{authorise, authorise_on_named_entity};
 
 trait Operation: Message {
     type Output: Message;
@@ -63,7 +63,7 @@ trait Query: Operation {
 trait Change: Operation {
     /// Builds the command to propose. Existence checks are left to the state machine, so that a
     /// retried request gets the outcome of its first attempt.
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault>;
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault>;
 
     /// Builds the response from a View that includes the change.
     fn respond(&self, _call: Call<'_>, _outcome: &outcome::Result) -> Result<Self::Output, Fault> {

@@ -30,7 +30,7 @@ pub(super) fn rename_command<T: FromStr + Display>(
     new_name: Option<&str>,
     member: &str,
     new_path: Option<&str>,
-) -> Result<keystead_access::author::Operation, Fault> {
+) -> Result<keystead_access::author::StateChange, Fault> {
     let new_name = new_name.map(|new| validate_name::<T>(new, member)).transpose()?;
     let new_path = new_path.map(|new| parse_path(Some(new))).transpose()?;
     let new_path = new_path.map(|path| path.to_string());

@@ -8,7 +8,7 @@ use keystead_state::proto::{self, outcome};
 use keystead_types::{Issuer, OidcProviderArn, OidcProviderId};
 
 use super::call::{Call, ResourceExt};
-use super::{Change, Query, entities, operation, tags};
+use super::{Change, Query, operation, tags, to_response};
 
 const MAX_THUMBPRINTS: usize = 5;
 
@@ -37,7 +37,7 @@ operation!(
         => RemoveClientIdFromOpenIdConnectProviderResponse,
     UpdateOpenIDConnectProviderThumbprint:
     UpdateOpenIdConnectProviderThumbprintRequest => UpdateOpenIdConnectProviderThumbprintResponse,
-    |this, call| call.provider_resource(this.open_id_connect_provider_arn())?
+    |this, call| call.oidc_provider_resource(this.open_id_connect_provider_arn())?
 );
 
 operation!(
@@ -47,7 +47,7 @@ operation!(
 );
 
 impl Change for iam::CreateOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let id = OidcProviderId::from_random(random::bytes().map_err(|_| messages::internal())?);
         Ok(proto::CreateOidcProvider {
             provider_id: id.to_string(),
@@ -55,7 +55,7 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
             issuer: parse_issuer(self.url())?.to_string(),
             client_ids: self.client_id_list.clone(),
             thumbprints: parse_thumbprints(&self.thumbprint_list)?,
-            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Sensitive)?,
+            tags: tags::validated_tag_map(&self.tags, tags::CaseSensitivity::Sensitive)?,
         }
         .into())
     }
@@ -81,7 +81,7 @@ impl Query for iam::GetOpenIdConnectProviderRequest {
             url: Some(provider.issuer.to_string()),
             client_id_list: provider.client_ids.clone(),
             thumbprint_list: provider.thumbprints.clone(),
-            create_date: entities::to_timestamp(provider.created),
+            create_date: to_response::to_timestamp(provider.created),
             tags: tags::to_list(&provider.tags),
         })
     }
@@ -100,14 +100,14 @@ impl Query for iam::ListOpenIdConnectProvidersRequest {
 }
 
 impl Change for iam::DeleteOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = Some(call.oidc_provider_ref(self.open_id_connect_provider_arn())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::AddClientIdToOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
         Ok(proto::AddClientId { account, issuer, client_id: self.client_id().to_owned() }.into())
@@ -115,7 +115,7 @@ impl Change for iam::AddClientIdToOpenIdConnectProviderRequest {
 }
 
 impl Change for iam::RemoveClientIdFromOpenIdConnectProviderRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
         let client_id = self.client_id().to_owned();
@@ -124,7 +124,7 @@ impl Change for iam::RemoveClientIdFromOpenIdConnectProviderRequest {
 }
 
 impl Change for iam::UpdateOpenIdConnectProviderThumbprintRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let provider = call.oidc_provider_ref(self.open_id_connect_provider_arn())?;
         let (account, issuer) = (provider.account, provider.name);
         let thumbprints = parse_thumbprints(&self.thumbprint_list)?;

@@ -24,7 +24,7 @@ pub trait OperatorRequest: Send + Sync {
         region: &RegionServer,
         view: &View,
         account: AccountId,
-    ) -> Result<keystead_access::author::Operation, Fault>;
+    ) -> Result<keystead_access::author::StateChange, Fault>;
 
     /// Converts a rejection by the state machine to an IAM error.
     fn rejection_error(&self, reason: Reason) -> Fault;
@@ -42,8 +42,8 @@ impl<C: Change> OperatorRequest for C {
         region: &RegionServer,
         view: &View,
         account: AccountId,
-    ) -> Result<keystead_access::author::Operation, Fault> {
-        wire::check(self)?;
+    ) -> Result<keystead_access::author::StateChange, Fault> {
+        wire::validate_message(self)?;
         Change::command(self, Call { region, view, principal: &Principal::Root(account) })
     }
 

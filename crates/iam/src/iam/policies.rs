@@ -14,7 +14,7 @@ use keystead_types::{AccountId, InvalidIdentifier, PolicyId, PolicyName};
 
 use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
-use super::{Change, Operation, Query, documents, entities, names, operation, tags};
+use super::{Change, Operation, Query, documents, names, operation, tags, to_response};
 
 operation!(CreatePolicy: CreatePolicyRequest => CreatePolicyResponse, |this, call| {
     let path = names::parse_path(this.path.as_deref())?;
@@ -37,7 +37,7 @@ operation!(ListPolicies: ListPoliciesRequest => ListPoliciesResponse, |this, cal
 });
 
 impl Change for iam::CreatePolicyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let id = PolicyId::from_random(random::bytes().map_err(|_| messages::internal())?);
         Ok(proto::CreateManagedPolicy {
             policy_id: id.to_string(),
@@ -46,7 +46,7 @@ impl Change for iam::CreatePolicyRequest {
             name: names::validate_name::<PolicyName>(self.policy_name(), "policyName")?,
             description: self.description().to_owned(),
             document: documents::validate_managed_policy(self.policy_document())?,
-            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Sensitive)?,
+            tags: tags::validated_tag_map(&self.tags, tags::CaseSensitivity::Sensitive)?,
         }
         .into())
     }
@@ -55,7 +55,7 @@ impl Change for iam::CreatePolicyRequest {
         let name = self.policy_name().parse().map_err(|_| messages::internal())?;
         let policy = call.view.managed_policy_named(call.account(), &name);
         let policy = policy.ok_or_else(|| messages::policy_not_found(name))?;
-        Ok(Self::Output { policy: Some(entities::detailed_policy(call, policy)) })
+        Ok(Self::Output { policy: Some(to_response::detailed_policy(call, policy)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
@@ -66,7 +66,7 @@ impl Change for iam::CreatePolicyRequest {
 impl Query for iam::GetPolicyRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
-        Ok(Self::Output { policy: Some(entities::detailed_policy(call, policy)) })
+        Ok(Self::Output { policy: Some(to_response::detailed_policy(call, policy)) })
     }
 }
 
@@ -98,8 +98,8 @@ impl Query for iam::ListPoliciesRequest {
             });
         let page = listing.page(
             policies,
-            |policy| marker_key(policy),
-            |policy| entities::policy_summary(call, policy),
+            |policy| marker_text(policy),
+            |policy| to_response::policy_summary(call, policy),
         )?;
         Ok(paged!(page, policies))
     }
@@ -114,7 +114,7 @@ enum PolicyCursor {
 const AWS_MARKER_PREFIX: &str = "aws:";
 
 /// Returns the text that names a policy in a paging marker. No policy name contains the prefix.
-pub(super) fn marker_key(policy: &ManagedPolicy) -> String {
+pub(super) fn marker_text(policy: &ManagedPolicy) -> String {
     let prefix = if policy.account == AccountId::AWS { AWS_MARKER_PREFIX } else { "" };
     format!("{prefix}{}", policy.name)
 }
@@ -131,7 +131,7 @@ impl FromStr for PolicyCursor {
 }
 
 impl Change for iam::DeletePolicyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = Some(call.policy_ref(self.policy_arn())?);
         Ok(proto::DeleteEntity { entity }.into())
     }

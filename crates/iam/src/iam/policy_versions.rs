@@ -8,7 +8,7 @@ use keystead_state::proto::{self, outcome};
 
 use super::call::Call;
 use super::listing::{Listing, paged};
-use super::{Change, Operation, Query, documents, entities, operation};
+use super::{Change, Operation, Query, documents, operation, to_response};
 
 operation!(
     CreatePolicyVersion: CreatePolicyVersionRequest => CreatePolicyVersionResponse,
@@ -20,7 +20,7 @@ operation!(
 );
 
 impl Change for iam::CreatePolicyVersionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
         Ok(proto::CreatePolicyVersion {
             account: policy.account,
@@ -39,7 +39,7 @@ impl Change for iam::CreatePolicyVersionRequest {
         let version = policy.version(created.version).ok_or_else(|| {
             messages::policy_version_not_found(self.policy_arn(), format!("v{}", created.version))
         })?;
-        Ok(Self::Output { policy_version: Some(entities::version_summary(policy, version)) })
+        Ok(Self::Output { policy_version: Some(to_response::version_summary(policy, version)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
@@ -55,7 +55,8 @@ impl Query for iam::GetPolicyVersionRequest {
             messages::policy_version_not_found(self.policy_arn(), self.version_id())
         })?;
         let document = Some(encode_document(&version.policy.text));
-        let shown = iam::PolicyVersion { document, ..entities::version_summary(policy, version) };
+        let shown =
+            iam::PolicyVersion { document, ..to_response::version_summary(policy, version) };
         Ok(Self::Output { policy_version: Some(shown) })
     }
 }
@@ -67,13 +68,13 @@ impl Query for iam::ListPolicyVersionsRequest {
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
         // Invert the number, so that the newest version sorts first.
         let sort_key = |version: &&PolicyVersion| format!("{:010}", u32::MAX - version.number);
-        let show = |version: &PolicyVersion| entities::version_summary(policy, version);
+        let show = |version: &PolicyVersion| to_response::version_summary(policy, version);
         Ok(paged!(listing.sorted_page(policy.versions.iter(), sort_key, show)?, versions))
     }
 }
 
 impl Change for iam::SetDefaultPolicyVersionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
         let version = parse_version_id(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);
@@ -82,7 +83,7 @@ impl Change for iam::SetDefaultPolicyVersionRequest {
 }
 
 impl Change for iam::DeletePolicyVersionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let policy = call.policy_ref(self.policy_arn())?;
         let version = parse_version_id(self.policy_arn(), self.version_id())?;
         let (account, policy) = (policy.account, policy.name);

@@ -11,25 +11,25 @@ struct RequestNames(Value);
 
 impl RequestNames {
     /// Tries the request fields `members` in order, and returns the first value found, or "".
-    fn get(&self, members: &[&str]) -> &str {
+    fn first_of(&self, members: &[&str]) -> &str {
         let found = members.iter().find_map(|member| self.0.get(member)?.as_str());
         found.unwrap_or_default()
     }
 
     fn user(&self) -> &str {
-        self.get(&["UserName"])
+        self.first_of(&["UserName"])
     }
 
     fn group(&self) -> &str {
-        self.get(&["GroupName"])
+        self.first_of(&["GroupName"])
     }
 
     fn role(&self) -> &str {
-        self.get(&["RoleName"])
+        self.first_of(&["RoleName"])
     }
 
     fn policy(&self) -> &str {
-        self.get(&["PolicyArn", "PermissionsBoundary"])
+        self.first_of(&["PolicyArn", "PermissionsBoundary"])
     }
 
     fn is_about_group(&self) -> bool {
@@ -45,41 +45,47 @@ impl RequestNames {
 pub(super) fn to_fault(reason: Reason, request: &impl Serialize) -> Fault {
     let names = RequestNames(serde_json::to_value(request).unwrap_or_default());
     match reason {
-        Reason::UserExists => messages::user_exists(names.get(&["NewUserName", "UserName"])),
+        Reason::UserExists => messages::user_exists(names.first_of(&["NewUserName", "UserName"])),
         Reason::UserNotFound => messages::user_not_found(names.user()),
         Reason::UserHasAccessKeys => messages::user_has_access_keys(),
         Reason::UserInGroups | Reason::GroupHasMembers => messages::entity_has_memberships(),
-        Reason::GroupExists => messages::group_exists(names.get(&["NewGroupName", "GroupName"])),
+        Reason::GroupExists => {
+            messages::group_exists(names.first_of(&["NewGroupName", "GroupName"]))
+        }
         Reason::GroupNotFound => messages::group_not_found(names.group()),
         Reason::RoleExists => messages::role_exists(names.role()),
         Reason::RoleNotFound => messages::role_not_found(names.role()),
-        Reason::OidcProviderExists => messages::oidc_provider_exists(names.get(&["Url"])),
+        Reason::OidcProviderExists => messages::oidc_provider_exists(names.first_of(&["Url"])),
         Reason::OidcProviderNotFound => {
-            messages::oidc_provider_not_found(names.get(&["OpenIDConnectProviderArn"]))
+            messages::oidc_provider_not_found(names.first_of(&["OpenIDConnectProviderArn"]))
         }
         Reason::PolicyMalformed => messages::malformed_policy("it is no trust policy"),
         Reason::PolicyPrincipal => messages::invalid_principal(),
-        Reason::ManagedPolicyExists => messages::policy_exists(names.get(&["PolicyName"])),
+        Reason::ManagedPolicyExists => messages::policy_exists(names.first_of(&["PolicyName"])),
         Reason::ManagedPolicyNotFound | Reason::PolicyNotAttached => {
             messages::policy_not_found(names.policy())
         }
-        Reason::ManagedPolicyInUse => messages::policy_attached(),
+        Reason::ManagedPolicyInUse => messages::policy_still_attached(),
         Reason::ManagedPolicyHasVersions => messages::policy_has_versions(),
         Reason::PolicyVersionNotFound => {
-            messages::policy_version_not_found(names.policy(), names.get(&["VersionId"]))
+            messages::policy_version_not_found(names.policy(), names.first_of(&["VersionId"]))
         }
         Reason::PolicyVersionIsDefault => messages::cannot_delete_default_version(),
-        Reason::HasInlinePolicies => messages::entity_has_policies(),
+        Reason::HasInlinePolicies => messages::entity_has_inline_policies(),
         Reason::HasAttachedPolicies => messages::entity_has_attachments(),
         Reason::InlinePolicyNotFound if names.is_about_group() => {
-            messages::group_policy_not_found(names.get(&["PolicyName"]))
+            messages::group_policy_not_found(names.first_of(&["PolicyName"]))
         }
         Reason::InlinePolicyNotFound if names.is_about_role() => {
-            messages::role_policy_not_found(names.get(&["PolicyName"]))
+            messages::role_policy_not_found(names.first_of(&["PolicyName"]))
         }
-        Reason::InlinePolicyNotFound => messages::user_policy_not_found(names.get(&["PolicyName"])),
+        Reason::InlinePolicyNotFound => {
+            messages::user_policy_not_found(names.first_of(&["PolicyName"]))
+        }
         Reason::DuplicateTagKeys => messages::duplicate_tags(),
-        Reason::AccessKeyNotFound => messages::access_key_not_found(names.get(&["AccessKeyId"])),
+        Reason::AccessKeyNotFound => {
+            messages::access_key_not_found(names.first_of(&["AccessKeyId"]))
+        }
         _ => quota_error(reason, &names),
     }
 }

@@ -10,7 +10,7 @@ use keystead_types::{RoleId, RoleName};
 
 use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
-use super::{Change, Operation, Query, documents, entities, names, operation, tags};
+use super::{Change, Operation, Query, documents, names, operation, tags, to_response};
 
 operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
     let role = call.resource_at_path("role", names::parse_path(this.path.as_deref())?.as_str(), this.role_name());
@@ -51,7 +51,7 @@ operation!(
 );
 
 impl Change for iam::CreateRoleRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let boundary = self.permissions_boundary.as_deref();
         Ok(proto::CreateRole {
             role_id: RoleId::from_random(random::bytes().map_err(|_| messages::internal())?)
@@ -63,15 +63,18 @@ impl Change for iam::CreateRoleRequest {
             max_session_seconds: session_seconds(self.max_session_duration)
                 .unwrap_or(*ROLE_SESSION_SECONDS.start()),
             trust_policy: documents::validate_trust_policy(self.assume_role_policy_document())?,
-            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
-            boundary: boundary.map(|arn| call.boundary_name(arn)).transpose()?.unwrap_or_default(),
+            tags: tags::validated_tag_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
+            boundary: boundary
+                .map(|arn| call.boundary_name_or_arn(arn))
+                .transpose()?
+                .unwrap_or_default(),
         }
         .into())
     }
 
     fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
-        Ok(Self::Output { role: Some(entities::detailed_role(call.view, role)) })
+        Ok(Self::Output { role: Some(to_response::detailed_role(call.view, role)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
@@ -82,8 +85,8 @@ impl Change for iam::CreateRoleRequest {
 impl Query for iam::GetRoleRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
-        let role_last_used = Some(entities::role_last_used(call, role));
-        let role = iam::Role { role_last_used, ..entities::detailed_role(call.view, role) };
+        let role_last_used = Some(to_response::role_last_used(call, role));
+        let role = iam::Role { role_last_used, ..to_response::detailed_role(call.view, role) };
         Ok(Self::Output { role: Some(role) })
     }
 }
@@ -101,7 +104,7 @@ impl Query for iam::ListRolesRequest {
             listing.page(
                 roles,
                 |role| role.name.to_string(),
-                |role| entities::role_summary(call.view, role)
+                |role| to_response::role_summary(call.view, role)
             )?,
             roles
         ))
@@ -109,7 +112,7 @@ impl Query for iam::ListRolesRequest {
 }
 
 impl Change for iam::UpdateRoleRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         Ok(proto::UpdateRole {
             account: role.account,
@@ -122,7 +125,7 @@ impl Change for iam::UpdateRoleRequest {
 }
 
 impl Change for iam::UpdateRoleDescriptionRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
         let description = Some(self.description().to_owned());
@@ -131,12 +134,12 @@ impl Change for iam::UpdateRoleDescriptionRequest {
 
     fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
-        Ok(Self::Output { role: Some(entities::detailed_role(call.view, role)) })
+        Ok(Self::Output { role: Some(to_response::detailed_role(call.view, role)) })
     }
 }
 
 impl Change for iam::UpdateAssumeRolePolicyRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
         let trust_policy = documents::validate_trust_policy(self.policy_document())?;
@@ -145,23 +148,23 @@ impl Change for iam::UpdateAssumeRolePolicyRequest {
 }
 
 impl Change for iam::DeleteRoleRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = Some(call.role_ref(self.role_name())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::PutRolePermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
-        let policy = call.boundary_name(self.permissions_boundary())?;
+        let policy = call.boundary_name_or_arn(self.permissions_boundary())?;
         let (account, role) = (role.account, role.name);
         Ok(proto::PutRoleBoundary { account, role, policy }.into())
     }
 }
 
 impl Change for iam::DeleteRolePermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
         Ok(proto::DeleteRoleBoundary { account, role }.into())

@@ -99,7 +99,7 @@ pub fn authorise(
 
 /// Authorises `action` on the request's `UserName` or `RoleName`, or on `*` if it has neither. Then
 /// fails if the named user or role does not exist.
-pub fn authorise_by_parameters(
+pub fn authorise_on_named_entity(
     request: &QueryCall<'_>,
     action: &'static str,
     event: &mut Event,

@@ -8,13 +8,13 @@ use keystead_api::iam::{
 };
 use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_policy::{
-    Caller, Context, DecidedBy, Document, Kind, MAX_DECISION_STEPS, MissingPermission,
-    NamedDocument, Policies, PolicySource, Query as PolicyQuery, Rules, StatementRef, Verdict,
-    condition_key, decision_steps, explain,
+    Caller, Context, DecidedBy, Document, ImplicitDenyReason, Kind, MAX_DECISION_STEPS,
+    NamedDocument, Policies, PolicySource, Query as PolicyQuery, RulesVersion, StatementRef,
+    Verdict, condition_key, decision_step_bound, explain,
 };
 use keystead_region::paging::{self, PageByteCounter};
 use keystead_state::{NamedPolicy, PrincipalPolicies};
-use keystead_types::{AccountId, IamArn, IamResource, PrincipalArn};
+use keystead_types::{AccountId, IamArn, IamResource, RootOrUserArn};
 
 use super::call::Call;
 use super::listing::{Listing, paged};
@@ -193,10 +193,10 @@ impl Simulation {
                 owner: self.resource_owner,
                 context: &self.context,
                 encryption_context: &[],
-                rules: Rules::Current,
+                rules: RulesVersion::Current,
             };
-            steps +=
-                decision_steps(&question, &policies).ok_or_else(|| step_limit_error(&question))?;
+            steps += decision_step_bound(&question, &policies)
+                .ok_or_else(|| step_limit_error(&question))?;
             let result = evaluate(&question, &policies, &missing);
             let is_full = size.add_and_check_full(&result) || steps >= MAX_STEPS_PER_PAGE;
             Ok((result, is_full))
@@ -212,7 +212,7 @@ fn evaluate(
     let (verdict, steps) = explain(question, policies);
     let matched =
         steps.iter().filter(|step| step.mismatch.is_none()).filter_map(|step| match step.source {
-            DecidedBy::Statement(statement) => Some(matched_statement(&statement)),
+            DecidedBy::Statement(statement) => Some(to_api_statement(&statement)),
             _ => None,
         });
     EvaluationResult {
@@ -249,13 +249,13 @@ fn to_decision_type(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {
 
 fn is_denied_by_boundary(verdict: &Verdict<'_>) -> bool {
     match verdict {
-        Verdict::ImplicitDeny(missing) => *missing == MissingPermission::Boundary,
+        Verdict::ImplicitDeny(missing) => *missing == ImplicitDenyReason::Boundary,
         Verdict::ExplicitDeny(statement) => statement.source == PolicySource::Boundary,
         Verdict::Allow { .. } => false,
     }
 }
 
-fn matched_statement(statement: &StatementRef<'_>) -> iam::Statement {
+fn to_api_statement(statement: &StatementRef<'_>) -> iam::Statement {
     let kind = match (statement.source, statement.policy_name.split('/').next()) {
         (PolicySource::Key | PolicySource::Trust, _) => PolicySourceType::Resource,
         (_, Some("user")) => PolicySourceType::User,
@@ -298,15 +298,15 @@ fn parse_resource_policy(text: Option<&str>) -> Result<Option<Document>, Fault> 
 fn parse_caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
     let Some(text) = arn else { return Ok(None) };
     match text.parse().map_err(|_| messages::invalid_arn(text))? {
-        PrincipalArn::Root(account) => Ok(Some(Caller::root(account))),
-        PrincipalArn::User(user) => Ok(Some(Caller::user(user.account, &user.path_and_name()))),
+        RootOrUserArn::Root(account) => Ok(Some(Caller::root(account))),
+        RootOrUserArn::User(user) => Ok(Some(Caller::user(user.account, &user.path_and_name()))),
     }
 }
 
 /// Returns the account that owns the resources. The default is the caller's account.
 fn parse_owner(named: Option<&str>, call: Call<'_>) -> Result<AccountId, Fault> {
     let Some(text) = named else { return Ok(call.account()) };
-    let root = || text.parse().ok().map(|arn: PrincipalArn| arn.account());
+    let root = || text.parse().ok().map(|arn: RootOrUserArn| arn.account());
     text.parse().ok().or_else(root).ok_or_else(|| messages::invalid_arn(text))
 }
 

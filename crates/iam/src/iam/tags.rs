@@ -17,7 +17,7 @@ operation!(TagUser: TagUserRequest => TagUserResponse, |this, call| {
 });
 
 operation!(UntagUser: UntagUserRequest => UntagUserResponse, |this, call| {
-    call.user_resource(this.user_name()).with_tag_keys(&this.tag_keys)
+    call.user_resource(this.user_name()).with_removed_tag_keys(&this.tag_keys)
 });
 
 operation!(ListUserTags: ListUserTagsRequest => ListUserTagsResponse, |this, call| {
@@ -29,7 +29,7 @@ operation!(TagRole: TagRoleRequest => TagRoleResponse, |this, call| {
 });
 
 operation!(UntagRole: UntagRoleRequest => UntagRoleResponse, |this, call| {
-    call.role_resource(this.role_name()).with_tag_keys(&this.tag_keys)
+    call.role_resource(this.role_name()).with_removed_tag_keys(&this.tag_keys)
 });
 
 operation!(ListRoleTags: ListRoleTagsRequest => ListRoleTagsResponse, |this, call| {
@@ -41,7 +41,7 @@ operation!(TagPolicy: TagPolicyRequest => TagPolicyResponse, |this, call| {
 });
 
 operation!(UntagPolicy: UntagPolicyRequest => UntagPolicyResponse, |this, call| {
-    call.policy_resource(this.policy_arn())?.with_tag_keys(&this.tag_keys)
+    call.policy_resource(this.policy_arn())?.with_removed_tag_keys(&this.tag_keys)
 });
 
 operation!(ListPolicyTags: ListPolicyTagsRequest => ListPolicyTagsResponse, |this, call| {
@@ -52,7 +52,7 @@ operation!(
     TagOpenIDConnectProvider:
     TagOpenIdConnectProviderRequest => TagOpenIdConnectProviderResponse,
     |this, call| {
-        call.provider_resource(this.open_id_connect_provider_arn())?.with_request_tags(&this.tags)
+        call.oidc_provider_resource(this.open_id_connect_provider_arn())?.with_request_tags(&this.tags)
     }
 );
 
@@ -60,28 +60,34 @@ operation!(
     UntagOpenIDConnectProvider:
     UntagOpenIdConnectProviderRequest => UntagOpenIdConnectProviderResponse,
     |this, call| {
-        call.provider_resource(this.open_id_connect_provider_arn())?.with_tag_keys(&this.tag_keys)
+        call.oidc_provider_resource(this.open_id_connect_provider_arn())?.with_removed_tag_keys(&this.tag_keys)
     }
 );
 
 operation!(
     ListOpenIDConnectProviderTags:
     ListOpenIdConnectProviderTagsRequest => ListOpenIdConnectProviderTagsResponse,
-    |this, call| call.provider_resource(this.open_id_connect_provider_arn())?
+    |this, call| call.oidc_provider_resource(this.open_id_connect_provider_arn())?
 );
 
 /// Implements the tag operations for one kind of entity.
 macro_rules! impl_tag_operations {
     ($name:ident, $reference:ident, $find:ident, $case:expr; $tag:ident $untag:ident $list:ident) => {
         impl Change for iam::$tag {
-            fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+            fn command(
+                &self,
+                call: Call<'_>,
+            ) -> Result<keystead_access::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
-                Ok(proto::TagEntity { entity, tags: to_map(&self.tags, $case)? }.into())
+                Ok(proto::TagEntity { entity, tags: validated_tag_map(&self.tags, $case)? }.into())
             }
         }
 
         impl Change for iam::$untag {
-            fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+            fn command(
+                &self,
+                call: Call<'_>,
+            ) -> Result<keystead_access::author::StateChange, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
                 Ok(proto::UntagEntity { entity, tag_keys: self.tag_keys.clone() }.into())
             }
@@ -136,7 +142,7 @@ pub(super) enum CaseSensitivity {
 }
 
 /// Converts a request's tags to a map. Rejects reserved and duplicate keys.
-pub(super) fn to_map(
+pub(super) fn validated_tag_map(
     tags: &[Tag],
     case: CaseSensitivity,
 ) -> Result<BTreeMap<String, String>, Fault> {

@@ -8,8 +8,8 @@ use keystead_state::proto::{self, outcome};
 use keystead_types::{UserId, UserName};
 
 use super::call::{Call, ResourceExt};
-use super::entities::{self, to_timestamp};
 use super::listing::{Listing, paged};
+use super::to_response::{self, to_timestamp};
 use super::{Change, Operation, Query, names, operation, tags};
 
 operation!(CreateUser: CreateUserRequest => CreateUserResponse, |this, call| {
@@ -61,7 +61,7 @@ operation!(
 );
 
 impl Change for iam::CreateUserRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let boundary = self.permissions_boundary.as_deref();
         Ok(proto::CreateUser {
             user_id: UserId::from_random(random::bytes().map_err(|_| messages::internal())?)
@@ -69,15 +69,18 @@ impl Change for iam::CreateUserRequest {
             account: call.account().number(),
             path: names::parse_path(self.path.as_deref())?.to_string(),
             name: names::validate_name::<UserName>(self.user_name(), "userName")?,
-            tags: tags::to_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
-            boundary: boundary.map(|arn| call.boundary_name(arn)).transpose()?.unwrap_or_default(),
+            tags: tags::validated_tag_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
+            boundary: boundary
+                .map(|arn| call.boundary_name_or_arn(arn))
+                .transpose()?
+                .unwrap_or_default(),
         }
         .into())
     }
 
     fn respond(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let user = call.user(self.user_name())?;
-        Ok(Self::Output { user: Some(entities::detailed_user(call.view, user)) })
+        Ok(Self::Output { user: Some(to_response::detailed_user(call.view, user)) })
     }
 
     fn audit_response(output: &Self::Output) -> Parameters {
@@ -88,7 +91,7 @@ impl Change for iam::CreateUserRequest {
 impl Query for iam::GetUserRequest {
     fn respond(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let user = match call.user_or_self(self.user_name.as_deref())? {
-            Some(user) => entities::detailed_user(call.view, user),
+            Some(user) => to_response::detailed_user(call.view, user),
             None => root_as_user(call),
         };
         Ok(Self::Output { user: Some(user) })
@@ -119,7 +122,7 @@ impl Query for iam::ListUsersRequest {
             listing.page(
                 users,
                 |user| user.name.to_string(),
-                |user| entities::user_summary(user)
+                |user| to_response::user_summary(user)
             )?,
             users
         ))
@@ -127,7 +130,7 @@ impl Query for iam::ListUsersRequest {
 }
 
 impl Change for iam::UpdateUserRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = call.user_ref(self.user_name())?;
         let name = self.new_user_name.as_deref();
         names::rename_command::<UserName>(entity, name, "newUserName", self.new_path.as_deref())
@@ -135,23 +138,23 @@ impl Change for iam::UpdateUserRequest {
 }
 
 impl Change for iam::DeleteUserRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let entity = Some(call.user_ref(self.user_name())?);
         Ok(proto::DeleteEntity { entity }.into())
     }
 }
 
 impl Change for iam::PutUserPermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let user = call.user_ref(self.user_name())?;
-        let policy = call.boundary_name(self.permissions_boundary())?;
+        let policy = call.boundary_name_or_arn(self.permissions_boundary())?;
         let (account, user) = (user.account, user.name);
         Ok(proto::PutPermissionsBoundary { account, user, policy }.into())
     }
 }
 
 impl Change for iam::DeleteUserPermissionsBoundaryRequest {
-    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
+    fn command(&self, call: Call<'_>) -> Result<keystead_access::author::StateChange, Fault> {
         let user = call.user_ref(self.user_name())?;
         let (account, user) = (user.account, user.name);
         Ok(proto::DeletePermissionsBoundary { account, user }.into())

@@ -100,7 +100,7 @@ impl AssumeRoleCall<'_> {
             action,
             condition_values: condition_values(self.request, &self.source_identity),
             authorising_grant: None,
-            unused_days: None,
+            days_without_key_usage: None,
             requested_name: resource::RequestedName::Role(shown.clone()),
             owner: Some(arn.account),
             resolved_target: role

@@ -57,7 +57,7 @@ fn respond(
     call.region.throttle.charge_quota(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
-        event.additional_data().keystead_decision = Some(why.to_string())
+        event.additional_data_mut().keystead_decision = Some(why.to_string())
     })?;
     let packed_policy_size = packed_policy_percent(&session)?;
     let issued = issue_credentials(call.region, &session, input.minimum_session_token_size)?;

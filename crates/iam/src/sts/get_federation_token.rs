@@ -6,7 +6,7 @@ use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resour
 use keystead_access::role_session::{
     inline_policy, managed_policies, packed_policy_percent, session_tags,
 };
-use keystead_access::sessions::{Holder, Session};
+use keystead_access::sessions::{Session, SessionHolder};
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
@@ -47,7 +47,7 @@ impl Operation for sts::GetFederationTokenRequest {
             action: "",
             condition_values,
             authorising_grant: None,
-            unused_days: None,
+            days_without_key_usage: None,
             requested_name: RequestedName::IamEntity(arn.clone()),
             owner: Some(*account),
             resolved_target: ResolvedTarget::IamEntity(IamEntity {
@@ -69,7 +69,7 @@ impl Operation for sts::GetFederationTokenRequest {
         let name = self.name().parse().map_err(|_| messages::internal())?;
         let seconds = self.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = seconds.unwrap_or(DEFAULT_DURATION_SECONDS);
-        let holder = Holder::Federated { id, name };
+        let holder = SessionHolder::Federated { id, name };
         let session = Session {
             inline_policy: inline_policy(&asked)?,
             managed_policies: managed_policies(&call.view, &asked, *account)?,

@@ -14,7 +14,7 @@ use keystead_access::caller::Caller;
 use keystead_access::credentials::AuthenticationError;
 use keystead_access::pipeline::Failure;
 use keystead_access::role_session::*;
-use keystead_access::sessions::{Holder, Session, ViaService};
+use keystead_access::sessions::{Session, SessionHolder, ViaService};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
 use keystead_audit::{Event, Parameters};
@@ -49,7 +49,7 @@ pub(super) fn handle<'a>(
             ..input.clone()
         }));
         let Principal::Service { name, .. } = &call.caller.principal else {
-            return Err(messages::forward_requires_service(&call.caller.principal).into());
+            return Err(messages::forward_access_requires_service(&call.caller.principal).into());
         };
         let (user, signed) = verify_forwarded_request(&input, call, name)?;
         let output = respond(call, name, &user, signed)?;
@@ -192,14 +192,14 @@ fn forwarded_session(
 }
 
 /// For a user without a session, returns the new session's holder and its `sessions_valid_after`.
-fn session_holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
+fn session_holder(user: &Caller, view: &View) -> Result<(SessionHolder, UnixMillis), Fault> {
     let known = || match &user.principal {
         Principal::Root(account) => {
-            Some((Holder::Root, view.account(*account)?.sessions_valid_after))
+            Some((SessionHolder::Root, view.account(*account)?.sessions_valid_after))
         }
         Principal::User { id, .. } => {
             let id = id.parse().ok()?;
-            Some((Holder::User(id), view.user(&id)?.sessions_valid_after))
+            Some((SessionHolder::User(id), view.user(&id)?.sessions_valid_after))
         }
         // Roles and federated users always have a session, so only a service gets here.
         Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => None,

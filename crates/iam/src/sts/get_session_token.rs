@@ -1,6 +1,6 @@
 //! GetSessionToken: temporary credentials of a user, or of the root of an account.
 
-use keystead_access::sessions::Holder;
+use keystead_access::sessions::SessionHolder;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
@@ -34,12 +34,16 @@ impl Operation for sts::GetSessionTokenRequest {
         let (holder, valid_after, seconds) = match &call.caller.principal {
             Principal::Root(account) => {
                 let account = call.view.account(*account).ok_or_else(messages::internal)?;
-                (Holder::Root, account.sessions_valid_after, seconds.min(MAX_ROOT_DURATION_SECONDS))
+                (
+                    SessionHolder::Root,
+                    account.sessions_valid_after,
+                    seconds.min(MAX_ROOT_DURATION_SECONDS),
+                )
             }
             Principal::User { id, .. } => {
                 let id = id.parse().map_err(|_| messages::internal())?;
                 let user = call.view.user(&id).ok_or_else(messages::internal)?;
-                (Holder::User(id), user.sessions_valid_after, seconds)
+                (SessionHolder::User(id), user.sessions_valid_after, seconds)
             }
             Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => {
                 return Err(messages::long_term_key_required());

@@ -5,7 +5,7 @@ use keystead_api::sts;
 use keystead_audit::{Event, Parameters};
 
 use super::Operation;
-use crate::iam::authorise_by_parameters;
+use crate::iam::authorise_on_named_entity;
 use crate::query_call::QueryCall;
 
 impl Operation for sts::GetAccessKeyInfoRequest {
@@ -19,7 +19,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
 
     /// Reveals the account of an access key only to callers in that account.
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
-        authorise_by_parameters(call, "sts:GetAccessKeyInfo", event)?;
+        authorise_on_named_entity(call, "sts:GetAccessKeyInfo", event)?;
         let id = self.access_key_id();
         let credential = id.parse().ok().and_then(|id| call.view.access_key(&id));
         let own = credential.filter(|key| key.account == call.caller.principal.account());
@@ -39,7 +39,7 @@ impl Operation for sts::DecodeAuthorizationMessageRequest {
 
     /// Always fails, because Keystead never issues encoded authorisation messages.
     fn respond(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
-        authorise_by_parameters(call, "sts:DecodeAuthorizationMessage", event)?;
+        authorise_on_named_entity(call, "sts:DecodeAuthorizationMessage", event)?;
         Err(messages::invalid_encoded_message())
     }
 }

@@ -10,14 +10,14 @@ mod lookups;
 use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
 use keystead_access::role_session::{SessionBuilder, source_access_key};
-use keystead_access::sessions::{self, Holder, Session};
+use keystead_access::sessions::{self, Session, SessionHolder};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, query as wire, sts};
 use keystead_audit::{Event, Parameters};
 use keystead_policy::{Document, Kind};
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
-use keystead_state::{AWS_POLICY_VERSION, View};
+use keystead_state::{AWS_POLICY_RULES_VERSION, View};
 use keystead_types::{AccountId, UnixMillis};
 
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedHandler};
@@ -104,10 +104,10 @@ fn issue_credentials(
     let min_token_size =
         min_token_size.and_then(|token_size| usize::try_from(token_size).ok()).unwrap_or_default();
     let padding = min_token_size.saturating_sub(made.token.len());
-    if view.cluster_version() < AWS_POLICY_VERSION
+    if view.cluster_version() < AWS_POLICY_RULES_VERSION
         && (padding > 0 || is_unsupported_by_version8(session, &view))
     {
-        return Err(keystead_api::messages::members_too_old().into());
+        return Err(keystead_api::messages::cluster_version_too_old().into());
     }
     made.token.extend(std::iter::repeat_n(sessions::PADDING, padding));
     let token_size = made.token.len();
@@ -115,7 +115,7 @@ fn issue_credentials(
         access_key_id: Some(made.access_key_id.to_string()),
         secret_access_key: Some(made.secret.to_string()),
         session_token: Some(made.token),
-        expiration: Some(whole_seconds(session.expires_at)),
+        expiration: Some(timestamp_in_whole_seconds(session.expires_at)),
     };
     let utilization = (token_size * 100).div_ceil(sessions::MAX_TOKEN_LEN);
     let (token_size, utilization) =
@@ -126,7 +126,7 @@ fn issue_credentials(
 /// Whether release 0.1.0 (cluster version 8) rejects the session or treats its policy as deny-all.
 fn is_unsupported_by_version8(session: &Session, view: &View) -> bool {
     let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
-    matches!(session.holder, Holder::Federated { .. })
+    matches!(session.holder, SessionHolder::Federated { .. })
         || session.managed_policies.iter().any(is_of_aws)
         || Document::is_rejected_by_version8(Kind::Identity, &session.inline_policy)
 }
@@ -140,7 +140,7 @@ fn without_secrets(credentials: &sts::Credentials) -> sts::Credentials {
     }
 }
 
-fn whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
+fn timestamp_in_whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
     keystead_api::Timestamp { nanos: 0, ..convert::to_timestamp(time) }
 }
 

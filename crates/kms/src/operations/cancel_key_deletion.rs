@@ -22,7 +22,11 @@ impl Operation for CancelKeyDeletion {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        propose::commit(call, proto::CancelKeyDeletion { key: Some(key.id.into()) }).await?;
+        propose::submit_ignoring_outcome(
+            call,
+            proto::CancelKeyDeletion { key: Some(key.id.into()) },
+        )
+        .await?;
         Ok(kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) })
     }
 

@@ -17,13 +17,13 @@ use super::symmetric::{self, Ciphertext};
 use super::{Call, DeferredResult, key_material, require_valid};
 
 /// The encryption algorithm and the encryption context of a request.
-pub(super) struct Cipher {
+pub(super) struct EncryptionScheme {
     pub(super) algorithm: EncryptionAlgorithm,
     /// `None` for an asymmetric algorithm, which takes no context.
     context: DeferredResult<Option<CanonicalContext>>,
 }
 
-impl Cipher {
+impl EncryptionScheme {
     /// Parses the algorithm and the context. The default algorithm is `SYMMETRIC_DEFAULT`.
     pub(super) fn parse(
         algorithm: kms::EncryptionAlgorithmSpec,
@@ -40,7 +40,7 @@ impl Cipher {
         };
         let context = match context.is_empty() {
             true => Ok(None),
-            false => Err(messages::context_not_supported(algorithm)),
+            false => Err(messages::encryption_context_not_supported(algorithm)),
         };
         Self { algorithm, context }
     }

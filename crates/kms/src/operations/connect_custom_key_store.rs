@@ -23,7 +23,11 @@ impl Operation for ConnectCustomKeyStore {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require_state(store, &[Disconnected, Connecting, Connected])?;
         if store.connection == Disconnected {
-            propose::commit(call, key_store::connection_command(store, Connecting)).await?;
+            propose::submit_ignoring_outcome(
+                call,
+                key_store::set_connection_command(store, Connecting),
+            )
+            .await?;
         }
         Ok(Self::Output::default())
     }

@@ -4,8 +4,7 @@ use keystead_access::authorisation_query::PreparedGrant;
 use keystead_access::grant_token;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::random;
-use keystead_state::proto;
-use keystead_state::{Grant, Key};
+use keystead_state::{Grant, Key, proto};
 use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
 use super::key_material::parse_enum;

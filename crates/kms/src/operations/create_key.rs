@@ -8,8 +8,8 @@ use keystead_region::materials::KeyAttributes;
 use keystead_state::proto;
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
-use super::fixed_key::{self, FixedKey};
 use super::key_material::parse_enum;
+use super::key_overrides::{self, KeyOverrides};
 use super::{
     Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target, custom_store_key, metadata,
     put_key_policy, tags,
@@ -79,8 +79,8 @@ impl Operation for CreateKey {
         tags::check_count(call, &tags)?;
 
         let fixed = match region.settings.dev_faults.is_some() {
-            true => FixedKey::take_from_tags(&mut tags, spec, origin, input.multi_region())?,
-            false => FixedKey::default(),
+            true => KeyOverrides::take_from_tags(&mut tags, spec, origin, input.multi_region())?,
+            false => KeyOverrides::default(),
         };
         let id = fixed.id.unwrap_or(KeyId::from_random(region.random_id()?, input.multi_region()));
         let material = match (origin, &fixed.material) {
@@ -89,7 +89,7 @@ impl Operation for CreateKey {
                 let of = KeyAttributes { account, id, spec, usage, origin };
                 Some(region.wrap_material(&call.view, &of, material)?)
             }
-            _ => Some(region.new_material(&call.view, account, id, spec, usage).await?),
+            _ => Some(region.generate_material(&call.view, account, id, spec, usage).await?),
         };
         let condition_values = KeyProperties {
             id,
@@ -123,12 +123,12 @@ impl Operation for CreateKey {
         };
         let result = propose::submit_allowing_rejection(call, command).await;
         if let Some(stored) = stored.filter(|_| is_certainly_not_created(&result, id)) {
-            Box::pin(custom_store_key::release_backing_key(call, &stored)).await;
+            Box::pin(custom_store_key::try_destroy_backing_key(call, &stored)).await;
         }
         let created = match result? {
             Outcome::KeyCreated(created) => created,
             Outcome::Rejected(no) if no.reason() == proto::Reason::KeyExists => {
-                return Err(fixed_key::already_exists_error(id).into());
+                return Err(key_overrides::already_exists_error(id).into());
             }
             Outcome::Rejected(no) => {
                 return Err(propose::rejection_error(call, no.reason()).into());
@@ -187,7 +187,7 @@ impl CreateKey {
         let usage = parse_enum(self.usage)?;
         match spec::lookup(spec).usage(usage) {
             Some(_) => Ok((spec, usage)),
-            None => Err(messages::usage_incompatible(usage, spec)),
+            None => Err(messages::usage_incompatible_with_spec(usage, spec)),
         }
     }
 }

@@ -72,7 +72,7 @@ pub(super) async fn prepare_backing_key(
 }
 
 /// Tries to destroy the HSM key that [`prepare_backing_key`] created. An external key is kept.
-pub(super) async fn release_backing_key(call: &Call<'_>, stored: &StoredKey) {
+pub(super) async fn try_destroy_backing_key(call: &Call<'_>, stored: &StoredKey) {
     if let Ok(link) = key_store::client(call, &stored.store_id) {
         // `destroy_hsm_key` logs its failure. A leftover key is harmless: it never encrypted data.
         let _ = link.destroy_hsm_key(&stored.name).await;

@@ -3,12 +3,12 @@
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_types::{EncryptionAlgorithm, KeyUsage};
 
-use super::cipher::Cipher;
+use super::cipher::EncryptionScheme;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 use crate::recipient;
 
 pub struct Decrypt {
-    cipher: Cipher,
+    cipher: EncryptionScheme,
     ignores_ciphertext: bool,
 }
 
@@ -21,12 +21,15 @@ impl Operation for Decrypt {
     const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let cipher = Cipher::parse(input.encryption_algorithm(), &input.encryption_context);
+        let cipher =
+            EncryptionScheme::parse(input.encryption_algorithm(), &input.encryption_context);
         let ignores_ciphertext = !input.dry_run_modifiers.is_empty();
         let (blob, key_id) = (input.ciphertext_blob.as_deref(), input.key_id.as_deref());
-        let targets = blob_with_key_id(&cipher, blob, ignores_ciphertext, input.dry_run())
-            .and_then(|blob| Target::ciphertext(blob, key_id, "keyId", "kms:Decrypt"))
-            .map(|target| [target.with_encryption(cipher.algorithm, &input.encryption_context)]);
+        let targets = ciphertext_for_key_lookup(&cipher, blob, ignores_ciphertext, input.dry_run())
+            .and_then(|blob| Target::key_of_ciphertext(blob, key_id, "keyId", "kms:Decrypt"))
+            .map(|target| {
+                [target.with_algorithm_and_context(cipher.algorithm, &input.encryption_context)]
+            });
         let plan = targets
             .map_or_else(Plan::invalid, Plan::new)
             .grant_tokens(&input.grant_tokens)
@@ -73,8 +76,8 @@ impl Operation for Decrypt {
 
 /// Returns the ciphertext of Decrypt or ReEncrypt if the key id should be read from it, or `None`.
 /// `is_ignored` means that `DryRunModifiers` is set, which is an error without `dry_run`.
-pub(super) fn blob_with_key_id<'a>(
-    cipher: &Cipher,
+pub(super) fn ciphertext_for_key_lookup<'a>(
+    cipher: &EncryptionScheme,
     blob: Option<&'a [u8]>,
     is_ignored: bool,
     dry_run: bool,

@@ -28,7 +28,7 @@ impl Operation for DeleteAlias {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (account, name) = call.alias(0)?;
-        propose::commit(call, proto::DeleteAlias { account, name }).await?;
+        propose::submit_ignoring_outcome(call, proto::DeleteAlias { account, name }).await?;
         Ok(Self::Output::default())
     }
 

@@ -22,7 +22,8 @@ impl Operation for DeleteCustomKeyStore {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require_state(store, &[Connection::Disconnected])?;
-        propose::commit(call, proto::DeleteKeyStore { id: store.id.clone() }).await?;
+        propose::submit_ignoring_outcome(call, proto::DeleteKeyStore { id: store.id.clone() })
+            .await?;
         Ok(Self::Output::default())
     }
 

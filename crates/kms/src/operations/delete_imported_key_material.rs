@@ -15,7 +15,7 @@ impl Operation for DeleteImportedKeyMaterial {
 
     const NAME: &'static str = "DeleteImportedKeyMaterial";
     const READ_ONLY: bool = false;
-    const RULES: Rules = Rules::new(StateRule::DeleteImport);
+    const RULES: Rules = Rules::new(StateRule::DeleteImportedMaterial);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         (Self, Plan::new([Target::key_id_or_arn(input.key_id(), "kms:DeleteImportedKeyMaterial")]))

@@ -3,7 +3,9 @@
 use keystead_api::kms;
 use keystead_state::proto;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, rotation};
+use super::{
+    Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, rotation_checks,
+};
 use crate::propose;
 
 pub struct DisableKeyRotation;
@@ -22,9 +24,9 @@ impl Operation for DisableKeyRotation {
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        rotation::check_auto_rotatable(call, Self::NAME)?;
+        rotation_checks::check_auto_rotatable(call, Self::NAME)?;
         let key = Some(call.key(0)?.id.into());
-        propose::commit(call, proto::DisableKeyRotation { key }).await?;
+        propose::submit_ignoring_outcome(call, proto::DisableKeyRotation { key }).await?;
         Ok(Self::Output::default())
     }
 

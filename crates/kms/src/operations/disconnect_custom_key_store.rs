@@ -25,7 +25,11 @@ impl Operation for DisconnectCustomKeyStore {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require_state(store, &[Connected, Connecting, Failed])?;
-        propose::commit(call, key_store::connection_command(store, Disconnecting)).await?;
+        propose::submit_ignoring_outcome(
+            call,
+            key_store::set_connection_command(store, Disconnecting),
+        )
+        .await?;
         let view = call.region.view();
         call.kms.key_stores.close_outdated(&view);
         // Set `Disconnected` before responding, because scripts update or delete the store next. If
@@ -33,7 +37,7 @@ impl Operation for DisconnectCustomKeyStore {
         if let Some(store) = view.key_stores().get(&store.id)
             && store.connection == Disconnecting
         {
-            let last = key_store::connection_command(store, Disconnected);
+            let last = key_store::set_connection_command(store, Disconnected);
             let _ = call.region.propose_system(command::Operation::SetConnection(last)).await;
         }
         Ok(Self::Output::default())

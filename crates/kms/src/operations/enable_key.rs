@@ -23,7 +23,7 @@ impl Operation for EnableKey {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        propose::commit(call, proto::EnableKey { key }).await?;
+        propose::submit_ignoring_outcome(call, proto::EnableKey { key }).await?;
         Ok(Self::Output::default())
     }
 

@@ -3,7 +3,9 @@
 use keystead_api::{kms, messages};
 use keystead_state::proto;
 
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, rotation};
+use super::{
+    Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, rotation_checks,
+};
 use crate::propose;
 
 pub struct EnableKeyRotation {
@@ -29,10 +31,11 @@ impl Operation for EnableKeyRotation {
     }
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        rotation::check_auto_rotatable(call, Self::NAME)?;
+        rotation_checks::check_auto_rotatable(call, Self::NAME)?;
         let key = Some(call.key(0)?.id.into());
         let period_days = u32::try_from(self.period_days).map_err(|_| messages::internal())?;
-        propose::commit(call, proto::EnableKeyRotation { key, period_days }).await?;
+        propose::submit_ignoring_outcome(call, proto::EnableKeyRotation { key, period_days })
+            .await?;
         Ok(Self::Output::default())
     }
 

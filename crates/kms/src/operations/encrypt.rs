@@ -3,11 +3,11 @@
 use keystead_api::{Error, kms};
 use keystead_types::KeyUsage;
 
-use super::cipher::Cipher;
+use super::cipher::EncryptionScheme;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct Encrypt {
-    cipher: Cipher,
+    cipher: EncryptionScheme,
 }
 
 impl Operation for Encrypt {
@@ -19,9 +19,10 @@ impl Operation for Encrypt {
     const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let cipher = Cipher::parse(input.encryption_algorithm(), &input.encryption_context);
+        let cipher =
+            EncryptionScheme::parse(input.encryption_algorithm(), &input.encryption_context);
         let target = Target::key_or_alias(input.key_id(), "kms:Encrypt")
-            .with_encryption(cipher.algorithm, &input.encryption_context);
+            .with_algorithm_and_context(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { cipher }, plan)
     }

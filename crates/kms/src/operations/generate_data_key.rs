@@ -4,7 +4,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_types::KeyUsage;
 use zeroize::Zeroizing;
 
-use super::cipher::Cipher;
+use super::cipher::EncryptionScheme;
 use super::symmetric::Ciphertext;
 use super::{
     Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
@@ -12,7 +12,7 @@ use super::{
 use crate::recipient;
 
 pub struct GenerateDataKey {
-    cipher: Cipher,
+    cipher: EncryptionScheme,
     key_len: DeferredResult<usize>,
 }
 
@@ -25,10 +25,10 @@ impl Operation for GenerateDataKey {
     const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let cipher = Cipher::symmetric(&input.encryption_context);
+        let cipher = EncryptionScheme::symmetric(&input.encryption_context);
         let key_len = data_key_length(input.key_spec(), input.number_of_bytes);
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKey")
-            .with_encryption(cipher.algorithm, &input.encryption_context);
+            .with_algorithm_and_context(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { cipher, key_len }, plan.recipient(&input.recipient))
     }
@@ -86,7 +86,7 @@ pub(super) fn data_key_length(
 /// Generates a data key. Returns its plaintext, and its ciphertext under the KMS key.
 pub(super) async fn new_data_key(
     call: &Call<'_>,
-    cipher: &Cipher,
+    cipher: &EncryptionScheme,
     key_len: usize,
 ) -> Result<(Zeroizing<Vec<u8>>, Ciphertext), Error> {
     let mut data_key = Zeroizing::new(vec![0; key_len]);

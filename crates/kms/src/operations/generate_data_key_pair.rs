@@ -5,7 +5,7 @@ use keystead_crypto::material::DataKeyPair;
 use keystead_crypto::spec;
 use keystead_types::{KeySpec, KeyUsage};
 
-use super::cipher::Cipher;
+use super::cipher::EncryptionScheme;
 use super::symmetric::Ciphertext;
 use super::{
     Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key,
@@ -14,7 +14,7 @@ use super::{
 use crate::recipient;
 
 pub struct GenerateDataKeyPair {
-    cipher: Cipher,
+    cipher: EncryptionScheme,
     spec: DeferredResult<KeySpec>,
 }
 
@@ -27,10 +27,10 @@ impl Operation for GenerateDataKeyPair {
     const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let cipher = Cipher::symmetric(&input.encryption_context);
+        let cipher = EncryptionScheme::symmetric(&input.encryption_context);
         let spec = parse_pair_spec(input.key_pair_spec());
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPair")
-            .with_encryption(cipher.algorithm, &input.encryption_context)
+            .with_algorithm_and_context(cipher.algorithm, &input.encryption_context)
             .with_condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         let plan = Plan { key_pair_spec: spec.clone().ok(), ..plan };
@@ -84,7 +84,7 @@ pub(super) fn parse_pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Err
 /// Generates a key pair and encrypts its private key under the KMS key.
 pub(super) async fn generate_encrypted_key_pair(
     call: &Call<'_>,
-    cipher: &Cipher,
+    cipher: &EncryptionScheme,
     spec: KeySpec,
 ) -> Result<(DataKeyPair, Ciphertext), Error> {
     let generate = move || DataKeyPair::generate(spec);

@@ -3,7 +3,7 @@
 use keystead_api::{Error, kms};
 use keystead_types::{KeySpec, KeyUsage};
 
-use super::cipher::Cipher;
+use super::cipher::EncryptionScheme;
 use super::generate_data_key_pair::{generate_encrypted_key_pair, parse_pair_spec};
 use super::{
     Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key,
@@ -11,7 +11,7 @@ use super::{
 };
 
 pub struct GenerateDataKeyPairWithoutPlaintext {
-    cipher: Cipher,
+    cipher: EncryptionScheme,
     spec: DeferredResult<KeySpec>,
 }
 
@@ -24,11 +24,11 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let cipher = Cipher::symmetric(&input.encryption_context);
+        let cipher = EncryptionScheme::symmetric(&input.encryption_context);
         let spec = parse_pair_spec(input.key_pair_spec());
         let target =
             Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPairWithoutPlaintext")
-                .with_encryption(cipher.algorithm, &input.encryption_context)
+                .with_algorithm_and_context(cipher.algorithm, &input.encryption_context)
                 .with_condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         let plan = Plan { key_pair_spec: spec.clone().ok(), ..plan };

@@ -3,14 +3,14 @@
 use keystead_api::{Error, kms};
 use keystead_types::KeyUsage;
 
-use super::cipher::Cipher;
+use super::cipher::EncryptionScheme;
 use super::generate_data_key::{data_key_length, new_data_key};
 use super::{
     Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
 };
 
 pub struct GenerateDataKeyWithoutPlaintext {
-    cipher: Cipher,
+    cipher: EncryptionScheme,
     key_len: DeferredResult<usize>,
 }
 
@@ -23,10 +23,10 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
     const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
-        let cipher = Cipher::symmetric(&input.encryption_context);
+        let cipher = EncryptionScheme::symmetric(&input.encryption_context);
         let key_len = data_key_length(input.key_spec(), input.number_of_bytes);
         let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyWithoutPlaintext")
-            .with_encryption(cipher.algorithm, &input.encryption_context);
+            .with_algorithm_and_context(cipher.algorithm, &input.encryption_context);
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { cipher, key_len }, plan)
     }

@@ -51,5 +51,5 @@ async fn random_from_hsm(call: &Call<'_>, store_id: &str, count: u16) -> Result<
     }
     key_store::require_state(store, &[Connection::Connected])?;
     let link = key_store::client(call, store_id).map_err(Fault::into_store_error)?;
-    link.random(count.into()).await.map_err(Fault::into_store_error)
+    link.random_bytes(count.into()).await.map_err(Fault::into_store_error)
 }

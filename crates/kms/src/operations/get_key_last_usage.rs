@@ -54,7 +54,7 @@ mod tests {
     use keystead_types::CryptographicOperation;
 
     use super::*;
-    use crate::registry::{OperationVisitor, visit_all};
+    use crate::registry::{OperationVisitor, visit_all_operations};
 
     #[derive(Default)]
     struct CryptographicOperations(Vec<&'static str>);
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn all_cryptographic_operations_are_tracked_under_their_api_names() {
         let mut using = CryptographicOperations::default();
-        visit_all(&mut using);
+        visit_all_operations(&mut using);
         let mut counted: Vec<_> =
             CryptographicOperation::ALL.iter().map(|operation| operation.as_str()).collect();
         for name in &counted {

@@ -25,7 +25,7 @@ impl Operation for GetKeyPolicy {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         check_policy_name(input.policy_name.as_deref())?;
         Ok(kms::GetKeyPolicyResponse {
-            policy: Some(policy_text::policy_with_current_names(&call.view, &call.key(0)?.policy)),
+            policy: Some(policy_text::policy_with_current_arns(&call.view, &call.key(0)?.policy)),
             policy_name: Some(DEFAULT_POLICY_NAME.to_owned()),
         })
     }

@@ -27,7 +27,7 @@ impl Operation for GetPublicKey {
         let key = call.key(0)?;
         if !spec::lookup(key.spec).has_public_key {
             let error = Error::without_message(ErrorCode::UnsupportedOperationException);
-            return Err(error.with_cause("This key has no public key.").into());
+            return Err(error.with_fallback_message("This key has no public key.").into());
         }
         let material = key_material::current_material(call, key)?;
         let public_key = material.public_key().ok_or_else(messages::internal)?;

@@ -12,10 +12,10 @@ use super::Call;
 
 /// The maximum number of encryption context pairs in a grant constraint.
 const MAX_CONSTRAINT_PAIRS: usize = 8;
-const MAX_VALUE_CHARS: usize = 384;
+const MAX_CONSTRAINT_VALUE_CHARS: usize = 384;
 
 /// Finds the grant with this id. It must belong to the key that the request names.
-pub(super) fn find_on_key<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c Grant, Error> {
+pub(super) fn find_grant_on_key<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c Grant, Error> {
     let key = call.key(0)?.id;
     let grant = id.parse().ok().and_then(|id| call.view.grant(&id));
     Ok(grant.filter(|grant| grant.key == key).ok_or_else(|| messages::grant_not_found(id))?)
@@ -122,7 +122,7 @@ pub(super) fn check_constraints(
         if context.len() > MAX_CONSTRAINT_PAIRS {
             return refused("A grant constraint can have at most 8 encryption context pairs.");
         }
-        if context.values().any(|value| value.chars().count() > MAX_VALUE_CHARS) {
+        if context.values().any(|value| value.chars().count() > MAX_CONSTRAINT_VALUE_CHARS) {
             return refused("A value in a grant constraint can have at most 384 characters.");
         }
     }

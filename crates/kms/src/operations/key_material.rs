@@ -62,7 +62,7 @@ pub(super) fn to_api_error(error: OperationError) -> Error {
             Error::without_message(ErrorCode::InvalidCiphertextException)
         }
         OperationError::InvalidPublicKey => Error::without_message(ErrorCode::ValidationException)
-            .with_cause("The public key is not a point on the curve of this key."),
+            .with_fallback_message("The public key is not a point on the curve of this key."),
         OperationError::Unsupported | OperationError::InvalidLength | OperationError::Crypto(_) => {
             tracing::error!(%error, "a key that fits could not be used");
             messages::internal()

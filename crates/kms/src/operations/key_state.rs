@@ -28,14 +28,15 @@ pub enum StateRule {
     /// For ImportKeyMaterial. The origin must be `EXTERNAL`.
     Import,
     /// For DeleteImportedKeyMaterial, which also accepts a key that is pending deletion.
-    DeleteImport,
+    DeleteImportedMaterial,
 }
 
 /// Checks the origin and state of a key against a rule.
 pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> Result<(), Error> {
     use KeyState as State;
-    use StateRule::{DeleteImport, Import, PrepareImport};
-    if matches!(rule, PrepareImport | Import | DeleteImport) && origin != Origin::External {
+    use StateRule::{DeleteImportedMaterial, Import, PrepareImport};
+    if matches!(rule, PrepareImport | Import | DeleteImportedMaterial) && origin != Origin::External
+    {
         return Err(messages::origin_not_valid(arn, origin));
     }
     let pending = matches!(state, State::PendingDeletion | State::PendingReplicaDeletion);
@@ -45,7 +46,7 @@ pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> 
         StateRule::UsableOrUnavailable => check(StateRule::Usable, origin, state, arn),
         StateRule::PendingDeletion if pending => Ok(()),
         StateRule::PendingDeletion => Err(messages::not_pending_deletion(arn)),
-        DeleteImport if pending => Ok(()),
+        DeleteImportedMaterial if pending => Ok(()),
         _ if state == State::PendingReplicaDeletion => Err(messages::pending_replica_deletion(arn)),
         _ if pending => Err(messages::pending_deletion(arn)),
         StateRule::Deletable if state == State::Updating => Err(messages::key_updating(arn)),
@@ -55,7 +56,7 @@ pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> 
             State::Disabled => Err(messages::key_disabled(arn)),
             _ => Ok(()),
         },
-        PrepareImport | Import | DeleteImport => match state {
+        PrepareImport | Import | DeleteImportedMaterial => match state {
             State::Creating => Err(messages::key_creating(arn)),
             State::Updating if rule != Import => Err(messages::key_updating(arn)),
             _ => Ok(()),

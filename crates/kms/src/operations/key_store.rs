@@ -39,7 +39,10 @@ pub(super) fn state_name(connection: Connection) -> &'static str {
     connection.as_str_name().trim_start_matches("CONNECTION_")
 }
 
-pub(super) fn connection_command(store: &KeyStore, connection: Connection) -> proto::SetConnection {
+pub(super) fn set_connection_command(
+    store: &KeyStore,
+    connection: Connection,
+) -> proto::SetConnection {
     let (id, revision) = (store.id.clone(), store.revision);
     proto::SetConnection { id, revision, connection: connection.into(), error_code: String::new() }
 }

@@ -117,7 +117,8 @@ pub(super) fn require_params(kind: &str, members: &[ParameterPresence]) -> Resul
 /// Tests new settings against the proxy or HSM. As in AWS, only connecting tests an HSM password.
 pub(super) async fn test_backend(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.kms.key_stores;
-    let _trial = links.acquire_test_permit(store.account).map_err(Fault::into_settings_error)?;
+    let _trial =
+        links.acquire_settings_test_permit(store.account).map_err(Fault::into_settings_error)?;
     let test_client = || {
         links.client_for_settings_test(
             &call.view,

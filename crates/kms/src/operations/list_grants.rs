@@ -29,7 +29,7 @@ impl Operation for ListGrants {
         let list = call.paginator(Self::NAME, &[Some(&key.to_string()), id, grantee, service]);
         let after: Option<GrantId> = list.decode_marker(input.marker.as_deref())?;
         if let Some(id) = id {
-            grants::find_on_key(call, id)?;
+            grants::find_grant_on_key(call, id)?;
         }
         let page = list.size_limited_page(
             paging::page_limit(input.limit, 50, 100),

@@ -5,7 +5,7 @@ use keystead_region::{convert, paging};
 use keystead_state::{Key, Material, MaterialState};
 use keystead_types::{MaterialId, Origin};
 
-use super::{Call, Failure, Operation, Parameters, Plan, Target, rotation};
+use super::{Call, Failure, Operation, Parameters, Plan, Target, rotation_checks};
 
 pub struct ListKeyRotations;
 
@@ -27,7 +27,7 @@ impl Operation for ListKeyRotations {
         let start = page_start(key, list.decode_marker(input.marker.as_deref())?)?;
         // Skip the check for a key in a custom key store, which gets an empty list, not an error.
         if key.backing_key.is_none() {
-            rotation::check_rotatable(call, Self::NAME)?;
+            rotation_checks::check_rotatable(call, Self::NAME)?;
         }
         let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
             && key.backing_key.is_none();

@@ -99,7 +99,10 @@ fn current_material_id(key: &Key) -> Option<String> {
 
 /// Returns the names of the algorithms for the key's spec and usage, in AWS's order.
 pub(super) fn algorithm_names(key: &Key) -> Vec<&'static str> {
-    spec::lookup(key.spec).usage(key.usage).map(spec::Usage::algorithm_names).unwrap_or_default()
+    spec::lookup(key.spec)
+        .usage(key.usage)
+        .map(spec::UsageAlgorithms::algorithm_names)
+        .unwrap_or_default()
 }
 
 /// Converts algorithm names to the numbers of the API enum `E`. Skips names that `E` lacks.

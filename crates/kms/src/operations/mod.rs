@@ -60,17 +60,17 @@ pub mod verify_mac;
 // These modules have the code that several operations share.
 mod cipher;
 mod custom_store_key;
-mod fixed_key;
 mod grants;
 mod key_material;
+mod key_overrides;
 pub(crate) mod key_state;
 mod key_store;
 mod key_store_settings;
 mod metadata;
 mod plan;
-mod rotation;
+mod rotation_checks;
 mod rules;
-mod signing;
+mod signing_scheme;
 mod symmetric;
 mod tags;
 

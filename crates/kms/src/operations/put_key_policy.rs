@@ -41,7 +41,7 @@ impl Operation for PutKeyPolicy {
             policy: input.policy().to_owned(),
             lockout_check,
         };
-        propose::commit(call, command).await?;
+        propose::submit_ignoring_outcome(call, command).await?;
         Ok(Self::Output::default())
     }
 

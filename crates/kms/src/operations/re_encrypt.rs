@@ -4,13 +4,13 @@ use keystead_access::resource::Resource;
 use keystead_api::{Error, kms};
 use keystead_types::KeyUsage;
 
-use super::cipher::Cipher;
-use super::decrypt::blob_with_key_id;
+use super::cipher::EncryptionScheme;
+use super::decrypt::ciphertext_for_key_lookup;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct ReEncrypt {
-    source: Cipher,
-    destination: Cipher,
+    source: EncryptionScheme,
+    destination: EncryptionScheme,
     ignores_ciphertext: bool,
 }
 
@@ -25,16 +25,18 @@ impl Operation for ReEncrypt {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let (from, to) = (&input.source_encryption_context, &input.destination_encryption_context);
-        let source = Cipher::parse(input.source_encryption_algorithm(), from);
-        let destination = Cipher::parse(input.destination_encryption_algorithm(), to);
+        let source = EncryptionScheme::parse(input.source_encryption_algorithm(), from);
+        let destination = EncryptionScheme::parse(input.destination_encryption_algorithm(), to);
         let ignores_ciphertext = !input.dry_run_modifiers.is_empty();
         let (blob, key_id) = (input.ciphertext_blob.as_deref(), input.source_key_id.as_deref());
         let destination_key = Target::key_or_alias(input.destination_key_id(), "kms:ReEncryptTo")
-            .with_encryption(destination.algorithm, to);
-        let targets = blob_with_key_id(&source, blob, ignores_ciphertext, input.dry_run())
-            .and_then(|blob| Target::ciphertext(blob, key_id, "sourceKeyId", "kms:ReEncryptFrom"))
+            .with_algorithm_and_context(destination.algorithm, to);
+        let targets = ciphertext_for_key_lookup(&source, blob, ignores_ciphertext, input.dry_run())
+            .and_then(|blob| {
+                Target::key_of_ciphertext(blob, key_id, "sourceKeyId", "kms:ReEncryptFrom")
+            })
             .map(|source_key| {
-                [source_key.with_encryption(source.algorithm, from), destination_key]
+                [source_key.with_algorithm_and_context(source.algorithm, from), destination_key]
             });
         let plan = targets
             .map_or_else(Plan::invalid, Plan::new)

@@ -17,7 +17,7 @@ use super::{
 use crate::propose;
 
 /// How long a request waits for the other Region to accept or reject the replica.
-const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
+const REPLICA_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -77,7 +77,7 @@ impl Operation for ReplicateKey {
             lockout_check: checked
                 .then(|| call.lockout_check(&KeyProperties::from(&**key), key.account)),
         };
-        propose::commit(call, command).await?;
+        propose::submit_ignoring_outcome(call, command).await?;
         wait_for_replica(call, input).await?;
         Ok(build_response(call, input)?)
     }
@@ -114,7 +114,7 @@ impl Operation for ReplicateKey {
 /// error: an unreachable Region gets its replica later.
 async fn wait_for_replica(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> Result<(), Error> {
     let id = call.key(0)?.id;
-    let until = Instant::now() + REPLICA_TIMEOUT;
+    let until = Instant::now() + REPLICA_WAIT_TIMEOUT;
     while Instant::now() < until {
         let view = call.region.view();
         let related_keys = view.key(&id).and_then(|key| key.multi_region.as_deref());

@@ -31,7 +31,7 @@ impl Operation for RetireGrant {
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (grant, key) = call.grant(0)?;
         let (key, grant_id) = (Some(key.id.into()), grant.id.bytes().to_vec());
-        propose::commit(call, proto::RemoveGrant { key, grant_id }).await?;
+        propose::submit_ignoring_outcome(call, proto::RemoveGrant { key, grant_id }).await?;
         Ok(Self::Output::default())
     }
 

@@ -23,13 +23,13 @@ impl Operation for RevokeGrant {
     }
 
     fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        grants::find_on_key(call, input.grant_id()).map(|_| ())
+        grants::find_grant_on_key(call, input.grant_id()).map(|_| ())
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let grant = grants::find_on_key(call, input.grant_id())?;
+        let grant = grants::find_grant_on_key(call, input.grant_id())?;
         let (key, grant_id) = (Some(grant.key.into()), grant.id.bytes().to_vec());
-        propose::commit(call, proto::RemoveGrant { key, grant_id }).await?;
+        propose::submit_ignoring_outcome(call, proto::RemoveGrant { key, grant_id }).await?;
         Ok(Self::Output::default())
     }
 

@@ -5,7 +5,7 @@ use keystead_state::proto;
 use keystead_types::{KeySpec, Origin};
 
 use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target, rotation,
+    Call, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target, rotation_checks,
 };
 use crate::propose;
 
@@ -30,13 +30,15 @@ impl Operation for RotateKeyOnDemand {
         if key.spec != KeySpec::SymmetricDefault {
             // The response has no message, as in AWS.
             let error = Error::without_message(ErrorCode::UnsupportedOperationException);
-            return Err(error.with_cause("Only symmetric encryption keys can be rotated.").into());
+            return Err(error
+                .with_fallback_message("Only symmetric encryption keys can be rotated.")
+                .into());
         }
-        rotation::check_rotatable(call, Self::NAME)?;
-        rotation::reject_replica(call)?;
+        rotation_checks::check_rotatable(call, Self::NAME)?;
+        rotation_checks::reject_replica(call)?;
         let material = match key.origin {
             Origin::External => None,
-            _ => Some(call.region.new_material_for_key(&call.view, key).await?),
+            _ => Some(call.region.generate_material_for_key(&call.view, key).await?),
         };
         let command = proto::RotateKey { key: Some(key.id.into()), material };
         let result = propose::submit(call, command).await?;

@@ -82,7 +82,7 @@ impl Operation for ScheduleKeyDeletion {
             .time("deletionDate", output.deletion_date)
             .number("pendingWindowInDays", output.pending_window_in_days);
         event.set_response(elements);
-        if let Some(last) = call.last_key().and_then(|key| call.last_use(key))
+        if let Some(last) = call.last_target_key().and_then(|key| call.last_use(key))
             && last.at.plus(RECENT_USE_MS) > call.arrival_time()
         {
             let (at, name) = (last.at, last.operation);

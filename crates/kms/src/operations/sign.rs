@@ -4,7 +4,7 @@ use keystead_api::{Error, kms};
 use keystead_crypto::material::KeyMaterial;
 use keystead_types::KeyUsage;
 
-use super::signing::SigningScheme;
+use super::signing_scheme::SigningScheme;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
 
 pub struct Sign {

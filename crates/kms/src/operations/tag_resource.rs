@@ -34,7 +34,7 @@ impl Operation for TagResource {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        propose::commit(call, proto::TagKey { key, tags: self.tags? }).await?;
+        propose::submit_ignoring_outcome(call, proto::TagKey { key, tags: self.tags? }).await?;
         Ok(Self::Output::default())
     }
 

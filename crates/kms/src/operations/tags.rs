@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use keystead_api::{Error, kms, messages};
 use serde_json::{Value, json};
 
-use super::{Call, fixed_key};
+use super::{Call, key_overrides};
 
 pub(super) type Tags = BTreeMap<String, String>;
 
@@ -45,7 +45,7 @@ pub(super) fn reject_reserved_tag_key(name: &str) -> Result<(), Error> {
 pub(super) fn audit_parameters(tags: &[kms::Tag]) -> Vec<Value> {
     let recorded = |tag: &kms::Tag| {
         let value =
-            if tag.tag_key() == fixed_key::MATERIAL_TAG { "(hidden)" } else { tag.tag_value() };
+            if tag.tag_key() == key_overrides::MATERIAL_TAG { "(hidden)" } else { tag.tag_value() };
         json!({ "tagKey": tag.tag_key(), "tagValue": value })
     };
     tags.iter().map(recorded).collect()

@@ -19,7 +19,7 @@ impl Operation for UntagResource {
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let target = Target::key_id_or_arn(input.key_id(), "kms:UntagResource");
-        (Self, Plan::new([target.with_tag_keys(&input.tag_keys)]))
+        (Self, Plan::new([target.with_removed_tag_keys(&input.tag_keys)]))
     }
 
     fn check(&self, _: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
@@ -29,7 +29,7 @@ impl Operation for UntagResource {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let tag_keys = input.tag_keys.clone();
-        propose::commit(call, proto::UntagKey { key, tag_keys }).await?;
+        propose::submit_ignoring_outcome(call, proto::UntagKey { key, tag_keys }).await?;
         Ok(Self::Output::default())
     }
 

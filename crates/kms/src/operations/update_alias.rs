@@ -30,7 +30,8 @@ impl Operation for UpdateAlias {
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (account, name) = call.alias(0)?;
         let target = Some(call.key(2)?.id.into());
-        propose::commit(call, proto::UpdateAlias { account, name, target }).await?;
+        propose::submit_ignoring_outcome(call, proto::UpdateAlias { account, name, target })
+            .await?;
         Ok(Self::Output::default())
     }
 

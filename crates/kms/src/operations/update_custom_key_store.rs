@@ -1,9 +1,8 @@
 //! UpdateCustomKeyStore: changes the name, the credential or the address of a store.
 
 use keystead_api::kms;
-use keystead_state::proto;
 use keystead_state::proto::Connection::{Connected, Disconnected};
-use keystead_state::{Backend, KeyStore};
+use keystead_state::{Backend, KeyStore, proto};
 
 use super::{
     Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store, key_store_settings,
@@ -35,8 +34,11 @@ impl Operation for UpdateCustomKeyStore {
         if reconnects {
             key_store_settings::test_backend(call, &new).await?;
         }
-        propose::commit(call, proto::UpdateKeyStore { settings: Some(new.settings()), id: new.id })
-            .await?;
+        propose::submit_ignoring_outcome(
+            call,
+            proto::UpdateKeyStore { settings: Some(new.settings()), id: new.id },
+        )
+        .await?;
         Ok(Self::Output::default())
     }
 

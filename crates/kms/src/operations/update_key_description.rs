@@ -24,7 +24,8 @@ impl Operation for UpdateKeyDescription {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let description = input.description().to_owned();
-        propose::commit(call, proto::UpdateKeyDescription { key, description }).await?;
+        propose::submit_ignoring_outcome(call, proto::UpdateKeyDescription { key, description })
+            .await?;
         Ok(Self::Output::default())
     }
 

@@ -46,7 +46,7 @@ impl Operation for UpdatePrimaryRegion {
         }
         let command =
             proto::UpdatePrimaryRegion { key: Some(key.id.into()), region: region.to_owned() };
-        propose::commit(call, command).await?;
+        propose::submit_ignoring_outcome(call, command).await?;
         Ok(Self::Output::default())
     }
 
@@ -78,12 +78,12 @@ async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Resul
         }
     };
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
-    authorise(call, key, &arn, &details)?;
+    authorise_on_replica(call, key, &arn, &details)?;
     key_state::check(UpdatePrimaryRegion::RULES.state_rule, key.origin, details.state, &arn)
 }
 
 /// Authorises the request on the replica, with the caller's identity policies from this Region.
-fn authorise(
+fn authorise_on_replica(
     call: &Call<'_>,
     key: &Key,
     arn: &KeyArn,
@@ -101,7 +101,7 @@ fn authorise(
         requested_name: RequestedName::Arn(arn.clone().into()),
         owner: Some(key.account),
         resolved_target: ResolvedTarget::Key(Arc::new(replica)),
-        unused_days: None,
+        days_without_key_usage: None,
     };
     let condition_context = ConditionInputs {
         view: &call.view,

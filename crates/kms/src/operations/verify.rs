@@ -3,7 +3,7 @@
 use keystead_api::kms;
 use keystead_types::KeyUsage;
 
-use super::signing::SigningScheme;
+use super::signing_scheme::SigningScheme;
 use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
 
 pub struct Verify {

@@ -38,7 +38,7 @@ pub struct CopyListing {
 #[derive(Debug, Default)]
 struct LastListing {
     /// `None` until the destination has been listed once.
-    names: Option<CopyListing>,
+    listing: Option<CopyListing>,
     failure: Option<String>,
 }
 
@@ -77,15 +77,17 @@ impl CopyDestination {
     pub fn record_listing(&self, found: Result<CopyListing, String>) {
         let mut last_listing = self.lock();
         match found {
-            Ok(names) => *last_listing = LastListing { names: Some(names), failure: None },
+            Ok(names) => *last_listing = LastListing { listing: Some(names), failure: None },
             Err(failure) => last_listing.failure = Some(failure),
         }
     }
 
     pub fn status(&self) -> CopyStatus {
         let last_listing = self.lock();
-        let newest =
-            last_listing.names.as_ref().and_then(|names| parse_creation_time(names.owned.last()?));
+        let newest = last_listing
+            .listing
+            .as_ref()
+            .and_then(|names| parse_creation_time(names.owned.last()?));
         let age = newest.map(|at| SystemTime::now().duration_since(at).unwrap_or_default());
         CopyStatus {
             location: self.location.clone(),
@@ -98,7 +100,7 @@ impl CopyDestination {
     /// may hold such copies, so its own location is returned instead.
     pub fn backups_before(&self, time: SystemTime) -> Vec<String> {
         let last_listing = self.lock();
-        let Some(names) = &last_listing.names else { return vec![self.location.clone()] };
+        let Some(names) = &last_listing.listing else { return vec![self.location.clone()] };
         let all = names.possibly_owned.iter().chain(&names.owned);
         let old = all.filter(|name| parse_creation_time(name).is_none_or(|made| made <= time));
         old.map(|name| format!("{}/{name}", self.location.trim_end_matches('/'))).collect()

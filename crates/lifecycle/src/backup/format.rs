@@ -110,7 +110,8 @@ impl<R: Read> Backup<BufReader<R>> {
         let root = seal::unseal(seals, &info.wrapped_root_keys, info.cluster)?;
         let keyring = Keyring::new(&root)?;
         let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, aad: &binding };
-        let mut rows = Records { reader: DecryptingReader::new(whole, records), failure: None };
+        let mut rows =
+            RecordReader { reader: DecryptingReader::new(whole, records), failure: None };
         let view = View::from_rows(&mut rows, info.index);
         if let Some(error) = rows.failure {
             return Err(error.into());
@@ -160,7 +161,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
     let mut output = BufWriter::with_capacity(1 << 20, output);
     output.write_all(&head)?;
     // Encrypt under the root key that `view` stores. A rotation may have added a newer one since.
-    let keyring = keyring.copy_up_to_epoch(seal::newest_epoch(view.wrapped_root_keys()));
+    let keyring = keyring.copy_up_to_root_epoch(seal::newest_epoch(view.wrapped_root_keys()));
     let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, aad: &binding };
     let mut records = EncryptingWriter::new(whole, output);
     for (key, value) in view.rows() {
@@ -175,12 +176,12 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
 }
 
 /// An iterator over the records of a backup. It ends at the first error, which `failure` keeps.
-struct Records<R> {
+struct RecordReader<R> {
     reader: R,
     failure: Option<io::Error>,
 }
 
-impl<R: Read> Records<R> {
+impl<R: Read> RecordReader<R> {
     fn next_record(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
         let mut length = [0; 2];
         // The input may end only between two records.
@@ -196,7 +197,7 @@ impl<R: Read> Records<R> {
     }
 }
 
-impl<R: Read> Iterator for Records<R> {
+impl<R: Read> Iterator for RecordReader<R> {
     type Item = (Vec<u8>, Vec<u8>);
 
     fn next(&mut self) -> Option<Self::Item> {

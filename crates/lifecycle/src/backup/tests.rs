@@ -9,7 +9,7 @@ use keystead_state::View;
 use keystead_types::{KeySpec, KeyUsage};
 
 use super::*;
-use crate::boot::{self, DataLocation, NewKey, NodeSetup};
+use crate::boot::{self, DataLocation, NodeSetup, PredefinedKey};
 
 const KEY_COUNT: usize = 100;
 
@@ -24,8 +24,14 @@ async fn region_with_keys() -> (RegionServer, [Seal; 1]) {
         let id = keystead_types::KeyId::new(random::bytes().unwrap(), false);
         let material = KeyMaterial::generate(KeySpec::SymmetricDefault).unwrap().into();
         let (description, aliases) = (format!("key {id}"), Vec::new());
-        let key =
-            NewKey { account, id, material, usage: KeyUsage::EncryptDecrypt, description, aliases };
+        let key = PredefinedKey {
+            account,
+            id,
+            material,
+            usage: KeyUsage::EncryptDecrypt,
+            description,
+            aliases,
+        };
         boot::ensure_key(&region, key).await.unwrap();
     }
     (region, seals)
@@ -37,7 +43,7 @@ fn backup_bytes(region: &RegionServer) -> Vec<u8> {
     bytes
 }
 
-fn read(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
+fn decrypt_backup(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
     Backup::open(bytes)?.decrypt(seals).map(|(_, view, _)| view)
 }
 
@@ -45,10 +51,10 @@ fn read(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
 async fn backup_round_trips_the_state_and_needs_the_right_seal() {
     let (region, seals) = region_with_keys().await;
     let (view, bytes) = (region.view(), backup_bytes(&region));
-    let restored = read(&bytes, &seals).unwrap();
+    let restored = decrypt_backup(&bytes, &seals).unwrap();
     assert_eq!(restored.applied_index(), view.applied_index());
     assert!(restored.rows().eq(view.rows()));
-    let foreign = read(&bytes, &[Seal::in_memory().unwrap()]);
+    let foreign = decrypt_backup(&bytes, &[Seal::in_memory().unwrap()]);
     assert!(matches!(foreign, Err(BackupError::Seal(SealError::WrongSeal { .. }))));
 }
 
@@ -60,7 +66,7 @@ async fn backup_of_a_view_from_before_a_root_key_rotation_is_readable() {
     let sealed = [seals[0].wrap(&next, cluster).unwrap()];
     region.keyring().add_pending_root_key(next, sealed.to_vec());
     region.keyring().switch_root_key(&sealed, cluster).unwrap();
-    let restored = read(&backup_bytes(&region), &seals).unwrap();
+    let restored = decrypt_backup(&backup_bytes(&region), &seals).unwrap();
     assert!(restored.rows().eq(view.rows()));
 }
 
@@ -72,14 +78,14 @@ async fn bit_flips_truncation_and_trailing_bytes_are_detected() {
     for _ in 0..10_000 {
         let (at, bit) = (dice.usize(..bytes.len()), 1 << dice.u8(..8));
         bytes[at] ^= bit;
-        assert!(read(&bytes, &seals).is_err(), "bit {bit} of byte {at}");
+        assert!(decrypt_backup(&bytes, &seals).is_err(), "bit {bit} of byte {at}");
         bytes[at] ^= bit;
     }
     for _ in 0..1_000 {
         let length = dice.usize(..bytes.len());
-        assert!(read(&bytes[..length], &seals).is_err(), "cut after {length}");
+        assert!(decrypt_backup(&bytes[..length], &seals).is_err(), "cut after {length}");
     }
-    assert!(read(&bytes, &seals).is_ok());
+    assert!(decrypt_backup(&bytes, &seals).is_ok());
     bytes.push(0);
-    assert!(read(&bytes, &seals).is_err(), "something behind it");
+    assert!(decrypt_backup(&bytes, &seals).is_err(), "something behind it");
 }

@@ -18,7 +18,7 @@ use keystead_types::NodeId;
 use tokio::time::sleep;
 
 use crate::backup_folder::newest_verified_backup;
-use crate::backup_owner::{self, BackupOwner, Writer};
+use crate::backup_owner::{self, BackupOwner, WrittenBy};
 
 /// How often to check for a new backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,18 +26,18 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
-enum OpenDestination {
+enum DestinationClient {
     Dir(PathBuf),
     S3(s3::Bucket),
 }
 
 /// Copies scheduled backups to all configured destinations, forever.
 pub async fn run_copies(server: &RegionServer, schedule: &Schedule) {
-    join_all(schedule.copy_destinations.iter().map(|place| run_copies_to(server, schedule, place)))
+    join_all(schedule.copy_destinations.iter().map(|place| run_copy_loop(server, schedule, place)))
         .await;
 }
 
-async fn run_copies_to(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
+async fn run_copy_loop(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
     let (mut last, mut wait) = (None, INITIAL_RETRY_DELAY);
     loop {
         let newest = newest_verified_backup(server, schedule).await;
@@ -70,13 +70,13 @@ async fn copy_and_prune(
     owner: &BackupOwner,
     name: &str,
 ) -> io::Result<CopyListing> {
-    let store = OpenDestination::open(place).await?;
+    let store = DestinationClient::open(place).await?;
     let (mut copies, mut others) = (CopyListing::default(), Vec::new());
     for found in store.list_names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
         match owner.identify_writer(&found, &store.read_head(&found).await) {
-            Writer::ThisCluster => copies.owned.push(found),
-            Writer::Unproven => copies.possibly_owned.push(found),
-            Writer::OtherCluster => others.push(found),
+            WrittenBy::ThisCluster => copies.owned.push(found),
+            WrittenBy::Unproven => copies.possibly_owned.push(found),
+            WrittenBy::OtherCluster => others.push(found),
         }
     }
     backup_owner::warn_about_foreign_backups(place, copies.possibly_owned.len() + others.len());
@@ -97,7 +97,7 @@ async fn copy_and_prune(
     Ok(copies)
 }
 
-impl OpenDestination {
+impl DestinationClient {
     async fn open(place: &CopyDestination) -> io::Result<Self> {
         match place.s3() {
             None => Ok(Self::Dir(place.location().into())),

@@ -21,7 +21,10 @@ pub async fn start_ca_rotation(region: &RegionServer) -> Result<(), IdentityFile
     let sealed_key = super::ca::encrypt_ca_key(region, &new).map_err(|error| boot(error.into()))?;
     let certificate = new.certificate().to_vec();
     let operation = proto::RotateAuthority { certificate, sealed_key };
-    region.apply_system(command::Operation::RotateAuthority(operation)).await.map_err(boot)
+    region
+        .propose_system_checked(command::Operation::RotateAuthority(operation))
+        .await
+        .map_err(boot)
 }
 
 pub struct CaRotationProgress {
@@ -53,7 +56,7 @@ pub(crate) async fn advance_ca_rotation(region: &RegionServer) {
     }
     let step = authority.ca_rotation_step;
     let operation = command::Operation::AdvanceAuthority(proto::AdvanceAuthority { step });
-    match region.apply_system(operation).await {
+    match region.propose_system_checked(operation).await {
         Ok(()) => tracing::info!(step, "all members go by the next step to a new authority"),
         Err(error) => tracing::warn!(%error, "cannot go on to the new authority"),
     }

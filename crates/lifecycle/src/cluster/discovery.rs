@@ -12,7 +12,7 @@ use keystead_crypto::random;
 use keystead_crypto::region::ReceiverKeys;
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_raft::peer::join::{
-    self, Admission, Greeting, JoinHandler, JoinRequestError, JoiningNode, Secret, root_key_aad,
+    self, Admission, Greeting, JoinHandler, JoinRequestError, JoinSecret, JoiningNode, root_key_aad,
 };
 use keystead_raft::peer::{PeerListener, resolve_addresses};
 use keystead_raft::{NodeMetadata, RocksStore};
@@ -87,7 +87,8 @@ impl ClusterDiscovery<'_> {
                 Ok(bytes) => u64::from_be_bytes(bytes),
                 Err(error) => return (listener, Err(RegionError::from(error).into())),
             };
-            let host = Arc::new(NonMemberHost { name: self.name.to_owned(), instance_id: life });
+            let host =
+                Arc::new(NonMemberJoinHandler { name: self.name.to_owned(), instance_id: life });
             let mut outcome = Ok(false);
             let search = async { outcome = self.search(life).await };
             let listener = listener
@@ -122,7 +123,7 @@ impl ClusterDiscovery<'_> {
             match join::greet(seed, &self.join_credential.secret).await {
                 Ok(Greeting { is_member: true, .. }) => {
                     let Self { region, data_dir, seals, join_credential: ticket, .. } = self;
-                    match join_through(region, data_dir, seals, seed, ticket).await {
+                    match join_via_seed(region, data_dir, seals, seed, ticket).await {
                         Ok(()) => return Ok(SearchResult::Joined),
                         // This member may be cut off from its cluster, so try the other seeds.
                         Err(DiscoveryError::Request(error)) => refused = Some(error),
@@ -163,7 +164,7 @@ pub fn find_member_seed<'a>(
 ) -> BoxFuture<'a, Option<String>> {
     Box::pin(async move {
         // Without a join credential, send a dummy secret: a rejection reveals a member too.
-        let other = Secret::from_token(Vec::new(), &[0; 32]);
+        let other = JoinSecret::from_token(Vec::new(), &[0; 32]);
         let secret = ticket.map_or(&other, |ticket| &ticket.secret);
         let seeds = resolve_addresses(seeds).await;
         let asked = seeds.iter().map(|seed| async move {
@@ -196,7 +197,7 @@ pub fn join<'a>(
         for seed in &resolve_addresses(seeds).await {
             let why = match join::greet(seed, &ticket.secret).await {
                 Ok(Greeting { is_member: true, .. }) => {
-                    match join_through(region, data_dir, seals, seed, ticket).await {
+                    match join_via_seed(region, data_dir, seals, seed, ticket).await {
                         Err(DiscoveryError::Request(error)) => error.to_string(),
                         joined => return joined,
                     }
@@ -213,7 +214,7 @@ pub fn join<'a>(
     })
 }
 
-async fn join_through(
+async fn join_via_seed(
     region: &Region,
     data_dir: &Path,
     seals: &AutomaticSeals,
@@ -227,7 +228,7 @@ async fn join_through(
     if !secret.is_token() {
         let applicant = JoiningNode { node_id, public_key, recipient_public_keys: Vec::new() };
         let admission = join::request_admission(seed, secret, applicant).await?;
-        return format_as_member(region, data_dir, seals, &credentials, admission);
+        return init_member_data_dir(region, data_dir, seals, &credentials, admission);
     }
     let receiver = ReceiverKeys::generate().map_err(RegionError::from)?;
     let letter_keys = receiver.public_keys().to_vec();
@@ -251,10 +252,10 @@ async fn join_through(
         join::add_seal(seed, secret, node_id, sealed.clone()).await?;
         admission.wrapped_root_keys.push(sealed);
     }
-    format_as_member(region, data_dir, seals, &credentials, admission)
+    init_member_data_dir(region, data_dir, seals, &credentials, admission)
 }
 
-fn format_as_member(
+fn init_member_data_dir(
     region: &Region,
     data_dir: &Path,
     seals: &AutomaticSeals,
@@ -276,7 +277,7 @@ fn format_as_member(
     // Fail now if the node has automatic seals but none unwraps the root key: it could not start.
     // A node without automatic seals can start, and waits for an operator to unseal it.
     if !seals.is_empty() {
-        let (opened, failures) = seals.open(&format.wrapped_root_keys);
+        let (opened, failures) = seals.open_with_errors(&format.wrapped_root_keys);
         let root = seal::unseal(&opened, &format.wrapped_root_keys, format.cluster_id);
         root.map_err(|error| failures.into_iter().next().unwrap_or(error))
             .map_err(RegionError::from)?;
@@ -307,22 +308,22 @@ pub fn join_with_admission(
     issued: IssuedAdmission,
 ) -> Result<(), DiscoveryError> {
     let credentials = NodeKey::load(issued.node, &issued.private_key)?;
-    format_as_member(region, data_dir, seals, &credentials, issued.admission)
+    init_member_data_dir(region, data_dir, seals, &credentials, issued.admission)
 }
 
 /// Answers join protocol requests on a node that is not a member yet.
-struct NonMemberHost {
+struct NonMemberJoinHandler {
     name: String,
     instance_id: u64,
 }
 
 #[tonic::async_trait]
-impl JoinHandler for NonMemberHost {
+impl JoinHandler for NonMemberJoinHandler {
     fn greeting(&self) -> Greeting {
         Greeting { name: self.name.clone(), is_member: false, instance_id: self.instance_id }
     }
 
-    fn token_secret(&self, _token: &[u8]) -> Option<Secret> {
+    fn token_secret(&self, _token: &[u8]) -> Option<JoinSecret> {
         None
     }
 

@@ -86,7 +86,7 @@ pub fn check_for_rollback<'a>(
         let own = resolve_addresses(&[region.node().address().to_owned()]).await;
         let mut others = resolve_addresses(seeds).await;
         others.retain(|address| !own.contains(address));
-        region.node().check_rollback_at_seeds(&others).await
+        region.node().check_disk_rollback_with_seeds(&others).await
     })
 }
 

@@ -188,7 +188,7 @@ pub(super) fn renew_certificate(
     let certificate = authority.issue_certificate(credentials.node(), credentials.public_key())?;
     // Update memory before the disk, so that a full disk does not disconnect the node.
     identity.set_trusted_cas(&stored.trusted_cas())?;
-    identity.renew(&certificate)?;
+    identity.set_certificate(&certificate)?;
     credentials.store(data_dir, &certificate, &stored.trusted_cas())?;
     region.node().set_ca_rotation_step(stored.ca_rotation_step);
     Ok(())
@@ -203,7 +203,7 @@ pub async fn ensure_ca(region: &RegionServer) -> Result<ClusterCa, IdentityFileE
         let certificate = new.certificate().to_vec();
         let operation = proto::CreateAuthority { certificate, sealed_key };
         let operation = command::Operation::CreateAuthority(operation);
-        region.apply_system(operation).await.map_err(boot)?;
+        region.propose_system_checked(operation).await.map_err(boot)?;
     }
     Ok(load_ca(region)?)
 }

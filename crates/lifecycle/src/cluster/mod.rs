@@ -9,8 +9,8 @@ mod ca;
 mod ca_rotation;
 mod discovery;
 mod enrol;
-mod host;
 mod identity;
+mod join_handler;
 pub mod token;
 
 pub use crate::join_credential::JoinCredential;
@@ -21,6 +21,6 @@ pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
 pub use enrol::{Enrolment, check_for_rollback, enrol_until_removed};
-pub use host::{MemberJoinHost, issue_admission};
 pub use identity::ensure_ca;
 pub use identity::{IdentityFileError, NodeKey, ensure_identity, has_identity, run_renewals};
+pub use join_handler::{MemberJoinHandler, issue_admission};

@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keystead_crypto::digest::sha256;
 use keystead_crypto::{CryptoError, random};
-use keystead_raft::peer::join::Secret;
+use keystead_raft::peer::join::JoinSecret;
 use keystead_region::region::RegionServer;
 use keystead_state::proto;
 use keystead_types::{NodeId, UnixMillis};
@@ -38,8 +38,11 @@ pub fn issue(
 }
 
 /// Derives a token's secret from `header`: the token's id, expiry and optional node id.
-pub(super) fn derive_secret(region: &RegionServer, header: &[u8]) -> Result<Secret, CryptoError> {
-    Ok(Secret::from_token(header.to_vec(), &*region.keyring().join_secret(header)?))
+pub(super) fn derive_secret(
+    region: &RegionServer,
+    header: &[u8],
+) -> Result<JoinSecret, CryptoError> {
+    Ok(JoinSecret::from_token(header.to_vec(), &*region.keyring().join_secret(header)?))
 }
 
 /// Builds the record that marks a token as used. Returns `None` unless the token is of the expected

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, file};
+use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file};
 use keystead_hsm::{Pkcs11Error, Pkcs11Key};
 
 use super::kms::KmsKey;
@@ -29,7 +29,7 @@ impl AutomaticSeals {
     }
 
     /// Whether a key provider is configured for this kind of seal, even if the provider is down.
-    pub(super) fn has_provider_for(&self, kind: Kind) -> bool {
+    pub(super) fn has_provider_for(&self, kind: SealKind) -> bool {
         self.providers().any(|provider| provider.kind() == kind)
     }
 
@@ -55,7 +55,7 @@ impl AutomaticSeals {
     }
 
     /// Returns the seals that open, and the errors of those that do not.
-    pub fn open(&self, roots: &[WrappedRootKey]) -> (Vec<Seal>, Vec<SealError>) {
+    pub fn open_with_errors(&self, roots: &[WrappedRootKey]) -> (Vec<Seal>, Vec<SealError>) {
         let (mut seals, mut failures) = (Vec::new(), Vec::new());
         for opened in self.open_each(roots) {
             match opened {
@@ -71,7 +71,7 @@ impl AutomaticSeals {
     /// # Errors
     /// At least one seal failed, and none opened.
     pub fn open_any(&self, roots: &[WrappedRootKey]) -> Result<Vec<Seal>, SealError> {
-        let (seals, failures) = self.open(roots);
+        let (seals, failures) = self.open_with_errors(roots);
         match failures.into_iter().next() {
             Some(failure) if seals.is_empty() => Err(failure),
             _ => Ok(seals),
@@ -107,7 +107,7 @@ impl AutomaticSeals {
     ///
     /// # Errors
     /// No such provider is configured, or it rejects the request.
-    pub(super) fn create_seal(&self, kind: Kind) -> Result<Seal, SealError> {
+    pub(super) fn create_seal(&self, kind: SealKind) -> Result<Seal, SealError> {
         let provider = self.providers().find(|provider| provider.kind() == kind);
         let unset = || format!("the configuration of this node names none; see seal.{kind}_…");
         provider.ok_or_else(|| SealError::External(unset()))?.create_seal()
@@ -115,10 +115,10 @@ impl AutomaticSeals {
 }
 
 impl KeyProvider<'_> {
-    fn kind(self) -> Kind {
+    fn kind(self) -> SealKind {
         match self {
-            Self::Pkcs11(_) => Kind::Pkcs11,
-            Self::Kms(_) => Kind::Kms,
+            Self::Pkcs11(_) => SealKind::Pkcs11,
+            Self::Kms(_) => SealKind::Kms,
         }
     }
 
@@ -144,8 +144,9 @@ impl KeyProvider<'_> {
 
     /// Lazily opens a seal for each of `roots` that was wrapped by a seal of this provider's kind.
     fn open_each(self, roots: &[WrappedRootKey]) -> impl Iterator<Item = Result<Seal, SealError>> {
-        let own =
-            roots.iter().filter(move |root| Kind::from_seal_id(&root.seal_id) == Some(self.kind()));
+        let own = roots
+            .iter()
+            .filter(move |root| SealKind::from_seal_id(&root.seal_id) == Some(self.kind()));
         own.map(move |root| {
             let (parameters, id) = (&root.parameters, &root.seal_id);
             let key = match self {

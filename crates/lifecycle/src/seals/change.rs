@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::PoisonError;
 
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
-use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, file, passphrase};
+use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file, passphrase};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::proto as state;
@@ -20,7 +20,7 @@ pub enum NewSeal {
     /// Secret shares: how many are needed to unseal, and how many are created.
     Shares(u8, u8),
     /// A PKCS#11 token or another KMS, as set in this node's configuration.
-    External(Kind),
+    External(SealKind),
 }
 
 pub struct CreatedSeal {
@@ -34,7 +34,7 @@ pub struct CreatedSeal {
 pub struct SealStatus {
     pub id: String,
     /// For a share-based seal: how many shares are needed to unseal, and how many exist.
-    pub shares: Option<(u8, u8)>,
+    pub threshold_and_count: Option<(u8, u8)>,
     pub opens_automatically: bool,
 }
 
@@ -104,7 +104,7 @@ pub async fn add_wrapped_root_key(
     root: WrappedRootKey,
 ) -> Result<(), SealChangeError> {
     let change = state::ChangeSeals { add: vec![root.into()], remove: Vec::new() };
-    Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
+    Ok(server.propose_system_checked(command::Operation::ChangeSeals(change)).await?)
 }
 
 /// Checks whether removing the seals in `remove` would leave only seals that may not work. Returns
@@ -132,16 +132,18 @@ pub async fn remove_seals(
         return Err(SealChangeError::NoUsableSealLeft);
     }
     let change = state::ChangeSeals { add: Vec::new(), remove };
-    Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
+    Ok(server.propose_system_checked(command::Operation::ChangeSeals(change)).await?)
 }
 
 /// Describes the seal of each wrapped root key, and whether this node opens it without an operator.
 pub fn seal_statuses(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Vec<SealStatus> {
-    let (open_seals, _) = automatic.open(roots);
+    let (open_seals, _) = automatic.open_with_errors(roots);
     let state = |root: &WrappedRootKey| SealStatus {
         id: root.seal_id.clone(),
-        shares: match Kind::from_seal_id(&root.seal_id) {
-            Some(Kind::Shares) => ShareScheme::parse(root).ok().map(|of| (of.threshold, of.count)),
+        threshold_and_count: match SealKind::from_seal_id(&root.seal_id) {
+            Some(SealKind::Shares) => {
+                ShareScheme::parse(root).ok().map(|of| (of.threshold, of.count))
+            }
             _ => None,
         },
         opens_automatically: open_seals.iter().any(|seal| seal.matches(root)),
@@ -151,15 +153,15 @@ pub fn seal_statuses(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Ve
 
 /// Whether one of these seals is manual: a passphrase or shares.
 pub fn has_manual_seal(roots: &[WrappedRootKey]) -> bool {
-    roots.iter().any(|root| Kind::from_seal_id(&root.seal_id).is_some_and(Kind::is_manual))
+    roots.iter().any(|root| SealKind::from_seal_id(&root.seal_id).is_some_and(SealKind::is_manual))
 }
 
-pub fn warnings(seals: &[SealStatus]) -> Vec<&'static str> {
+pub fn seal_setup_warnings(seals: &[SealStatus]) -> Vec<&'static str> {
     let mut warnings = Vec::new();
     if seals.len() < 2 {
         warnings.push("there is one seal: whoever loses it loses every key; add another one");
     }
-    if seals.iter().all(|seal| Kind::from_seal_id(&seal.id) == Some(Kind::Kms)) {
+    if seals.iter().all(|seal| SealKind::from_seal_id(&seal.id) == Some(SealKind::Kms)) {
         warnings.push("no seal opens without another KMS; add one that does");
     }
     if !seals.iter().any(|seal| seal.opens_automatically) {

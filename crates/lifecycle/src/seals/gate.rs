@@ -9,7 +9,7 @@ use std::{fmt, io};
 use futures::future::BoxFuture;
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::region::ReceiverKeys;
-use keystead_crypto::seal::{self, Kind, Seal, SealError, WrappedRootKey};
+use keystead_crypto::seal::{self, Seal, SealError, SealKind, WrappedRootKey};
 use keystead_raft::NodeMetadata;
 use keystead_raft::peer::join::{self, JoinRequestError, root_key_aad};
 use keystead_types::ClusterId;
@@ -105,9 +105,9 @@ impl UnsealGate {
         Box::pin(async move {
             let roots = &format.wrapped_root_keys;
             let later =
-                |kind: Kind| kind.is_manual() || self.automatic_seals.has_provider_for(kind);
+                |kind: SealKind| kind.is_manual() || self.automatic_seals.has_provider_for(kind);
             let may_be_opened =
-                roots.iter().any(|root| Kind::from_seal_id(&root.seal_id).is_some_and(later));
+                roots.iter().any(|root| SealKind::from_seal_id(&root.seal_id).is_some_and(later));
             let (mut last_logged, mut attempt) = (String::new(), None);
             loop {
                 let why = if self.has_sealed_marker() {
@@ -243,7 +243,7 @@ impl UnsealGate {
     }
 
     /// Undoes [`Self::seal_node`] without a secret. Fails unless an automatic seal works.
-    pub async fn unseal_automatically(&self) -> Result<(), UnsealError> {
+    pub async fn resume_automatic_unsealing(&self) -> Result<(), UnsealError> {
         let sealed_format = lock(&self.state).metadata_while_sealed.clone();
         let format = sealed_format.ok_or(UnsealError::NotSealed)?;
         self.open_automatic_seal(&format.wrapped_root_keys, format.cluster_id)

@@ -18,7 +18,7 @@ mod root_rotation;
 mod secrets;
 
 pub use automatic::AutomaticSeals;
-pub use change::{NewSeal, SealStatus, has_manual_seal, seal_statuses, warnings};
+pub use change::{NewSeal, SealStatus, has_manual_seal, seal_setup_warnings, seal_statuses};
 pub use change::{
     add_seal, add_wrapped_root_key, confirm_seal, remove_seals, unverified_remaining_seals,
 };
@@ -28,7 +28,7 @@ pub use keystead_hsm::Pkcs11Key;
 pub use kms::KmsKey;
 pub use open_seals::keep_seals_open;
 pub use prepared::{NextRootKey, PreparedChanges};
-pub use root_rotation::ManualSeals;
+pub use root_rotation::ManualSealOptions;
 pub use root_rotation::{prepare_root_key, rotate_root_key};
 pub use secrets::FailedAttempts;
 pub use secrets::{SecretCollector, SecretError, UnsealProgress};

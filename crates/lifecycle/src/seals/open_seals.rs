@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use keystead_crypto::seal::{Kind, WrappedRootKey};
+use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use tokio::time::{Instant, sleep};
@@ -55,7 +55,7 @@ async fn report_usable_seals(
 ) {
     let roots = server.view().wrapped_root_keys().to_vec();
     let kept = |root: &&WrappedRootKey| {
-        let kind = Kind::from_seal_id(&root.seal_id);
+        let kind = SealKind::from_seal_id(&root.seal_id);
         kind.is_some_and(|kind| automatic.has_provider_for(kind))
             && server.keyring().has_open_seal(root)
     };
@@ -76,7 +76,7 @@ async fn report_usable_seals(
 /// Returns the automatic seals that this node has not opened.
 fn closed_seals(server: &RegionServer) -> Vec<WrappedRootKey> {
     let mut roots = server.view().wrapped_root_keys().to_vec();
-    roots.retain(|root| !Kind::from_seal_id(&root.seal_id).is_some_and(Kind::is_manual));
+    roots.retain(|root| !SealKind::from_seal_id(&root.seal_id).is_some_and(SealKind::is_manual));
     roots.retain(|root| !server.keyring().has_open_seal(root));
     roots
 }
@@ -87,7 +87,7 @@ async fn try_open_seals(
     closed: Vec<WrappedRootKey>,
     log_failures: bool,
 ) {
-    let opening = tokio::task::spawn_blocking(move || automatic.open(&closed));
+    let opening = tokio::task::spawn_blocking(move || automatic.open_with_errors(&closed));
     let (seals, failures) = opening.await.unwrap_or_default();
     server.keyring().add_open_seals(seals);
     if log_failures && !failures.is_empty() {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::random;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
-use keystead_crypto::seal::{Kind, Seal, SealError, WrappedRootKey, passphrase};
+use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, passphrase};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -26,7 +26,7 @@ use super::{AutomaticSeals, NextRootKey, PreparedChanges, SealChangeError};
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The operator's choices for the next root key's manual seals: shares and a passphrase.
-pub struct ManualSeals {
+pub struct ManualSealOptions {
     /// The threshold and the total number of shares; `None` keeps the current numbers.
     pub shares: Option<(u8, u8)>,
     pub passphrase: Option<Zeroizing<String>>,
@@ -37,7 +37,7 @@ pub struct ManualSeals {
 pub async fn prepare_root_key(
     server: &RegionServer,
     prepared: &PreparedChanges,
-    manual: ManualSeals,
+    manual: ManualSealOptions,
     automatic: AutomaticSeals,
 ) -> Result<(Arc<NextRootKey>, Vec<Share>), SealChangeError> {
     let view = latest_view(server).await?;
@@ -45,7 +45,7 @@ pub async fn prepare_root_key(
     let roots = view.wrapped_root_keys().to_vec();
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
-    let made = tokio::task::spawn_blocking(move || next_seals(&roots, manual, &automatic));
+    let made = tokio::task::spawn_blocking(move || choose_next_seals(&roots, manual, &automatic));
     let NextSeals { seals, shares, unopened_seal_ids, open_errors } = made.await??;
     let (members, root) =
         (member_names(server), Arc::new(server.keyring().generate_next_root_key()?));
@@ -103,7 +103,7 @@ pub async fn rotate_root_key(
         replaced: next.replaced_seal_ids.clone(),
         domain_keys,
     };
-    match server.apply_system(command::Operation::RotateRoot(rotate)).await {
+    match server.propose_system_checked(command::Operation::RotateRoot(rotate)).await {
         Ok(()) => {
             prepared.next_root_key.lock().unwrap_or_else(PoisonError::into_inner).take();
             Ok(unreached)
@@ -155,27 +155,27 @@ struct NextSeals {
 }
 
 /// Chooses the seals of the next root key: automatic seals stay, and manual seals are replaced.
-fn next_seals(
+fn choose_next_seals(
     roots: &[WrappedRootKey],
-    manual: ManualSeals,
+    manual: ManualSealOptions,
     automatic: &AutomaticSeals,
 ) -> Result<NextSeals, SealChangeError> {
-    let ManualSeals { shares: requested, passphrase: text } = manual;
-    let (mut seals, open_errors) = automatic.open(roots);
+    let ManualSealOptions { shares: requested, passphrase: text } = manual;
+    let (mut seals, open_errors) = automatic.open_with_errors(roots);
     seals.retain(|seal| roots.iter().any(|root| seal.matches(root)));
     let (mut scheme, mut unopened_seal_ids) = (requested, Vec::new());
     for root in roots.iter().filter(|root| !seals.iter().any(|seal| seal.matches(root))) {
         let id = &root.seal_id;
-        let remedy = match Kind::from_seal_id(id) {
-            Some(Kind::Shares) if scheme.is_none() => {
+        let remedy = match SealKind::from_seal_id(id) {
+            Some(SealKind::Shares) if scheme.is_none() => {
                 let before = ShareScheme::parse(root)?;
                 scheme = Some((before.threshold, before.count));
                 continue;
             }
-            Some(Kind::Shares) if requested.is_some() => continue,
-            Some(Kind::Shares) => "use --shares M/N to replace all shares by one new set",
-            Some(Kind::Passphrase) if text.is_some() => continue,
-            Some(Kind::Passphrase) => "use --passphrase to set a new passphrase",
+            Some(SealKind::Shares) if requested.is_some() => continue,
+            Some(SealKind::Shares) => "use --shares M/N to replace all shares by one new set",
+            Some(SealKind::Passphrase) if text.is_some() => continue,
+            Some(SealKind::Passphrase) => "use --passphrase to set a new passphrase",
             _ => {
                 unopened_seal_ids.push(id.clone());
                 continue;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::seal::shares::{self, Share, ShareError, ShareScheme};
-use keystead_crypto::seal::{self, Kind, Seal, SealError, WrappedRootKey, passphrase};
+use keystead_crypto::seal::{self, Seal, SealError, SealKind, WrappedRootKey, passphrase};
 use keystead_types::ClusterId;
 
 /// How long an incomplete set of shares is kept.
@@ -134,8 +134,9 @@ fn open_with_passphrase(
     roots: &[WrappedRootKey],
 ) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
     let mut failure = SecretError::NoPassphraseSeal;
-    for root in
-        roots.iter().filter(|root| Kind::from_seal_id(&root.seal_id) == Some(Kind::Passphrase))
+    for root in roots
+        .iter()
+        .filter(|root| SealKind::from_seal_id(&root.seal_id) == Some(SealKind::Passphrase))
     {
         match passphrase::open(text, root) {
             Ok(seal) => {
@@ -153,7 +154,7 @@ fn open_with_passphrase(
 
 /// Whether the text was probably meant to be a share.
 fn looks_like_share(text: &str) -> bool {
-    text.trim_start().to_lowercase().starts_with(Kind::Shares.name())
+    text.trim_start().to_lowercase().starts_with(SealKind::Shares.name())
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ mod tests {
         for line in lines {
             headers.append(HEADER, http::HeaderValue::from_static(line));
         }
-        let trusted: keystead_types::Network = "10.0.0.0/8".parse().unwrap();
+        let trusted: keystead_types::IpNetwork = "10.0.0.0/8".parse().unwrap();
         let peer = "10.0.0.1".parse().unwrap();
         client_address(peer, &headers, |address| trusted.contains(address)).to_string()
     }

@@ -11,13 +11,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::HeaderMap;
-use keystead_types::Network;
+use keystead_types::IpNetwork;
 use tokio::io::AsyncRead;
 
 /// The trusted proxies, and how they report the client's address.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProxyOptions {
-    pub trusted_networks: Vec<Network>,
+    pub trusted_networks: Vec<IpNetwork>,
     /// Whether proxy connections start with a header of the PROXY protocol, version 2.
     pub proxy_protocol: bool,
     /// Whether proxies send `X-Forwarded-For`, and `X-Forwarded-Proto` if they terminate TLS.

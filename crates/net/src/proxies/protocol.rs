@@ -15,9 +15,9 @@ const FIXED_PART_LEN: usize = 16;
 const MAX_VARIABLE_LEN: usize = 4096;
 const VERSION: u8 = 2;
 /// The command for a connection that the proxy makes for itself, such as a health check.
-const LOCAL: u8 = 0;
+const COMMAND_LOCAL: u8 = 0;
 /// The command for a connection that the proxy relays for a client.
-const PROXY: u8 = 1;
+const COMMAND_PROXY: u8 = 1;
 /// Values of the family/transport byte: TCP over IPv4 and over IPv6.
 const TCP4: u8 = 0x11;
 const TCP6: u8 = 0x21;
@@ -33,7 +33,7 @@ pub(super) async fn read_header(
     let len = usize::from(u16::from_be_bytes([high, low]));
     if rest != SIGNATURE
         || command >> 4 != VERSION
-        || command & 0xF > PROXY
+        || command & 0xF > COMMAND_PROXY
         || len > MAX_VARIABLE_LEN
     {
         return Err(malformed());
@@ -41,7 +41,7 @@ pub(super) async fn read_header(
     let mut addresses = vec![0; len];
     stream.read_exact(&mut addresses).await?;
     match (command & 0xF, family) {
-        (LOCAL, _) => Ok(None),
+        (COMMAND_LOCAL, _) => Ok(None),
         (_, TCP4) => {
             source_address(&addresses, 12).map(|bytes| Some(Ipv4Addr::from_octets(bytes).into()))
         }

@@ -3,7 +3,7 @@
 mod controls;
 mod directory;
 mod faults;
-mod local_kms;
+mod local_kms_seed;
 mod regions;
 pub mod seed;
 
@@ -20,7 +20,7 @@ use keystead_types::Region;
 use tokio_util::sync::CancellationToken;
 
 use crate::serve;
-use crate::signals::Signals;
+use crate::signals::ShutdownSignals;
 use regions::DevNode;
 use seed::Seed;
 
@@ -33,7 +33,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
 /// Reads a seed file (the initial contents of the node): TOML, or YAML in the format of local-kms.
 pub fn read_seed(path: &Path) -> Result<Seed> {
-    let parse = if local_kms::is_yaml(path) { local_kms::parse } else { Seed::parse };
+    let parse = if local_kms_seed::is_yaml(path) { local_kms_seed::parse } else { Seed::parse };
     let failed = || format!("read seed file {}", path.display());
     let text = std::fs::read_to_string(path).with_context(failed)?;
     parse(text.trim_start_matches('\u{feff}')).with_context(failed)
@@ -44,7 +44,7 @@ pub fn read_seed(path: &Path) -> Result<Seed> {
 pub async fn run(
     config: DevConfig,
     address: SocketAddr,
-    signals: Signals,
+    signals: ShutdownSignals,
     announce: fn(&NewAccount, &Region, SocketAddr, SocketAddr) -> Result<()>,
 ) -> Result<()> {
     let listener = Listener::bind(address, None).await?;

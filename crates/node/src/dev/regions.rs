@@ -9,7 +9,7 @@ use keystead_admin_api::proto::DeclaredState;
 use keystead_audit::{AuditTrail, RecentEvents, Sink};
 use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
-use keystead_lifecycle::boot::{self, DataLocation, NewKey, NodeSetup};
+use keystead_lifecycle::boot::{self, DataLocation, NodeSetup, PredefinedKey};
 use keystead_peers::LocalRegionTransport;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::faults::Faults;
@@ -29,7 +29,7 @@ pub struct DevConfig {
     pub data_dir: Option<PathBuf>,
     pub regions: Vec<Region>,
     pub accounts: Vec<NewAccount>,
-    pub keys: Vec<NewKey>,
+    pub keys: Vec<PredefinedKey>,
     pub declared_state: Option<(PathBuf, DeclaredState)>,
     pub external_config: ExternalConfig,
     /// Shows the access keys of the accounts that `declared_state` creates.
@@ -82,7 +82,7 @@ impl DevNode {
 impl DevConfig {
     async fn start(&self) -> Result<Arc<ResettableState>> {
         let mut opened = Vec::new();
-        let started = Box::pin(self.start_all(&mut opened)).await;
+        let started = Box::pin(self.start_regions(&mut opened)).await;
         if started.is_err() {
             // Shutdown errors are ignored in favour of the start error.
             let _ = serve::shut_down(&opened, Ok(())).await;
@@ -90,7 +90,7 @@ impl DevConfig {
         started.map(Arc::new)
     }
 
-    async fn start_all(&self, regions: &mut Vec<Arc<ServedRegion>>) -> Result<ResettableState> {
+    async fn start_regions(&self, regions: &mut Vec<Arc<ServedRegion>>) -> Result<ResettableState> {
         let (calls, faults) = (Arc::<RecentEvents>::default(), Arc::<Faults>::default());
         let mut sinks: Vec<Arc<dyn Sink>> = vec![Arc::new(std::io::stderr())];
         if self.data_dir.is_none() {

@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
-use keystead_lifecycle::boot::NewKey;
+use keystead_lifecycle::boot::PredefinedKey;
 use keystead_region::accounts::NewAccount;
 use keystead_types::{AccessKeyId, AccountId, AliasName, KeyId, KeySpec, KeyUsage};
 use rustls::pki_types::PrivateKeyDer;
@@ -88,7 +88,7 @@ impl Seed {
     }
 
     /// Returns the keys to create. Keys without an account belong to `owner`.
-    pub fn to_keys(&self, owner: AccountId) -> Result<Vec<NewKey>> {
+    pub fn to_keys(&self, owner: AccountId) -> Result<Vec<PredefinedKey>> {
         let new =
             |key: &KeySeed| key.to_new_key(owner).with_context(|| format!("seed key {}", key.id));
         self.keys.iter().map(new).collect()
@@ -96,7 +96,7 @@ impl Seed {
 }
 
 impl KeySeed {
-    fn to_new_key(&self, owner: AccountId) -> Result<NewKey> {
+    fn to_new_key(&self, owner: AccountId) -> Result<PredefinedKey> {
         let material = self.parse_material()?;
         let spec = material.spec();
         let usage = match (&self.usage, &material) {
@@ -110,7 +110,7 @@ impl KeySeed {
             "{spec} keys cannot have the usage {usage}"
         );
         let aliases = self.aliases.iter().map(|name| name.parse::<AliasName>());
-        Ok(NewKey {
+        Ok(PredefinedKey {
             account: self.account.as_deref().map_or(Ok(owner), str::parse)?,
             id: self.id.parse::<KeyId>().context("the id must be a UUID in lower case")?,
             material: material.into(),

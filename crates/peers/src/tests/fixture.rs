@@ -139,8 +139,8 @@ impl TwoRegions {
     pub(super) async fn deliver_all(&self) {
         for _ in 0..6 {
             for (from, to) in [(&self.exchange_a, &self.b), (&self.exchange_b, &self.a)] {
-                let peer = peer_of(from.region(), to);
-                from.exchange(&peer).await.unwrap();
+                let peer = peer_record(from.region(), to);
+                from.exchange_once(&peer).await.unwrap();
             }
         }
     }
@@ -160,7 +160,7 @@ impl TwoRegions {
             let view = region.view();
             let settled = |key: &Arc<Key>| {
                 !matches!(key.state, KeyState::Creating | KeyState::Updating)
-                    && !key.is_propagating()
+                    && !key.has_propagating_material()
             };
             view.outbox_len(&peer.parse().unwrap()) == 0
                 && view.multi_region_keys().filter_map(|id| view.key(&id)).all(settled)
@@ -168,7 +168,7 @@ impl TwoRegions {
     }
 }
 
-pub(super) fn peer_of(region: &RegionServer, peer: &RegionServer) -> RegionPeer {
+pub(super) fn peer_record(region: &RegionServer, peer: &RegionServer) -> RegionPeer {
     let view = region.view();
     RegionPeer::clone(view.region_peer(peer.name()).unwrap())
 }
@@ -178,7 +178,8 @@ pub(super) async fn create_key(region: &RegionServer, multi_region: bool) -> Key
     let id = KeyId::from_random(random::bytes().unwrap(), multi_region);
     let account: AccountId = ACCOUNT.parse().unwrap();
     let (spec, usage) = (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
-    let material = region.new_material(&region.view(), account, id, spec, usage).await.unwrap();
+    let material =
+        region.generate_material(&region.view(), account, id, spec, usage).await.unwrap();
     let command = proto::CreateKey {
         key: Some(id.into()),
         account: account.number(),
@@ -212,7 +213,7 @@ pub(super) async fn create_replicated_key(from: &RegionServer, to: &str) -> KeyI
 pub(super) async fn rotate_key(region: &RegionServer, id: KeyId) -> bool {
     let view = region.view();
     let Some(key) = view.key(&id) else { return false };
-    let material = region.new_material_for_key(&view, key).await.unwrap();
+    let material = region.generate_material_for_key(&view, key).await.unwrap();
     let command = proto::RotateKey { key: Some(id.into()), material: Some(material) };
     propose(region, command::Operation::RotateKey(command)).await
 }

@@ -9,18 +9,18 @@ use prost::Message;
 
 use super::fixture::{
     MessageKind, REGION_B, RecordingTransport, Transcript, TwoRegions, create_replicated_key,
-    peer_of, rotate_key, start_region,
+    peer_record, rotate_key, start_region,
 };
 use crate::tests::fixture::null_audit_trail;
 use crate::transport::RegionTransport;
 use crate::wire::{Between, Delivery, Greeting, Receipt, Signed, Welcome};
-use crate::{ExchangeError, PeerExchange, ensure_identity};
+use crate::{ExchangeError, PeerExchange, ensure_region_identity};
 
 /// The number of forgeries tried. `KEYSTEAD_FORGERIES` overrides it.
-const FORGERIES: usize = 3_000;
+const DEFAULT_FORGERY_COUNT: usize = 3_000;
 
 /// Returns the part of a Region's state that a message could change.
-fn replicated_state(
+fn state_affected_by_messages(
     view: &View,
     peer: &str,
     id: KeyId,
@@ -89,7 +89,8 @@ impl RegionTransport for ForgingTransport {
 }
 
 fn forgery_count() -> usize {
-    std::env::var("KEYSTEAD_FORGERIES").map_or(FORGERIES, |count| count.parse().unwrap())
+    std::env::var("KEYSTEAD_FORGERIES")
+        .map_or(DEFAULT_FORGERY_COUNT, |count| count.parse().unwrap())
 }
 
 fn seeded_rng() -> Rng {
@@ -111,11 +112,11 @@ async fn forged_and_replayed_requests_are_rejected() {
         world.deliver_all().await;
     }
     assert!(rotate_key(&world.a, id).await);
-    let (view, peer) = (world.a.view(), peer_of(&world.a, &world.b));
+    let (view, peer) = (world.a.view(), peer_record(&world.a, &world.b));
     let standing = world.exchange_a.query_replica(&view, &peer, id).await.unwrap();
     assert_eq!(standing.state, KeyState::Enabled);
     let recorded = transcript.all();
-    let before = replicated_state(&world.b.view(), "us-east-1", id);
+    let before = state_affected_by_messages(&world.b.view(), "us-east-1", id);
     let mut random = seeded_rng();
     let (mut tried, mut taken) = (0, 0);
     while tried < forgery_count() {
@@ -134,12 +135,12 @@ async fn forged_and_replayed_requests_are_rejected() {
         if *kind != MessageKind::Greeting {
             tried += 1;
             taken += usize::from(world.exchange_b.receive_delivery(&forged).await.is_ok());
-            taken += usize::from(world.exchange_b.answer_question(&forged).await.is_ok());
+            taken += usize::from(world.exchange_b.answer_replica_query(&forged).await.is_ok());
         }
     }
     println!("{tried} altered or replayed: {taken} taken");
     assert_eq!(taken, 0);
-    assert_eq!(replicated_state(&world.b.view(), "us-east-1", id), before);
+    assert_eq!(state_affected_by_messages(&world.b.view(), "us-east-1", id), before);
     world.deliver_all().await;
     assert_eq!(world.b.view().key(&id).unwrap().materials.len(), 7);
 }
@@ -165,8 +166,8 @@ async fn forged_and_replayed_responses_are_rejected() {
     let recorded = transcript.all();
     let liar = Arc::clone(&liars.lock().unwrap()[0]);
     assert!(rotate_key(&world.a, id).await);
-    let peer = peer_of(&world.a, &world.b);
-    let before = replicated_state(&world.a.view(), REGION_B, id);
+    let peer = peer_record(&world.a, &world.b);
+    let before = state_affected_by_messages(&world.a.view(), REGION_B, id);
     let mut random = seeded_rng();
     let mut believed = 0;
     for _ in 0..forgery_count() / 10 {
@@ -179,10 +180,10 @@ async fn forged_and_replayed_responses_are_rejected() {
         let lie = if replayed { signed.clone() } else { forge(&mut random, &recorded, signed) };
         let place = if random.bool() { &liar.forged_welcome } else { &liar.forged_receipt };
         *place.lock().unwrap() = Some(lie);
-        believed += usize::from(world.exchange_a.exchange(&peer).await.is_ok());
+        believed += usize::from(world.exchange_a.exchange_once(&peer).await.is_ok());
     }
     assert_eq!(believed, 0);
-    assert_eq!(replicated_state(&world.a.view(), REGION_B, id), before);
+    assert_eq!(state_affected_by_messages(&world.a.view(), REGION_B, id), before);
     world.deliver_all().await;
     assert_eq!(world.b.view().key(&id).unwrap().materials.len(), 2);
 }
@@ -192,7 +193,7 @@ async fn forged_and_replayed_responses_are_rejected() {
 async fn messages_from_a_non_peer_region_are_rejected() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
     let stranger = start_region("ap-south-1").await;
-    ensure_identity(&stranger).await.unwrap();
+    ensure_region_identity(&stranger).await.unwrap();
     let exchange = PeerExchange::new(Arc::clone(&stranger), null_audit_trail());
     let view = stranger.view();
     let to = world.b.view().cluster_id().unwrap().bytes().to_vec();
@@ -214,7 +215,7 @@ async fn messages_from_a_non_peer_region_are_rejected() {
 async fn signatures_are_valid_for_one_message_type_only() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
     let view = world.a.view();
-    let between = world.exchange_a.addressing(&view, &peer_of(&world.a, &world.b)).unwrap();
+    let between = world.exchange_a.addressing_to(&view, &peer_record(&world.a, &world.b)).unwrap();
     let (between, session) = (Some(between), vec![7; 16]);
     let receipt = Receipt { between: between.clone(), session: session.clone(), through: 0 };
     let delivery = Delivery { between: between.clone(), session, letter: Vec::new() };

@@ -1,8 +1,8 @@
 //! Tests with two Regions in one process and a faulty or hostile transport between them.
 
-mod disasters;
+mod after_restart;
 mod faults;
 mod fixture;
 mod forgeries;
+mod random_failovers;
 mod secrecy;
-mod start;

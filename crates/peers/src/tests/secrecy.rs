@@ -57,7 +57,7 @@ async fn peer_traffic_leaks_no_key_material_or_metadata() {
     assert!(rotate_key(&world.b, shared).await);
     let view = world.b.view();
     let (_, message) = view.outbox(world.a.name()).next().unwrap();
-    let open = world.exchange_b.unwrap_message(&view, message).unwrap().encode_to_vec();
+    let open = world.exchange_b.unwrap_outgoing_material(&view, message).unwrap().encode_to_vec();
     let key = view.key(&shared).unwrap();
     let newest = world.b.unwrapped_material(&view, key, key.materials.last().unwrap()).unwrap();
     assert!(occurs_in(&newest.encode(), &open) && occurs_in(shared.bytes(), &open));

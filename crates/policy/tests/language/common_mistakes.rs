@@ -1,6 +1,6 @@
 //! Tests of mistakes that policy evaluators commonly make.
 
-use keystead_policy::{Caller, Context, Policies, Query, Rules, Verdict, decide};
+use keystead_policy::{Caller, Context, Policies, Query, RulesVersion, Verdict, decide};
 
 use crate::{KEY, alice, parse_key_policy, policy_with_statement};
 
@@ -26,7 +26,7 @@ pub(super) fn allows_encrypt(
         owner: "111122223333".parse().unwrap(),
         context,
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     decide(&query, &Policies { resource: Some(&parse_key_policy(&text)), ..Policies::default() })
         .is_allow()
@@ -47,7 +47,7 @@ fn federated_principals_do_not_match_by_prefix() {
             owner: "111122223333".parse().unwrap(),
             context: &context,
             encryption_context: &[],
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         let key = parse_key_policy(&policy_with_statement(deny));
         matches!(
@@ -132,7 +132,7 @@ fn version_defaults_to_2008_which_has_no_variables() {
                 owner: "111122223333".parse().unwrap(),
                 context: &context,
                 encryption_context: &[],
-                rules: Rules::Current,
+                rules: RulesVersion::Current,
             };
             decide(&query, &Policies { resource: Some(&document), ..Policies::default() })
                 .is_allow()

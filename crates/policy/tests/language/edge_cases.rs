@@ -1,9 +1,10 @@
 //! Tests of edge cases that the documented policies do not cover: limits, characters and names.
 
 use keystead_policy::{
-    Caller, Context, DecidedBy, Document, Grant, Kind, MAX_IDENTITY_POLICY_BYTES,
-    MAX_KEY_POLICY_BYTES, Mismatch, MissingPermission, NamedDocument, NamedPrincipal, Policies,
-    PolicySource, Query, Reason, Rules, StatementRef, Verdict, decide, decide_retirement,
+    Caller, Context, DecidedBy, Document, Grant, ImplicitDenyReason, Kind,
+    MAX_IDENTITY_POLICY_BYTES, MAX_KEY_POLICY_BYTES, Mismatch, NamedDocument, NamedPrincipal,
+    Policies, PolicySource, Query, Reason, RulesVersion, StatementRef, Verdict, decide,
+    decide_retirement,
 };
 
 use crate::common_mistakes::allows_encrypt;
@@ -19,7 +20,7 @@ fn query<'a>(caller: &'a Caller, action: &'a str, context: &'a Context) -> Query
         owner: "111122223333".parse().unwrap(),
         context,
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     }
 }
 
@@ -343,7 +344,7 @@ fn retiring_a_grant_ignores_the_key_policy_and_other_grants() {
     let policies = Policies { resource: Some(&denied), identity: &identity, ..Policies::default() };
     assert_eq!(ask(policies), allowed);
     let policies = Policies { grants: &another, ..Policies::default() };
-    assert_eq!(ask(policies), Verdict::ImplicitDeny(MissingPermission::Identity));
+    assert_eq!(ask(policies), Verdict::ImplicitDeny(ImplicitDenyReason::Identity));
 }
 
 #[test]
@@ -365,7 +366,7 @@ fn verdicts_and_mismatches_display_as_text() {
         (Verdict::Allow { by: DecidedBy::Grant("g"), also_by: None }, "allowed by grant g"),
         (Verdict::ExplicitDeny(mine), "denied by identity-based policy mine, statement 2 (a)"),
         (
-            Verdict::ImplicitDeny(MissingPermission::Identity),
+            Verdict::ImplicitDeny(ImplicitDenyReason::Identity),
             "denied: no identity-based policy allows it",
         ),
     ] {

@@ -1,9 +1,9 @@
 //! Tests of `explain`, and of checks built on `decide`, such as the lockout check.
 
 use keystead_policy::{
-    Caller, Context, DecidedBy, Document, Effect, Kind, Mismatch, MissingPermission, NamedDocument,
-    Policies, PolicySource, Query, Rules, StatementRef, Verdict, can_put_key_policy, decide,
-    explain,
+    Caller, Context, DecidedBy, Document, Effect, ImplicitDenyReason, Kind, Mismatch,
+    NamedDocument, Policies, PolicySource, Query, RulesVersion, StatementRef, Verdict,
+    can_put_key_policy, decide, explain,
 };
 
 use crate::{KEY, alice, parse_key_policy, policy_with_statement};
@@ -37,7 +37,7 @@ fn explanations_name_the_statement_and_the_reasons() {
         owner: "111122223333".parse().unwrap(),
         context: &context,
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     let policies = Policies { resource: Some(&key), identity: &identity, ..Policies::default() };
     let (verdict, steps) = explain(&query, &policies);
@@ -53,13 +53,13 @@ fn explanations_name_the_statement_and_the_reasons() {
     assert_eq!(verdict, expected);
     let condition = Mismatch::Condition { operator: "StringEquals", key: "kms:ViaService" };
     let misses: Vec<_> = steps.iter().map(|step| step.mismatch).collect();
-    let (inert, principal) = (Some(Mismatch::Incomplete), Some(Mismatch::Principal));
+    let (inert, principal) = (Some(Mismatch::NoActionsOrResources), Some(Mismatch::Principal));
     let expected = [None, inert, principal, Some(condition), Some(Mismatch::Action), None];
     assert_eq!(misses, expected);
     assert!(steps.iter().all(|step| step.effect == Effect::Allow));
 
     let policies = Policies { identity: &[], ..policies };
-    assert_eq!(decide(&query, &policies), Verdict::ImplicitDeny(MissingPermission::Identity));
+    assert_eq!(decide(&query, &policies), Verdict::ImplicitDeny(ImplicitDenyReason::Identity));
     assert!(!can_put_key_policy(&query, &policies));
     assert!(can_put_key_policy(&query, &Policies { identity: &identity, ..policies }));
     let root = Caller::root("111122223333".parse().unwrap());
@@ -82,7 +82,7 @@ fn lockout_check_uses_the_policy_name_default() {
         owner: "111122223333".parse().unwrap(),
         context: &context,
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     assert!(can_put_key_policy(&query, &Policies { resource: Some(&key), ..Policies::default() }));
 }
@@ -104,7 +104,7 @@ fn without_a_key_policy_only_the_owning_account_is_allowed() {
             owner: owner.parse().unwrap(),
             context: &context,
             encryption_context: &[],
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         decide(&query, &Policies { identity, ..Policies::default() }).is_allow()
     };
@@ -144,7 +144,7 @@ fn benchmark_time_per_decision() {
         owner: "111122223333".parse().unwrap(),
         context: &context,
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     let policies = Policies { resource: Some(&document), ..Policies::default() };
     const ROUNDS: u32 = 1_000_000;

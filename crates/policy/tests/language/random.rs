@@ -1,6 +1,6 @@
 //! Property tests that no input makes the parser or the evaluator panic.
 
-use keystead_policy::{Context, Document, Kind, Policies, Query, Rules, decide};
+use keystead_policy::{Context, Document, Kind, Policies, Query, RulesVersion, decide};
 use proptest::prelude::*;
 
 use crate::alice;
@@ -100,7 +100,7 @@ proptest! {
             let caller = alice();
             let query = Query { caller: &caller, action: &given, resource: &given,
                 owner: "111122223333".parse().unwrap(), context: &context,
-                encryption_context: &[], rules: Rules::Current };
+                encryption_context: &[], rules: RulesVersion::Current };
             let _ = decide(&query, &Policies { resource: Some(&document), ..Policies::default() });
         }
     }

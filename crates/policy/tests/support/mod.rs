@@ -7,8 +7,8 @@ pub mod json_cases;
 pub mod naive;
 
 use keystead_policy::{
-    Caller, Context, Document, Grant, Kind, NamedDocument, NamedPrincipal, Policies, Query, Rules,
-    Verdict, decide,
+    Caller, Context, Document, Grant, Kind, NamedDocument, NamedPrincipal, Policies, Query,
+    RulesVersion, Verdict, decide,
 };
 use serde_json::Value;
 
@@ -101,7 +101,7 @@ impl CompiledCase {
     }
 
     /// Evaluates the case under `rules`.
-    pub fn answer_with_rules(&self, case: &Case, rules: Rules) -> Answer {
+    pub fn answer_with_rules(&self, case: &Case, rules: RulesVersion) -> Answer {
         self.with_query(case, |query, policies| {
             Answer::from(decide(&Query { rules, ..*query }, policies))
         })
@@ -124,7 +124,7 @@ impl CompiledCase {
             owner: case.owner.parse().unwrap(),
             context: &self.context,
             encryption_context: &case.encryption_context,
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         let policies = Policies {
             resource: self.key_policy.as_ref(),

@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use prost::Message;
 
+use crate::proto_codec::{LogIdProto, ProtoCodec, VoteProto};
 use crate::traits::Store;
 use crate::types::{LogId, Vote};
-use crate::wire::{LogIdProto, ProtoCodec, VoteProto};
 
 /// The last vote and log id that a node has acknowledged as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -83,7 +83,7 @@ impl WatermarkStore {
     }
 
     /// Captures `last` as the log's end. Pass the result to `advance` once the log is synced.
-    pub(super) fn log_end(&self, last: Option<LogId>) -> LogEnd {
+    pub(super) fn capture_log_end(&self, last: Option<LogId>) -> LogEnd {
         LogEnd { last_log_id: last, truncation_count: self.lock().truncation_count }
     }
 

@@ -28,10 +28,10 @@ pub(super) enum SyncWaiter {
 /// the next sync. Otherwise there is no thread, and each write starts its own sync at once.
 pub(super) struct Flusher {
     syncer: Arc<Syncer>,
-    thread: Option<Thread>,
+    thread: Option<FlusherThread>,
 }
 
-struct Thread {
+struct FlusherThread {
     // `Flusher::stop` drops this sender, which ends the thread.
     waiter_tx: Mutex<Option<Sender<SyncWaiter>>>,
     handle: Mutex<Option<JoinHandle<()>>>,
@@ -53,7 +53,7 @@ impl Flusher {
     ) -> io::Result<Self> {
         let blocks = store.is_blocking();
         let syncer = Arc::new(Syncer { store, watermarks, health, clock });
-        let thread = if blocks { Some(Thread::start(Arc::clone(&syncer))?) } else { None };
+        let thread = if blocks { Some(FlusherThread::start(Arc::clone(&syncer))?) } else { None };
         Ok(Self { syncer, thread })
     }
 
@@ -62,7 +62,7 @@ impl Flusher {
     /// Callers must submit their waiters in the order in which they wrote.
     pub(super) fn submit(&self, done: SyncWaiter) {
         let Some(thread) = &self.thread else {
-            return self.syncer.start_sync(done);
+            return self.syncer.sync_without_thread(done);
         };
         let sender = thread.waiter_tx.lock().unwrap_or_else(PoisonError::into_inner);
         let refused = match &*sender {
@@ -87,7 +87,7 @@ impl Flusher {
     }
 }
 
-impl Thread {
+impl FlusherThread {
     fn start(syncer: Arc<Syncer>) -> io::Result<Self> {
         let (waiter_tx, arrivals) = channel();
         let handle = std::thread::Builder::new()
@@ -116,7 +116,7 @@ impl Syncer {
         });
     }
 
-    fn start_sync(self: &Arc<Self>, done: SyncWaiter) {
+    fn sync_without_thread(self: &Arc<Self>, done: SyncWaiter) {
         let (syncer, began) = (Arc::clone(self), self.clock.monotonic());
         self.store
             .sync_then(Box::new(move |synced| syncer.finish_sync(began, vec![done], || synced)));
@@ -128,9 +128,9 @@ impl Syncer {
         waiting: Vec<SyncWaiter>,
         sync: impl FnOnce() -> io::Result<()>,
     ) {
-        let synced = self.health.run_or_fail("syncing the disk", sync);
+        let synced = self.health.run_critical("syncing the disk", sync);
         let synced = synced.and_then(|()| {
-            self.health.run_or_fail("noting what is promised", || self.advance_watermark(&waiting))
+            self.health.run_critical("noting what is promised", || self.advance_watermark(&waiting))
         });
         let took = self.clock.monotonic().duration_since(began);
         let entry_count: usize = waiting.iter().map(SyncWaiter::entry_count).sum();

@@ -23,9 +23,9 @@ use openraft::storage::RaftLogStorage;
 
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
+use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
-use crate::wire::ProtoCodec;
 
 pub(crate) use reader::LogReader;
 
@@ -76,7 +76,7 @@ impl LogStore {
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
         let state = State::read(&*store)?;
-        state.check_rows(&*store)?;
+        state.check_readable_without_gaps(&*store)?;
         let found = Watermark { vote: state.vote, last_log_id: state.last };
         let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
         let flusher =
@@ -163,7 +163,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             crash_point(failpoint::LOG_AFTER_WRITE);
         }
         state.append(entries);
-        let end = self.shared.watermarks.log_end(state.last);
+        let end = self.shared.watermarks.capture_log_end(state.last);
         self.shared.flusher.submit(SyncWaiter::Append {
             callback,
             entry_count: count,
@@ -179,7 +179,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return self.shared.health.check();
         }
         let watermarks = &self.shared.watermarks;
-        self.shared.health.run_or_fail("noting a shorter log", || {
+        self.shared.health.run_critical("noting a shorter log", || {
             watermarks.lower_before_truncation(last_log_id)
         })?;
         let mut batch = Batch::default();
@@ -210,7 +210,7 @@ impl Shared {
     }
 
     fn write(&self, what: &str, batch: Batch) -> io::Result<()> {
-        self.health.run_or_fail(what, || self.store.write(batch))
+        self.health.run_critical(what, || self.store.write(batch))
     }
 }
 
@@ -283,7 +283,7 @@ impl State {
 
     /// Checks that all entries are readable, even applied ones. An unreadable entry would otherwise
     /// stop this node later, when a lagging member needs it.
-    fn check_rows(&self, store: &dyn Store) -> io::Result<()> {
+    fn check_readable_without_gaps(&self, store: &dyn Store) -> io::Result<()> {
         let mut next = self.first_index;
         loop {
             let range = (Bound::Included(log_key(next).to_vec()), Bound::Unbounded);

@@ -10,7 +10,7 @@ use openraft::RaftLogReader;
 
 use super::cache::entry_bytes;
 use super::{Shared, damaged_log_error, decode_row, log_key};
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::traits::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
 
@@ -55,7 +55,7 @@ impl LogReader {
         let (start, end) = (part.start, part.first_cached);
         let blocks = self.shared.store.is_blocking();
         let mut entries =
-            run_blocking(blocks, move || read_rows(&shared, start, end, max_bytes)).await?;
+            run_maybe_blocking(blocks, move || read_rows(&shared, start, end, max_bytes)).await?;
         let read = entries.last().map(|entry| entry.log_id.index.saturating_add(1));
         if read == Some(end) {
             let left = max_bytes.saturating_sub(entries.iter().map(entry_bytes).sum());

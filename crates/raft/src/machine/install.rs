@@ -16,9 +16,9 @@ use crate::traits::{Batch, Column, Store};
 use crate::types::SnapshotMeta;
 
 /// A marker row in `raft_meta`. While it exists, the stored state is being replaced and is invalid.
-const INSTALLING_KEY: [u8; 1] = [0x05];
+const INSTALL_MARKER_ROW: [u8; 1] = [0x05];
 
-const INSTALLING_VALUE: [u8; 1] = [1];
+const INSTALL_MARKER_VALUE: [u8; 1] = [1];
 
 const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: empty the data directory, and the node \
                     joins again";
@@ -40,10 +40,10 @@ impl Installation {
     pub(super) fn run(self, data: &SnapshotData) -> io::Result<View> {
         self.switch_root_key(data)?;
         let view = snapshot::read(data, &self.meta, &self.codec)?;
-        self.health.run_or_fail("keeping a snapshot", || {
+        self.health.run_critical("keeping a snapshot", || {
             self.snapshots.store_received(self.meta.clone(), data)
         })?;
-        self.health.run_or_fail("installing a snapshot", || self.replace_rows(&view))?;
+        self.health.run_critical("installing a snapshot", || self.replace_rows(&view))?;
         Ok(view)
     }
 
@@ -65,7 +65,7 @@ impl Installation {
     /// snapshot, because a node that stops halfway installs that snapshot at its next start.
     pub(super) fn replace_rows(&self, view: &View) -> io::Result<()> {
         let mut batch = Batch::default();
-        batch.put(Column::RaftMeta, INSTALLING_KEY, INSTALLING_VALUE);
+        batch.put(Column::RaftMeta, INSTALL_MARKER_ROW, INSTALL_MARKER_VALUE);
         self.store.write(batch)?;
         self.store.sync()?;
         crash_point(failpoint::INSTALL_AFTER_MARK);
@@ -85,10 +85,10 @@ impl Installation {
         let mut batch = Batch::default();
         rows::write_position(&mut batch, &position);
         node_metadata::put_wrapped_roots(&mut batch, view.wrapped_root_keys());
-        batch.delete(Column::RaftMeta, INSTALLING_KEY);
+        batch.delete(Column::RaftMeta, INSTALL_MARKER_ROW);
         self.store.write(batch)?;
         self.store.sync()?;
-        crash_point(failpoint::INSTALL_AFTER_CLEAR);
+        crash_point(failpoint::INSTALL_AFTER_UNMARK);
         Ok(())
     }
 }
@@ -101,7 +101,7 @@ pub(super) fn install_if_needed(
     health: &Health,
     snapshots: &Arc<SnapshotStore>,
 ) -> io::Result<()> {
-    let is_interrupted = store.get(Column::RaftMeta, &INSTALLING_KEY)?.is_some();
+    let is_interrupted = store.get(Column::RaftMeta, &INSTALL_MARKER_ROW)?.is_some();
     let Some(current) = snapshots.current() else {
         return if is_interrupted { Err(io::Error::other(SNAPSHOT_MISSING)) } else { Ok(()) };
     };
@@ -120,7 +120,7 @@ pub(super) fn install_if_needed(
 
 /// Wipes the stored state if an installation was interrupted. Startup then installs the snapshot.
 pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
-    if store.get(Column::RaftMeta, &INSTALLING_KEY)?.is_none() {
+    if store.get(Column::RaftMeta, &INSTALL_MARKER_ROW)?.is_none() {
         return Ok(());
     }
     if snapshots.current().is_none() {
@@ -129,7 +129,7 @@ pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) 
     tracing::warn!("the installation of a snapshot was interrupted: the state is wiped");
     let mut batch = Batch::default();
     rows::wipe(&mut batch);
-    batch.delete(Column::RaftMeta, INSTALLING_KEY);
+    batch.delete(Column::RaftMeta, INSTALL_MARKER_ROW);
     store.write(batch)?;
     store.sync()
 }

@@ -23,11 +23,11 @@ use keystead_state::{Applied, Command, StateDigest, View};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message;
-use rows::Changes;
+use rows::PendingRowChanges;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
 use tokio::time::timeout;
 
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
@@ -36,7 +36,7 @@ use crate::removed_members::RemovedMembers;
 use crate::snapshot_data::SnapshotData;
 use crate::traits::{Batch, Store};
 use crate::types::{
-    Entry, LogId, Proposal, Reply, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
+    Entry, EntryOutcome, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
 
 pub(crate) use publisher::ViewPublisher;
@@ -63,9 +63,9 @@ pub(crate) struct Machine {
 }
 
 /// Signals that the machine was dropped. Openraft runs it on a task that may outlive `Raft`.
-pub(crate) struct StopSignal(oneshot::Receiver<()>);
+pub(crate) struct MachineDropSignal(oneshot::Receiver<()>);
 
-impl StopSignal {
+impl MachineDropSignal {
     /// Waits until the machine is dropped, but not longer than `limit`.
     pub(crate) async fn wait(self, limit: Duration) {
         if timeout(limit, self.0).await.is_err() {
@@ -99,11 +99,11 @@ impl Machine {
         codec: Codec,
         health: Health,
         snapshots: Arc<SnapshotStore>,
-    ) -> io::Result<(Self, StopSignal)> {
+    ) -> io::Result<(Self, MachineDropSignal)> {
         let (blocks, load_store, load_codec) =
             (store.is_blocking(), Arc::clone(&store), codec.clone());
         let kept = Arc::clone(&snapshots);
-        let (position, view) = run_blocking(blocks, move || {
+        let (position, view) = run_maybe_blocking(blocks, move || {
             install::wipe_if_interrupted(&*load_store, &kept)?;
             rows::load(&*load_store, &load_codec)
         })
@@ -122,7 +122,7 @@ impl Machine {
             replace_lock: Arc::default(),
             _alive: alive,
         };
-        Ok((machine, StopSignal(ended)))
+        Ok((machine, MachineDropSignal(ended)))
     }
 
     pub(crate) fn publisher(&self) -> Arc<ViewPublisher> {
@@ -159,7 +159,7 @@ impl Machine {
         if pending.view.wrapped_root_keys() != self.publisher.view().wrapped_root_keys() {
             node_metadata::put_wrapped_roots(&mut batch, pending.view.wrapped_root_keys());
         }
-        self.health.run_or_fail("writing the state", || {
+        self.health.run_critical("writing the state", || {
             crash_point(failpoint::APPLY_BEFORE_WRITE);
             self.store.write(batch)?;
             crash_point(failpoint::APPLY_AFTER_WRITE);
@@ -179,7 +179,7 @@ impl Machine {
         PendingBatch {
             view: (*self.publisher.view()).clone(),
             position: self.position.clone(),
-            changes: Changes::default(),
+            changes: PendingRowChanges::default(),
             replies: Vec::new(),
             digests: Vec::new(),
             replaced_memberships: Vec::new(),
@@ -191,8 +191,8 @@ impl Machine {
 struct PendingBatch {
     view: View,
     position: AppliedPosition,
-    changes: Changes,
-    replies: Vec<(Option<ApplyResponder<TypeConfig>>, Reply)>,
+    changes: PendingRowChanges,
+    replies: Vec<(Option<ApplyResponder<TypeConfig>>, EntryOutcome)>,
     digests: Vec<(u64, StateDigest)>,
     /// The memberships that entries of this batch replaced.
     replaced_memberships: Vec<StoredMembership>,
@@ -213,7 +213,7 @@ impl PendingBatch {
             EntryPayload::Normal(proposal) => {
                 let applied = apply_command(&mut self.view, codec, index, &proposal)?;
                 self.changes.extend(applied.changes);
-                Reply(Some(applied.outcome))
+                EntryOutcome(Some(applied.outcome))
             }
             EntryPayload::Blank => self.advance_to(index),
             EntryPayload::Membership(membership) => {
@@ -232,9 +232,9 @@ impl PendingBatch {
 
     /// Advances the View past an entry that has no command. After an election, read barriers wait
     /// for the View to reach the new leader's blank entry.
-    fn advance_to(&mut self, index: u64) -> Reply {
-        self.view = self.view.at_index(index);
-        Reply(None)
+    fn advance_to(&mut self, index: u64) -> EntryOutcome {
+        self.view = self.view.with_applied_index(index);
+        EntryOutcome(None)
     }
 
     fn is_full(&self) -> bool {
@@ -313,7 +313,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             meta: meta.clone(),
         };
         let blocks = self.store.is_blocking();
-        let view = run_blocking(blocks, move || installation.run(&snapshot)).await?;
+        let view = run_maybe_blocking(blocks, move || installation.run(&snapshot)).await?;
         metrics::counter!("keystead_raft_snapshots_installed_total").increment(1);
         let mut batch = Batch::default();
         self.removed_members.record_removals(
@@ -321,7 +321,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             &self.position.membership,
             &meta.last_membership,
         );
-        self.health.run_or_fail("writing who has left", || self.store.write(batch))?;
+        self.health.run_critical("writing who has left", || self.store.write(batch))?;
         self.position = AppliedPosition {
             last_log_id: meta.last_log_id,
             membership: meta.last_membership.clone(),
@@ -354,6 +354,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let snapshots = Arc::clone(&self.snapshots);
         let (meta, _in_use) = (self.position.snapshot_meta(), self.replace_lock.take());
         let blocks = snapshots.is_blocking();
-        run_blocking(blocks, move || snapshot::write(&snapshots, meta, &view, &codec)).await
+        run_maybe_blocking(blocks, move || snapshot::write(&snapshots, meta, &view, &codec)).await
     }
 }

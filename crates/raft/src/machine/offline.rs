@@ -28,7 +28,7 @@ pub struct StoredState {
     /// committed, because any of them may have been acknowledged.
     pub view: View,
     /// The last index that the node itself had applied. `view` may include later entries.
-    pub applied_index: u64,
+    pub known_committed_index: u64,
     pub last_log_term: u64,
     pub other_member_addresses: Vec<String>,
 }
@@ -57,21 +57,21 @@ pub fn read(
                 apply_command(&mut view, &codec, index, proposal)?;
                 codec.switch_root_key(view.wrapped_root_keys())?;
             }
-            EntryPayload::Blank => view = view.at_index(index),
+            EntryPayload::Blank => view = view.with_applied_index(index),
             EntryPayload::Membership(changed) => {
                 membership.clone_from(changed);
-                view = view.at_index(index);
+                view = view.with_applied_index(index);
             }
         }
         last = Some(entry.log_id);
         Ok(())
     })?;
-    let applied_index = position.last_log_id.map_or(0, |log_id| log_id.index);
+    let known_committed_index = position.last_log_id.map_or(0, |log_id| log_id.index);
     let addresses = membership.nodes().filter(|(id, _)| **id != format.node_id.0);
     let addresses = addresses.map(|(_, member)| member.address.clone()).collect();
     Ok(StoredState {
         view,
-        applied_index,
+        known_committed_index,
         last_log_term: last.map_or(0, |log_id| log_id.leader_id.term),
         other_member_addresses: addresses,
     })
@@ -117,7 +117,7 @@ pub fn tamper(
     let (_, mut view) = rows::load(store, &codec)?;
     let index = view.applied_index();
     let applied = keystead_state::apply(&mut view, index, command).map_err(io::Error::other)?;
-    let (mut changes, mut batch) = (rows::Changes::default(), Batch::default());
+    let (mut changes, mut batch) = (rows::PendingRowChanges::default(), Batch::default());
     changes.extend(applied.changes);
     changes.write_to(&mut batch, &codec)?;
     store.write(batch)?;

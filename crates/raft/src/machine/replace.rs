@@ -15,7 +15,7 @@ use tokio::sync::RwLock;
 
 use super::install::Installation;
 use super::{SnapshotStore, ViewPublisher, apply_command, rows, snapshot};
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
 use crate::health::Health;
 use crate::log;
@@ -42,10 +42,10 @@ impl StateReplacer {
     pub(crate) async fn replace(&self, source: PeerSnapshot) -> io::Result<u64> {
         let (blocks, codec) = (self.store.is_blocking(), self.codec.clone());
         let read = move || snapshot::read(&source.snapshot, &source.meta, &codec);
-        let view = run_blocking(blocks, read).await?;
+        let view = run_maybe_blocking(blocks, read).await?;
         let exclusive = Arc::clone(&self.replace_lock).write_owned().await;
         let replacer = self.clone();
-        run_blocking(blocks, move || {
+        run_maybe_blocking(blocks, move || {
             let _exclusive = exclusive;
             replacer.replay_log_and_install(view)
         })
@@ -60,7 +60,7 @@ impl StateReplacer {
             (self.view_publisher.view(), rows::read_position(&*self.store)?.snapshot_meta());
         drop(exclusive);
         let (codec, incoming) = (self.codec.clone(), self.snapshots.new_incoming_snapshot()?);
-        run_blocking(self.snapshots.is_blocking(), move || {
+        run_maybe_blocking(self.snapshots.is_blocking(), move || {
             let header = snapshot::Header::new(codec.cluster_id(), meta, &view);
             let mut output = BufWriter::new(incoming);
             snapshot::write_to(&mut output, &header, &view, &codec)?;
@@ -80,7 +80,7 @@ impl StateReplacer {
                 EntryPayload::Normal(proposal) => {
                     apply_command(&mut view, &codec, entry.log_id.index, proposal)?;
                 }
-                _ => view = view.at_index(entry.log_id.index),
+                _ => view = view.with_applied_index(entry.log_id.index),
             }
             Ok(())
         })?;
@@ -90,7 +90,7 @@ impl StateReplacer {
         let meta = position.snapshot_meta();
         snapshot::write(&snapshots, meta.clone(), &view, &codec)?;
         let installation = Installation { store, codec, health: health.clone(), snapshots, meta };
-        health.run_or_fail("replacing the state", || installation.replace_rows(&view))?;
+        health.run_critical("replacing the state", || installation.replace_rows(&view))?;
         publisher.replace(view, position.last_log_id);
         Ok(applied)
     }

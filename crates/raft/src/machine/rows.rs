@@ -9,9 +9,9 @@ use keystead_state::{ROW_TAGS, RowChange, View};
 
 use super::AppliedPosition;
 use crate::codec::Codec;
+use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Column, Order, Row, Store};
 use crate::types::{LogId, StoredMembership};
-use crate::wire::ProtoCodec;
 
 const LAST_APPLIED_ROW_KEY: [u8; 1] = [0x01];
 
@@ -23,12 +23,12 @@ const BATCH_BYTES: usize = 4 << 20;
 
 /// Changed rows in plaintext. Only the last change of each row is kept.
 #[derive(Default)]
-pub(super) struct Changes {
+pub(super) struct PendingRowChanges {
     rows: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     bytes: usize,
 }
 
-impl Changes {
+impl PendingRowChanges {
     pub(super) fn extend(&mut self, changes: Vec<RowChange>) {
         for change in changes {
             let value_bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn only_the_last_change_of_a_row_is_written() {
-        let (codec, mut changes) = (codec(), Changes::default());
+        let (codec, mut changes) = (codec(), PendingRowChanges::default());
         let change = |key: u8, value: Option<usize>| RowChange {
             key: vec![key],
             value: value.map(|length| vec![key; length]),

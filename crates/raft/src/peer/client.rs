@@ -1,12 +1,11 @@
 //! The gRPC client for other members: one HTTP/2 connection per peer and kind of traffic.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use std::{fmt, io};
 
 use arc_swap::ArcSwapOption;
 use futures::future::{self, Either};
@@ -184,7 +183,7 @@ impl GrpcPeer {
     }
 }
 
-fn wrong_response() -> NoAnswer {
+fn mismatched_response_error() -> NoAnswer {
     NoAnswer("the answer is to another question".into())
 }
 
@@ -298,7 +297,7 @@ impl Peer for GrpcPeer {
     ) -> Result<LeadershipConfirmation, NoAnswer> {
         let asked = Asked::Confirm(proto::ConfirmRequest { vote: convert::to_bytes(&vote) });
         let Told::Confirm(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         Ok(LeadershipConfirmation {
             follows_leader: answer.follows,
@@ -309,7 +308,7 @@ impl Peer for GrpcPeer {
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
         let asked = Asked::ReadIndex(proto::ReadIndexRequest { limit_ms: millis(limit) });
         let Told::ReadIndex(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         Ok(convert::decode_read_index(answer)?)
     }
@@ -317,7 +316,7 @@ impl Peer for GrpcPeer {
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer> {
         let asked = Asked::Understands(proto::UnderstandsRequest {});
         let Told::Understands(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         let proto::UnderstandsResponse { version, is_short_of_space, authority, has_diverged } =
             answer;
@@ -336,7 +335,7 @@ impl Peer for GrpcPeer {
     ) -> Result<Option<StateDigest>, NoAnswer> {
         let asked = Asked::Digest(proto::DigestRequest { index });
         let Told::Digest(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         let bytes = answer.digest.map(|bytes| bytes[..].try_into()).transpose();
         Ok(bytes.map_err(|_| convert::malformed("a digest"))?.map(StateDigest::from_bytes))
@@ -367,7 +366,7 @@ impl Peer for GrpcPeer {
     async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
         let asked = Asked::Testify(proto::TestifyRequest {});
         let Told::Testify(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         Ok(convert::decode_ack_report(answer)?)
     }
@@ -380,7 +379,7 @@ impl Peer for GrpcPeer {
     ) -> Result<(), NoAnswer> {
         let asked = Asked::Remember(proto::RememberRequest { acknowledged, term });
         let Told::Remember(_) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         Ok(())
     }
@@ -388,7 +387,7 @@ impl Peer for GrpcPeer {
     async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer> {
         let asked = Asked::LetterKeys(proto::LetterKeysRequest {});
         let Told::LetterKeys(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         Ok(answer.keys.into())
     }
@@ -401,7 +400,7 @@ impl Peer for GrpcPeer {
         let sealed = next.wrapped_root_keys.into_iter().map(Into::into).collect();
         let asked = proto::ExpectRootRequest { letter: next.encrypted_key.into(), sealed };
         let answer = self.send_multiplexed(Asked::ExpectRoot(asked), limit).await?;
-        let Told::ExpectRoot(answer) = answer else { return Err(wrong_response()) };
+        let Told::ExpectRoot(answer) = answer else { return Err(mismatched_response_error()) };
         Ok(answer.sealed.into_iter().map(Into::into).collect())
     }
 
@@ -412,7 +411,7 @@ impl Peer for GrpcPeer {
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer> {
         let asked = Asked::Propose(convert::encode_propose_request(command, millis(limit)));
         let Told::Propose(answer) = self.send_multiplexed(asked, limit).await? else {
-            return Err(wrong_response());
+            return Err(mismatched_response_error());
         };
         Ok(convert::decode_propose_response(answer)?)
     }

@@ -14,11 +14,11 @@ use prost::Message;
 
 use super::proto;
 use crate::member::Member;
+use crate::proto_codec::ProtoCodec;
 use crate::requests::{
     AckReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader, ProposeError,
 };
 use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
-use crate::wire::ProtoCodec;
 
 pub(super) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("a peer's message is malformed: {what}"))
@@ -38,7 +38,7 @@ pub(super) fn decode_vote(bytes: Bytes) -> io::Result<Vote> {
 
 impl From<WrappedRootKey> for proto::WrappedRoot {
     fn from(root: WrappedRootKey) -> Self {
-        let WrappedRootKey { seal_id, parameters, check_value, blob } = root;
+        let WrappedRootKey { seal_id, parameters, check_value, ciphertext: blob } = root;
         let [parameters, check_value, blob] = [parameters, check_value, blob].map(Bytes::from);
         Self { seal_id, parameters, check_value, blob }
     }
@@ -48,7 +48,7 @@ impl From<proto::WrappedRoot> for WrappedRootKey {
     fn from(root: proto::WrappedRoot) -> Self {
         let proto::WrappedRoot { seal_id, parameters, check_value, blob } = root;
         let [parameters, check_value, blob] = [parameters, check_value, blob].map(Vec::from);
-        Self { seal_id, parameters, check_value, blob }
+        Self { seal_id, parameters, check_value, ciphertext: blob }
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) fn decode_append_request(
     })
 }
 
-fn wrap_append_result(result: proto::append_response::Result) -> proto::AppendResponse {
+fn to_append_response(result: proto::append_response::Result) -> proto::AppendResponse {
     proto::AppendResponse { result: Some(result) }
 }
 
@@ -88,7 +88,7 @@ pub(super) fn encode_append_response(
     answer: &AppendEntriesResponse<TypeConfig>,
 ) -> proto::AppendResponse {
     use proto::append_response::Result;
-    wrap_append_result(match answer {
+    to_append_response(match answer {
         AppendEntriesResponse::Success => accepted_result(true, None),
         AppendEntriesResponse::PartialSuccess(last) => accepted_result(false, *last),
         AppendEntriesResponse::Conflict => Result::Conflict(proto::Conflict { at: None }),
@@ -115,7 +115,7 @@ pub(super) fn encode_pipeline_response(
     answer: &StreamAppendResult<TypeConfig>,
 ) -> proto::AppendResponse {
     use proto::append_response::Result;
-    wrap_append_result(match answer {
+    to_append_response(match answer {
         Ok(last) => accepted_result(false, *last),
         Err(StreamAppendError::Conflict(at)) => {
             Result::Conflict(proto::Conflict { at: Some(to_bytes(at)) })
@@ -295,7 +295,7 @@ pub(super) fn encode_change_request(change: MembershipChange) -> proto::ChangeRe
         MembershipChange::Enrol {
             id,
             member: Member { name, address },
-            learner,
+            stays_learner: learner,
             was_member: returning,
         } => Wire::Enrol(proto::Enrol { node_id: id.0, name, address, learner, returning }),
         MembershipChange::CheckMembership(id) => Wire::Stay(id.0),
@@ -313,7 +313,7 @@ pub(super) fn decode_change_request(request: proto::ChangeRequest) -> io::Result
     Ok(match request.change.ok_or_else(|| malformed("an empty change"))? {
         Wire::Enrol(proto::Enrol { node_id, name, address, learner, returning }) => {
             let (id, member) = (NodeId(node_id), Member { name, address });
-            MembershipChange::Enrol { id, member, learner, was_member: returning }
+            MembershipChange::Enrol { id, member, stays_learner: learner, was_member: returning }
         }
         Wire::Stay(id) => MembershipChange::CheckMembership(NodeId(id)),
         Wire::Promote(id) => MembershipChange::Promote(NodeId(id)),

@@ -29,7 +29,7 @@ use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::proto::join_client::JoinClient;
-use super::{ClusterIdentity, is_member, member_dns_name, proto, tls};
+use super::{ClusterIdentity, is_member_certificate, member_dns_name, proto, tls};
 
 pub use crate::cluster_identity::root_key_aad;
 
@@ -46,7 +46,7 @@ const MIN_SECRET_LEN: usize = 32;
 /// The secret that authenticates a joining node. It is either the cluster's shared join secret, or
 /// the secret part of a join token. A join token admits only one node.
 #[derive(Clone)]
-pub struct Secret {
+pub struct JoinSecret {
     bytes: Arc<Zeroizing<Vec<u8>>>,
     /// The public part of the token; empty for the join secret of the cluster.
     token_header: Bytes,
@@ -56,7 +56,7 @@ pub struct Secret {
 #[error("a join secret has at least {MIN_SECRET_LEN} random characters")]
 pub struct WeakSecret;
 
-impl Secret {
+impl JoinSecret {
     /// Creates a secret from these bytes, without the surrounding white space.
     pub fn new(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let trimmed = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii();
@@ -84,9 +84,9 @@ impl Secret {
     }
 }
 
-impl std::fmt::Debug for Secret {
+impl std::fmt::Debug for JoinSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Secret(..)")
+        f.write_str("JoinSecret(..)")
     }
 }
 
@@ -141,7 +141,7 @@ pub trait JoinHandler: Send + Sync + 'static {
     fn greeting(&self) -> Greeting;
 
     /// Returns the secret of the token with this public part, if the token is from this cluster.
-    fn token_secret(&self, token: &[u8]) -> Option<Secret>;
+    fn token_secret(&self, token: &[u8]) -> Option<JoinSecret>;
 
     /// Signs the certificate of a new node. `token` is `None` if the node used the join secret.
     async fn admit(
@@ -180,7 +180,7 @@ pub enum JoinRequestError {
 /// Asks the node at an address to describe itself.
 pub fn greet<'a>(
     address: &'a str,
-    secret: &'a Secret,
+    secret: &'a JoinSecret,
 ) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
@@ -197,7 +197,7 @@ pub fn greet<'a>(
 /// Asks the member at an address to admit a new node.
 pub fn request_admission<'a>(
     address: &'a str,
-    secret: &'a Secret,
+    secret: &'a JoinSecret,
     applicant: JoiningNode,
 ) -> BoxFuture<'a, Result<Admission, JoinRequestError>> {
     Box::pin(async move {
@@ -221,7 +221,7 @@ pub fn request_admission<'a>(
 /// Asks the member at an address to store the root key as wrapped by the new node's seal.
 pub fn add_seal<'a>(
     address: &'a str,
-    secret: &'a Secret,
+    secret: &'a JoinSecret,
     node: NodeId,
     root: WrappedRootKey,
 ) -> BoxFuture<'a, Result<(), JoinRequestError>> {
@@ -244,7 +244,7 @@ pub fn add_seal<'a>(
 /// Requests the root key for a sealed member. It is encrypted with the public keys `letter_keys`.
 pub fn request_root_key<'a>(
     address: &'a str,
-    secret: &'a Secret,
+    secret: &'a JoinSecret,
     node: NodeId,
     letter_keys: Vec<u8>,
 ) -> BoxFuture<'a, Result<Vec<u8>, JoinRequestError>> {
@@ -319,13 +319,13 @@ async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding),
 }
 
 pub(super) struct JoinService {
-    secret: Option<Secret>,
-    host: Arc<dyn JoinHandler>,
+    secret: Option<JoinSecret>,
+    handler: Arc<dyn JoinHandler>,
 }
 
 impl JoinService {
-    pub(super) fn new(secret: Option<Secret>, host: Arc<dyn JoinHandler>) -> Self {
-        Self { secret, host }
+    pub(super) fn new(secret: Option<JoinSecret>, handler: Arc<dyn JoinHandler>) -> Self {
+        Self { secret, handler }
     }
 
     /// Verifies the caller's proof. Returns the channel binding and the secret that was proved.
@@ -334,11 +334,11 @@ impl JoinService {
         request: &Request<T>,
         proof: &[u8],
         token: &[u8],
-    ) -> Result<(ChannelBinding, Secret), Status> {
+    ) -> Result<(ChannelBinding, JoinSecret), Status> {
         let binding = request.extensions().get::<ChannelBinding>().copied();
         let binding = binding.ok_or_else(|| Status::internal("a connection without a binding"))?;
         let secret =
-            if token.is_empty() { self.secret.clone() } else { self.host.token_secret(token) };
+            if token.is_empty() { self.secret.clone() } else { self.handler.token_secret(token) };
         if let Some(secret) =
             secret.filter(|secret| secret.verify_proof(CALLER_LABEL, &binding, proof))
         {
@@ -357,7 +357,7 @@ impl proto::join_server::Join for JoinService {
     ) -> Result<Response<proto::GreetResponse>, Status> {
         let proto::GreetRequest { proof, token } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
-        let Greeting { name, is_member: member, instance_id: life } = self.host.greeting();
+        let Greeting { name, is_member: member, instance_id: life } = self.handler.greeting();
         let proof = secret.prove(RESPONDER_LABEL, &binding);
         Ok(Response::new(proto::GreetResponse { proof, name, member, life }))
     }
@@ -377,7 +377,7 @@ impl proto::join_server::Join for JoinService {
             recipient_public_keys: letter_keys,
         };
         let token = (!token.is_empty()).then_some(&token[..]);
-        let admission = self.host.admit(applicant, token).await;
+        let admission = self.handler.admit(applicant, token).await;
         let admission = admission.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::JoinResponse {
             proof: secret.prove(RESPONDER_LABEL, &binding),
@@ -399,7 +399,7 @@ impl proto::join_server::Join for JoinService {
         let (binding, secret) = self.authenticate(&request, proof, token)?;
         let proto::AddSealRequest { token, node_id, root, .. } = request.into_inner();
         let root = root.ok_or_else(|| Status::invalid_argument("there is no seal"))?;
-        let added = self.host.add_seal(NodeId(node_id), &token, root.into()).await;
+        let added = self.handler.add_seal(NodeId(node_id), &token, root.into()).await;
         added.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::AddSealResponse { proof: secret.prove(RESPONDER_LABEL, &binding) }))
     }
@@ -410,7 +410,7 @@ impl proto::join_server::Join for JoinService {
     ) -> Result<Response<proto::UnsealResponse>, Status> {
         let proto::UnsealRequest { proof, token, node_id, letter_keys } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
-        let letter = self.host.encrypt_root_key_for(NodeId(*node_id), token, letter_keys).await;
+        let letter = self.handler.encrypt_root_key_for(NodeId(*node_id), token, letter_keys).await;
         let letter = letter.map_err(Status::failed_precondition)?.into();
         Ok(Response::new(proto::UnsealResponse {
             proof: secret.prove(RESPONDER_LABEL, &binding),
@@ -454,7 +454,7 @@ pub fn is_member_at<'a>(
             let stream = TcpStream::connect(address).await.ok()?;
             let stream = TlsConnector::from(config).connect(name, stream).await.ok()?;
             let chain = stream.get_ref().1.peer_certificates()?;
-            Some(is_member(cluster, authority, chain))
+            Some(is_member_certificate(cluster, authority, chain))
         };
         timeout(REQUEST_TIMEOUT, shown).await.ok().flatten().unwrap_or_default()
     })
@@ -516,20 +516,20 @@ mod tests {
 
     #[test]
     fn proof_is_bound_to_connection_role_and_secret() {
-        let secret = Secret::new(&[b'x'; MIN_SECRET_LEN]).unwrap();
+        let secret = JoinSecret::new(&[b'x'; MIN_SECRET_LEN]).unwrap();
         let (one, other) = (ChannelBinding([1; 32]), ChannelBinding([2; 32]));
         let proof = secret.prove(CALLER_LABEL, &one);
         assert!(secret.verify_proof(CALLER_LABEL, &one, &proof));
         assert!(!secret.verify_proof(CALLER_LABEL, &other, &proof));
         assert!(!secret.verify_proof(RESPONDER_LABEL, &one, &proof));
-        let stranger = Secret::new(&[b'y'; MIN_SECRET_LEN]).unwrap();
+        let stranger = JoinSecret::new(&[b'y'; MIN_SECRET_LEN]).unwrap();
         assert!(!stranger.verify_proof(CALLER_LABEL, &one, &proof));
     }
 
     #[test]
     fn short_secrets_are_rejected() {
-        assert_eq!(Secret::new(&[b' '; 100]).unwrap_err(), WeakSecret);
-        assert_eq!(Secret::new(&[b'x'; MIN_SECRET_LEN - 1]).unwrap_err(), WeakSecret);
-        assert!(Secret::new(b"0123456789abcdef0123456789abcdef\n").is_ok());
+        assert_eq!(JoinSecret::new(&[b' '; 100]).unwrap_err(), WeakSecret);
+        assert_eq!(JoinSecret::new(&[b'x'; MIN_SECRET_LEN - 1]).unwrap_err(), WeakSecret);
+        assert!(JoinSecret::new(b"0123456789abcdef0123456789abcdef\n").is_ok());
     }
 }

@@ -21,7 +21,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
-use super::join::{self, JoinHandler, JoinService, Secret};
+use super::join::{self, JoinHandler, JoinSecret, JoinService};
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
 use super::service::{CallerNodeId, PeerService};
@@ -39,7 +39,7 @@ const MAX_LOGGED_REJECTIONS: usize = 256;
 /// How many accepted connections may wait to be served.
 const BACKLOG: usize = 16;
 /// Join calls are open to anyone, so concurrent calls and message sizes are tightly limited.
-const MAX_JOIN_CALLS: u32 = 2;
+const MAX_CONCURRENT_JOIN_CALLS: u32 = 2;
 const MAX_JOIN_BYTES: u32 = 64 * 1024;
 
 /// A bound listener for members and joining nodes.
@@ -49,7 +49,7 @@ pub struct PeerListener {
 }
 
 /// A connection that has completed its TLS handshake.
-pub(super) struct Connection<C> {
+pub(super) struct TlsConnection<C> {
     stream: TlsStream<TcpStream>,
     caller: C,
 }
@@ -70,7 +70,7 @@ impl PeerListener {
     /// other. Returns the listener when `stop` resolves.
     pub async fn serve_greetings_until(
         self,
-        secret: Secret,
+        secret: JoinSecret,
         host: Arc<dyn JoinHandler>,
         stop: impl Future<Output = ()>,
     ) -> Self {
@@ -92,7 +92,7 @@ impl PeerListener {
         self,
         identity: Arc<NodeTlsIdentity>,
         inbox: Inbox,
-        joining: (Option<Secret>, Arc<dyn JoinHandler>),
+        joining: (Option<JoinSecret>, Arc<dyn JoinHandler>),
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let config = match join::join_server_config() {
@@ -108,7 +108,7 @@ impl PeerListener {
         identity: Option<Arc<NodeTlsIdentity>>,
         join_config: Arc<ServerConfig>,
         inbox: Option<Inbox>,
-        (secret, host): (Option<Secret>, Arc<dyn JoinHandler>),
+        (secret, host): (Option<JoinSecret>, Arc<dyn JoinHandler>),
     ) {
         let (peers, peer_streams) = mpsc::channel(BACKLOG);
         let (joiners, join_streams) = mpsc::channel(BACKLOG);
@@ -168,8 +168,8 @@ impl RejectionLog {
 struct ConnectionRouter {
     identity: Option<Arc<NodeTlsIdentity>>,
     join_config: Arc<ServerConfig>,
-    peers: mpsc::Sender<(Connection<CallerNodeId>, ConnectionPermit)>,
-    joiners: mpsc::Sender<(Connection<join::ChannelBinding>, ConnectionPermit)>,
+    peers: mpsc::Sender<(TlsConnection<CallerNodeId>, ConnectionPermit)>,
+    joiners: mpsc::Sender<(TlsConnection<join::ChannelBinding>, ConnectionPermit)>,
 }
 
 impl ConnectionRouter {
@@ -186,7 +186,7 @@ impl ConnectionRouter {
             let caller = join::ChannelBinding::from_connection(stream.get_ref().1)?;
             return self
                 .joiners
-                .send((Connection { stream, caller }, slot))
+                .send((TlsConnection { stream, caller }, slot))
                 .await
                 .map_err(|_| listener_closed());
         }
@@ -198,7 +198,10 @@ impl ConnectionRouter {
         let caller = certificate.and_then(|found| identity.cluster_identity().node_id_of(found));
         let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
         let caller = CallerNodeId(caller);
-        self.peers.send((Connection { stream, caller }, slot)).await.map_err(|_| listener_closed())
+        self.peers
+            .send((TlsConnection { stream, caller }, slot))
+            .await
+            .map_err(|_| listener_closed())
     }
 }
 
@@ -215,7 +218,7 @@ async fn with_timeout<T>(
 
 async fn serve_peers(
     inbox: Inbox,
-    streams: mpsc::Receiver<(Connection<CallerNodeId>, ConnectionPermit)>,
+    streams: mpsc::Receiver<(TlsConnection<CallerNodeId>, ConnectionPermit)>,
 ) {
     let service = PeerServer::new(PeerService::new(inbox))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -232,14 +235,14 @@ async fn serve_peers(
 }
 
 async fn serve_joiners(
-    secret: Option<Secret>,
+    secret: Option<JoinSecret>,
     host: Arc<dyn JoinHandler>,
-    streams: mpsc::Receiver<(Connection<join::ChannelBinding>, ConnectionPermit)>,
+    streams: mpsc::Receiver<(TlsConnection<join::ChannelBinding>, ConnectionPermit)>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
         .max_decoding_message_size(MAX_JOIN_BYTES as usize);
     let served = Server::builder()
-        .max_concurrent_streams(MAX_JOIN_CALLS)
+        .max_concurrent_streams(MAX_CONCURRENT_JOIN_CALLS)
         .initial_connection_window_size(MAX_JOIN_BYTES)
         .timeout(HANDSHAKE_TIMEOUT)
         .add_service(service)
@@ -250,7 +253,7 @@ async fn serve_joiners(
 }
 
 fn incoming<C: Clone + Send + Sync + 'static>(
-    streams: mpsc::Receiver<(Connection<C>, ConnectionPermit)>,
+    streams: mpsc::Receiver<(TlsConnection<C>, ConnectionPermit)>,
 ) -> impl Stream<Item = io::Result<LimitedConnection<C>>> {
     stream::unfold(streams, |mut streams| async move {
         let (connection, slot) = streams.recv().await?;
@@ -260,7 +263,7 @@ fn incoming<C: Clone + Send + Sync + 'static>(
 
 /// A connection that holds one of the `MAX_CONNECTIONS` slots.
 struct LimitedConnection<C> {
-    connection: Connection<C>,
+    connection: TlsConnection<C>,
     _slot: ConnectionPermit,
 }
 

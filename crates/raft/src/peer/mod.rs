@@ -19,7 +19,7 @@ pub use crate::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use client::GrpcTransport;
 pub use listener::PeerListener;
 pub use seeds::resolve_addresses;
-pub use tls::{IdentityError, NodeTlsIdentity, is_member};
+pub use tls::{IdentityError, NodeTlsIdentity, is_member_certificate};
 
 /// The messages, the servers and the clients, generated from `proto/keystead/peer/v1`.
 #[allow(unused_qualifications, clippy::all, clippy::pedantic)]

@@ -46,7 +46,7 @@ impl SeedSearch {
         seeds: &[String],
         identity: &NodeTlsIdentity,
     ) -> io::Result<TlsStream<TcpStream>> {
-        if !self.try_begin() {
+        if !self.begin_search_if_due() {
             return Err(io::Error::other("it was looked for a moment ago"));
         }
         let asked = resolve_addresses(seeds).await.into_iter();
@@ -58,7 +58,7 @@ impl SeedSearch {
         future::select_ok(asked).await.map(|(found, _)| found)
     }
 
-    fn try_begin(&self) -> bool {
+    fn begin_search_if_due(&self) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_due = last.is_none_or(|last| last.elapsed() >= SEARCH_INTERVAL);
         if is_due {

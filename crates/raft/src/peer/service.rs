@@ -67,7 +67,7 @@ impl PeerService {
     }
 
     /// Handles one request of the `ask` stream. Answers a failure too, so the stream stays open.
-    async fn answer(
+    async fn answer_question(
         self,
         caller: NodeId,
         question: proto::Question,
@@ -274,7 +274,7 @@ impl proto::peer_server::Peer for PeerService {
         let service = self.clone();
         let answers = request
             .into_inner()
-            .map_ok(move |question| service.clone().answer(caller, question))
+            .map_ok(move |question| service.clone().answer_question(caller, question))
             .try_buffer_unordered(MAX_CONCURRENT_REQUESTS);
         Ok(Response::new(answers.boxed()))
     }

@@ -8,10 +8,10 @@ use tonic::{Status, Streaming};
 
 use super::{convert, proto};
 use crate::machine::verify_digest;
+use crate::proto_codec::ProtoCodec;
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::traits::PeerSnapshot;
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
-use crate::wire::ProtoCodec;
 
 const CHUNK_BYTES: usize = 256 << 10;
 

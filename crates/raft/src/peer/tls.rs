@@ -125,7 +125,7 @@ impl NodeTlsIdentity {
             return Err(IdentityError::WrongNode(node));
         }
         let roots = root_store(trusted)?;
-        check_signature(&*member_verifier(Arc::new(roots.clone()))?, &certificate)?;
+        check_signed_by_ca(&*member_verifier(Arc::new(roots.clone()))?, &certificate)?;
         let resolver =
             Arc::new(CertResolver(ArcSwap::new(CertResolver::certified_key(certificate, &key)?)));
         let configs = ArcSwap::from_pointee(TlsConfigs::new(roots, &resolver)?);
@@ -157,7 +157,7 @@ impl NodeTlsIdentity {
     ///
     /// # Errors
     /// See [`IdentityError`]. The previous certificate stays in use.
-    pub fn renew(&self, certificate: &[u8]) -> Result<(), IdentityError> {
+    pub fn set_certificate(&self, certificate: &[u8]) -> Result<(), IdentityError> {
         let certificate = CertificateDer::from(certificate.to_vec());
         if self.cluster_identity.node_id_of(&certificate) != Some(self.node) {
             return Err(IdentityError::WrongNode(self.node));
@@ -201,7 +201,7 @@ impl NodeTlsIdentity {
     pub(super) fn server_name(&self, node: Option<NodeId>) -> Option<ServerName<'static>> {
         let cluster_identity = self.cluster_identity;
         let name = node.map_or_else(
-            || cluster_identity.member_dns_name(),
+            || cluster_identity.incarnation_member_dns_name(),
             |node| cluster_identity.node_dns_name(node),
         );
         ServerName::try_from(name).ok()
@@ -218,7 +218,11 @@ impl std::fmt::Debug for NodeTlsIdentity {
 compile_error!("the feature test-tls-keys gives TLS keys away and must not be in a release build");
 
 /// Whether `chain` is signed by the CA `authority` (DER) and names a node of `cluster`.
-pub fn is_member(cluster: ClusterId, authority: &[u8], chain: &[CertificateDer<'_>]) -> bool {
+pub fn is_member_certificate(
+    cluster: ClusterId,
+    authority: &[u8],
+    chain: &[CertificateDer<'_>],
+) -> bool {
     let verified = || {
         let (certificate, more) = chain.split_first()?;
         let roots = root_store([CertificateDer::from(authority)]).ok()?;
@@ -240,7 +244,7 @@ fn member_verifier(
 
 /// Checks that a trusted CA signed the certificate. Ignores the validity period, because a node
 /// that was down for a day must start with its expired certificate in order to renew it.
-fn check_signature(
+fn check_signed_by_ca(
     verifier: &dyn ClientCertVerifier,
     certificate: &CertificateDer<'_>,
 ) -> Result<(), IdentityError> {

@@ -19,7 +19,7 @@ thread_local! {
 }
 
 /// Makes all random numbers that openraft draws on this thread from now on depend only on `seed`.
-pub fn seed_elections(seed: u64) {
+pub fn seed_openraft_rng(seed: u64) {
     NEXT_SEED.set(Some(seed));
 }
 

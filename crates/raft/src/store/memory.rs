@@ -5,12 +5,12 @@ use std::io;
 use std::ops::Bound;
 use std::sync::{PoisonError, RwLock};
 
-use crate::traits::{Batch, Column, KeyRange, Operation, Order, Row, Store};
+use crate::traits::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store};
 
 /// A store that forgets everything when it is dropped.
 #[derive(Debug, Default)]
 pub struct MemStore {
-    tables: RwLock<Tables>,
+    tables: RwLock<MemColumns>,
 }
 
 impl MemStore {
@@ -55,21 +55,21 @@ impl Store for MemStore {
 
 /// The rows of an in-memory store: one sorted map for each [`Column`].
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Tables {
+pub(crate) struct MemColumns {
     columns: [BTreeMap<Vec<u8>, Vec<u8>>; Column::ALL.len()],
 }
 
-impl Tables {
+impl MemColumns {
     pub(crate) fn apply(&mut self, batch: &Batch) {
         for operation in batch.operations() {
             match operation {
-                Operation::Put(column, key, value) => {
+                BatchOperation::Put(column, key, value) => {
                     self.column_mut(*column).insert(key.clone(), value.clone());
                 }
-                Operation::Delete(column, key) => {
+                BatchOperation::Delete(column, key) => {
                     self.column_mut(*column).remove(key);
                 }
-                Operation::DeleteRange(column, first, end) => {
+                BatchOperation::DeleteRange(column, first, end) => {
                     self.column_mut(*column).retain(|key, _| key < first || key >= end);
                 }
             }
@@ -87,7 +87,7 @@ impl Tables {
         order: Order,
         limit: usize,
     ) -> Vec<Row> {
-        if is_empty(&range) {
+        if is_empty_range(&range) {
             return Vec::new();
         }
         let owned = |(key, value): (&Vec<u8>, &Vec<u8>)| (key.clone(), value.clone());
@@ -116,7 +116,7 @@ impl Tables {
 }
 
 /// Whether a range is empty or reversed. `BTreeMap::range` panics on a reversed range.
-fn is_empty(range: &KeyRange) -> bool {
+fn is_empty_range(range: &KeyRange) -> bool {
     match range {
         (Bound::Included(first), Bound::Included(last)) => first > last,
         (Bound::Included(first) | Bound::Excluded(first), Bound::Excluded(last))

@@ -1,9 +1,9 @@
 //! The implementations of [`crate::traits::Store`]: RocksDB, in memory, and simulated.
 
-mod columns;
 mod memory;
 mod rewrite;
 mod rocks;
+mod rocks_helpers;
 #[cfg(any(test, feature = "testkit"))]
 mod sim;
 mod watermark_file;

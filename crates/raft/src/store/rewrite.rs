@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, FlushOptions};
 
-use crate::store::columns::{cf_handle, io_error};
+use crate::store::rocks_helpers::{cf_handle, io_error};
 use crate::traits::Column;
 
 const WAL_EXTENSION: &str = "log";
@@ -23,7 +23,7 @@ const MAX_POLLS: usize = 200;
 ///
 /// # Errors
 /// Old files remain: the disk failed or is full, or the store is being closed.
-pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
+pub(super) fn rewrite_all_files(db: &DB, folder: &Path) -> io::Result<()> {
     let logs = list_files(folder, WAL_EXTENSION)?;
     let columns = [Column::RaftLog, Column::RaftMeta, Column::State];
     let columns = columns.map(|column| cf_handle(db, column));

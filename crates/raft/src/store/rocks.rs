@@ -15,8 +15,8 @@ use rocksdb::{
 
 use super::rewrite;
 use super::watermark_file::WatermarkFile;
-use crate::store::columns::{cf_handle, io_error};
-use crate::traits::{Batch, Column, KeyRange, Operation, Order, Row, Store};
+use crate::store::rocks_helpers::{cf_handle, io_error};
+use crate::traits::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store};
 
 /// The file, beside RocksDB's own, that holds the last vote and log id that this node acknowledged.
 const WATERMARK_FILE: &str = "promised";
@@ -80,11 +80,13 @@ impl Store for RocksStore {
             let mut rows = WriteBatch::with_capacity_bytes(batch.size_in_bytes() + 64);
             for operation in batch.operations() {
                 match operation {
-                    Operation::Put(column, key, value) => {
+                    BatchOperation::Put(column, key, value) => {
                         rows.put_cf(cf_handle(db, *column)?, key, value);
                     }
-                    Operation::Delete(column, key) => rows.delete_cf(cf_handle(db, *column)?, key),
-                    Operation::DeleteRange(column, first, end) => {
+                    BatchOperation::Delete(column, key) => {
+                        rows.delete_cf(cf_handle(db, *column)?, key)
+                    }
+                    BatchOperation::DeleteRange(column, first, end) => {
                         rows.delete_range_cf(cf_handle(db, *column)?, first, end);
                     }
                 }
@@ -126,7 +128,7 @@ impl Store for RocksStore {
     }
 
     fn erase_obsolete_data(&self) -> io::Result<()> {
-        self.with_db(|db| rewrite::run(db, &self.path))
+        self.with_db(|db| rewrite::rewrite_all_files(db, &self.path))
     }
 
     fn is_blocking(&self) -> bool {

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::memory::Tables;
+use super::memory::MemColumns;
 use crate::traits::{Batch, Column, KeyRange, Order, Row, Store};
 
 /// How many of the most recently synced batches a damaged disk can lose.
@@ -26,9 +26,9 @@ pub struct SimStore {
 
 #[derive(Debug, Default)]
 struct State {
-    visible: Tables,
+    visible: MemColumns,
     // The synced data that even a damaged disk keeps. Newer synced batches are in `synced`.
-    durable: Tables,
+    durable: MemColumns,
     synced: VecDeque<Batch>,
     unsynced: VecDeque<Batch>,
     // The last durable watermark, followed by all later ones.
@@ -88,18 +88,18 @@ impl SimStore {
         Self { state: Mutex::new(state), changed: Condvar::new(), is_blocking: self.is_blocking }
     }
 
-    pub fn unsynced_count(&self) -> usize {
+    pub fn unsynced_batch_count(&self) -> usize {
         self.lock().unsynced.len()
     }
 
     /// Makes the `count`-th write from now fail, once.
-    pub fn fail_write(&self, count: u64) {
+    pub fn fail_nth_write(&self, count: u64) {
         let mut state = self.lock();
         state.fail_at_write = Some(state.writes + count);
     }
 
     /// Makes the `count`-th sync from now fail, once.
-    pub fn fail_sync(&self, count: u64) {
+    pub fn fail_nth_sync(&self, count: u64) {
         let mut state = self.lock();
         state.fail_at_sync = Some(state.syncs + count);
     }

@@ -11,7 +11,7 @@ mod transport;
 pub use archive::Archive;
 pub use clock::{Clock, SystemClock};
 pub use entropy::{Entropy, EntropyError, SystemEntropy};
-pub use store::{Batch, Column, KeyRange, Operation, Order, Row, Store, SyncCallback};
+pub use store::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store, SyncCallback};
 pub use transport::{
     AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal,
     ConnectionPurpose, LeaderTransferRequest, LeaderTransferResponse, LeadershipConfirmation,

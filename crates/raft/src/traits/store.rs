@@ -31,7 +31,7 @@ impl Column {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Operation {
+pub enum BatchOperation {
     Put(Column, Vec<u8>, Vec<u8>),
     /// Removes a key, if it is there.
     Delete(Column, Vec<u8>),
@@ -42,7 +42,7 @@ pub enum Operation {
 /// Changes that are applied atomically, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
-    operations: Vec<Operation>,
+    operations: Vec<BatchOperation>,
     bytes: usize,
 }
 
@@ -50,13 +50,13 @@ impl Batch {
     pub fn put(&mut self, column: Column, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) {
         let (key, value) = (key.into(), value.into());
         self.bytes += key.len() + value.len();
-        self.operations.push(Operation::Put(column, key, value));
+        self.operations.push(BatchOperation::Put(column, key, value));
     }
 
     pub fn delete(&mut self, column: Column, key: impl Into<Vec<u8>>) {
         let key = key.into();
         self.bytes += key.len();
-        self.operations.push(Operation::Delete(column, key));
+        self.operations.push(BatchOperation::Delete(column, key));
     }
 
     /// Removes the keys from `first`, inclusive, to `end`, exclusive.
@@ -68,7 +68,7 @@ impl Batch {
     ) {
         let (first, end) = (first.into(), end.into());
         self.bytes += first.len() + end.len();
-        self.operations.push(Operation::DeleteRange(column, first, end));
+        self.operations.push(BatchOperation::DeleteRange(column, first, end));
     }
 
     /// Bytes of all keys and values.
@@ -80,7 +80,7 @@ impl Batch {
         self.operations.is_empty()
     }
 
-    pub fn operations(&self) -> &[Operation] {
+    pub fn operations(&self) -> &[BatchOperation] {
         &self.operations
     }
 }

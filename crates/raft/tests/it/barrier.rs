@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::common::{TestCluster, create_account, creation_index, test_deadline, tick};
-use keystead_raft::{DiskGuard, DiskSpace, MemStore, MinFree, Node, ProposeError, SnapshotStore};
+use keystead_raft::{
+    DiskGuard, DiskSpace, MemStore, MinFreeSpace, Node, ProposeError, SnapshotStore,
+};
 use tokio::time::{Instant, timeout};
 
 async fn bootstrapped_node() -> Arc<Node> {
@@ -92,7 +94,7 @@ async fn a_full_disk_rejects_writes_but_serves_reads() {
         move || Ok(DiskSpace { free_bytes: seen.load(Ordering::SeqCst), total_bytes: 10_000 });
     let cluster = TestCluster::new();
     let mut options = cluster.options(Arc::new(MemStore::new()), SnapshotStore::in_memory());
-    options.disk_guard = DiskGuard::with_probe(probe, MinFree::Bytes(100));
+    options.disk_guard = DiskGuard::with_probe(probe, MinFreeSpace::Bytes(100));
     let node = Node::start(options).await.unwrap();
     node.initialise().await.unwrap();
     node.propose(cluster.init_command()).await.unwrap();

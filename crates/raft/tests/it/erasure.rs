@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::common::{TestCluster, command, create_account, is_done, rows, test_deadline};
 use keystead_raft::traits::{Column, Order, Store};
-use keystead_raft::{EraseError, MinFree, Node, RocksStore, SnapshotStore};
+use keystead_raft::{EraseError, MinFreeSpace, Node, RocksStore, SnapshotStore};
 use keystead_state::Command;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{
@@ -182,7 +182,7 @@ async fn erase_fails_on_a_full_disk() {
     let (store, snapshots) = disk.open();
     let mut options = disk.cluster.options(store, snapshots);
     let space = || Ok(keystead_raft::DiskSpace { free_bytes: 1, total_bytes: 100 });
-    options.disk_guard = keystead_raft::DiskGuard::with_probe(space, MinFree::Bytes(10));
+    options.disk_guard = keystead_raft::DiskGuard::with_probe(space, MinFreeSpace::Bytes(10));
     let node = Node::start(options).await.unwrap();
     assert!(matches!(node.erase_through(0).await, Err(EraseError::DiskFull)));
     node.shutdown().await.unwrap();

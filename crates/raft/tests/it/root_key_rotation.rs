@@ -65,7 +65,7 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     assert!(written.len() > 2 && !written.iter().any(reads));
 
     // The disk no longer has the wrapped form of the old root key.
-    let former = &cluster.metadata.wrapped_root_keys[0].blob;
+    let former = &cluster.metadata.wrapped_root_keys[0].ciphertext;
     let all = (Bound::Unbounded, Bound::Unbounded);
     let identity = store.scan(Column::RaftMeta, all, Order::Ascending, usize::MAX).unwrap();
     let holds = |(_, value): &Row| value.windows(former.len()).any(|part| part == former);

@@ -110,7 +110,7 @@ async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
     });
     wait_for_blocked_sync(&store).await;
     // The node must start from each prefix of the vote, the membership and the later writes.
-    for survivors in 0..=store.unsynced_count() {
+    for survivors in 0..=store.unsynced_batch_count() {
         let back = restart_after_crash(&cluster, &store, survivors).await;
         match back.initialise().await {
             Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
@@ -127,7 +127,7 @@ async fn trap_04_a_failed_sync_stops_the_node() {
     let cluster = TestCluster::new();
     let (store, node) = bootstrapped_node(&cluster).await;
     let stopped = tokio::spawn(node.wait_for_failure());
-    store.fail_sync(1);
+    store.fail_nth_sync(1);
     let failed = node.propose(create_account(1)).await;
     assert_eq!(failed.unwrap_err(), ProposeError::Stopped);
     let reason = timeout(Duration::from_secs(5), stopped).await.unwrap().unwrap();
@@ -146,7 +146,7 @@ async fn trap_04_a_failed_write_stops_the_node() {
     for which in 1..=3 {
         let cluster = TestCluster::new();
         let (store, node) = bootstrapped_node(&cluster).await;
-        store.fail_write(which);
+        store.fail_nth_write(which);
         // The write of the log, commit index or state fails. Only the last also loses the reply.
         let _ = timeout(Duration::from_secs(5), node.propose(create_account(1))).await.unwrap();
         let reason = timeout(Duration::from_secs(5), node.wait_for_failure()).await.unwrap();
@@ -168,7 +168,7 @@ async fn trap_05_node_restarts_from_a_purged_log() {
     }
     node.trigger_snapshot().await.unwrap();
     wait_until(|| node.status().purged_index.is_some_and(|purged| purged >= 9)).await;
-    for survivors in 0..=store.unsynced_count() {
+    for survivors in 0..=store.unsynced_batch_count() {
         let back = restart_after_crash(&cluster, &store, survivors).await;
         check_state(&cluster, &back.barrier(test_deadline()).await.unwrap(), &acknowledged);
     }
@@ -207,8 +207,8 @@ async fn trap_07_state_and_applied_index_are_written_atomically() {
         proposal.await.unwrap().unwrap();
     }
     // Applied batches are not synced separately, so simulate a crash after each of them.
-    assert!(store.unsynced_count() > 0);
-    for survivors in 0..=store.unsynced_count() {
+    assert!(store.unsynced_batch_count() > 0);
+    for survivors in 0..=store.unsynced_batch_count() {
         let back = restart_after_crash(&cluster, &store, survivors).await;
         let view = back.barrier(test_deadline()).await.unwrap();
         check_state(&cluster, &view, &[]);

@@ -88,12 +88,12 @@ pub struct Throttle {
     started: Instant,
     in_flight: AtomicUsize,
     admitted_count: AtomicUsize,
-    usage_by_account: Cache<AccountId, Arc<Usage>>,
+    usage_by_account: Cache<AccountId, Arc<AccountUsage>>,
 }
 
 /// An account's concurrent requests and token buckets.
 #[derive(Debug, Default)]
-struct Usage {
+struct AccountUsage {
     admitted_count: AtomicUsize,
     buckets: [Bucket; Class::COUNT],
 }
@@ -106,7 +106,7 @@ pub struct InFlight<'a>(&'a Throttle);
 #[derive(Debug)]
 pub struct Admitted<'a> {
     throttle: &'a Throttle,
-    usage: Arc<Usage>,
+    usage: Arc<AccountUsage>,
 }
 
 impl Throttle {
@@ -154,7 +154,7 @@ impl Throttle {
         Ok(admitted)
     }
 
-    fn usage(&self, account: AccountId) -> Arc<Usage> {
+    fn usage(&self, account: AccountId) -> Arc<AccountUsage> {
         let usage = self
             .usage_by_account
             .get_or_insert_with(&account, || Ok::<_, Infallible>(Arc::default()));

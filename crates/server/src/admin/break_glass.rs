@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_audit::Parameters;
-use keystead_crypto::seal::{Kind, WrappedRootKey};
+use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
 use keystead_region::access_key;
 use keystead_region::region::RegionServer;
@@ -43,7 +43,7 @@ pub(super) async fn authorise(
         wrong.record_failure();
     }
     let secrets: Vec<_> = secrets.into_iter().map(Zeroizing::new).collect();
-    let people = |id: &str| Kind::from_seal_id(id).is_some_and(Kind::is_manual);
+    let people = |id: &str| SealKind::from_seal_id(id).is_some_and(SealKind::is_manual);
     let roots = roots.iter().filter(|root| people(&root.seal_id)).cloned().collect::<Vec<_>>();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no state yet"))?;
     let trying = move || {
@@ -82,7 +82,7 @@ pub(super) async fn restore_access(
                 policy: keystead_policy::default_key_policy(known.account),
                 lockout_check: None,
             });
-            region.apply_system(operation).await.map_err(failed_precondition)?;
+            region.propose_system_checked(operation).await.map_err(failed_precondition)?;
             Ok(proto::BreakGlassResponse::default())
         }
         What::AccountRoot(account) => {
@@ -90,14 +90,14 @@ pub(super) async fn restore_access(
             let unknown = || Status::not_found(format!("there is no account {account}"));
             view.account(account).ok_or_else(unknown)?;
             record(account, Parameters::new().text("accountRoot", &Some(account.to_string())))?;
-            replace_root_access_key(region, view, account).await
+            issue_root_access_key(region, view, account).await
         }
     }
 }
 
 /// Creates a new root access key. If the account already has two, first deletes an inactive key or,
 /// if both are active, the older one.
-async fn replace_root_access_key(
+async fn issue_root_access_key(
     region: &RegionServer,
     view: &View,
     account: AccountId,
@@ -105,19 +105,19 @@ async fn replace_root_access_key(
     let keys: Vec<_> = view.access_keys_of(account, None).collect();
     let (account, user) = (account.number(), String::new());
     let (id, secret) = access_key::generate().map_err(internal)?;
-    let sealed_secret = region.encrypt_secret(id.as_str(), &secret).map_err(internal)?;
+    let sealed_secret = region.encrypt_access_key_secret(id.as_str(), &secret).map_err(internal)?;
     if keys.len() >= keystead_state::limits::ACCESS_KEYS_PER_OWNER
         && let Some(oldest) = keys.iter().min_by_key(|key| (key.active, key.created))
     {
         let access_key_id = oldest.id.to_string();
         let delete = state::DeleteAccessKey { account, user: user.clone(), access_key_id };
         let delete = command::Operation::DeleteAccessKey(delete);
-        region.apply_system(delete).await.map_err(failed_precondition)?;
+        region.propose_system_checked(delete).await.map_err(failed_precondition)?;
     }
     let access_key_id = id.to_string();
     let create = state::CreateAccessKey { account, user, access_key_id, sealed_secret };
     region
-        .apply_system(command::Operation::CreateAccessKey(create))
+        .propose_system_checked(command::Operation::CreateAccessKey(create))
         .await
         .map_err(failed_precondition)?;
     let (access_key_id, secret_access_key) = (id.to_string(), secret.to_string());

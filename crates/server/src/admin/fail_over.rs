@@ -37,15 +37,16 @@ pub(super) async fn run(
             .multi_region_keys()
             .filter_map(|id| failover_effect(view.key(&id)?, &lost))
             .collect(),
-        named => {
-            named.iter().map(|id| require_effect(view, *id, &lost)).collect::<Result<_, _>>()?
-        }
+        named => named
+            .iter()
+            .map(|id| require_failover_effect(view, *id, &lost))
+            .collect::<Result<_, _>>()?,
     };
     if request.carry_out {
         let keys = named.into_iter().map(Into::into).collect();
         let command = state::FailOver { region: lost.to_string(), keys };
         region
-            .apply_system(command::Operation::FailOver(command))
+            .propose_system_checked(command::Operation::FailOver(command))
             .await
             .map_err(failed_precondition)?;
     }
@@ -58,7 +59,7 @@ fn parse<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, Status> {
     text.parse().map_err(|_| Status::invalid_argument(format!("{text:?} is not {what}")))
 }
 
-fn require_effect(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey, Status> {
+fn require_failover_effect(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey, Status> {
     let key = view.key(&id).ok_or_else(|| Status::not_found(format!("there is no key {id}")))?;
     failover_effect(key, lost).ok_or_else(|| {
         Status::failed_precondition(format!("{id} has no related key in {lost} that it depends on"))

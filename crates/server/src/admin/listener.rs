@@ -15,7 +15,7 @@ use tonic::service::Routes;
 use tower::ServiceExt;
 
 use super::CALL_TIMEOUT;
-use super::certificate::{OperatorTls, operator_name};
+use super::operator_tls::{OperatorTls, operator_name};
 use super::service::AdminService;
 use crate::readiness::Readiness;
 

@@ -85,7 +85,7 @@ pub(super) async fn rotate_ca(
     Ok(proto::RotateAuthorityResponse { done, waiting_for, peers })
 }
 
-pub(super) fn issue_certificate(
+pub(super) fn issue_node_credentials(
     region: &RegionServer,
 ) -> Result<proto::IssueNodeCertificateResponse, Status> {
     let node = random::bytes().map_err(internal)?;
@@ -97,7 +97,7 @@ pub(super) fn issue_certificate(
         seal_id: root.seal_id,
         parameters: root.parameters,
         check_value: root.check_value,
-        blob: root.blob,
+        blob: root.ciphertext,
     });
     Ok(proto::IssueNodeCertificateResponse {
         node_id: node.to_string(),

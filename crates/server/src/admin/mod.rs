@@ -7,13 +7,13 @@
 
 mod accounts;
 mod break_glass;
-mod calls;
-mod certificate;
-mod declared;
+mod declared_state;
 mod errors;
 mod fail_over;
+mod handlers;
 mod listener;
 mod members;
+mod operator_tls;
 mod regions;
 mod repair;
 mod root_of_trust;
@@ -39,8 +39,8 @@ use tonic::transport::Server;
 
 use crate::readiness::Readiness;
 
-pub use certificate::OperatorTls;
 pub use listener::AdminListener;
+pub use operator_tls::OperatorTls;
 
 /// The number of connections that may wait to be accepted.
 const BACKLOG: u32 = 16;
@@ -54,7 +54,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The timeout for checking whether another process serves the socket.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const IN_USE_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminSocketError {
@@ -216,7 +216,7 @@ async fn remove_abandoned_socket(path: &Path) -> Result<(), AdminSocketError> {
         }
         Ok(_) => {}
     }
-    match tokio::time::timeout(PROBE_TIMEOUT, UnixStream::connect(path)).await {
+    match tokio::time::timeout(IN_USE_CHECK_TIMEOUT, UnixStream::connect(path)).await {
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
             std::fs::remove_file(path).map_err(failed)
         }

@@ -17,7 +17,8 @@ const MAX_ENDPOINTS: usize = 16;
 pub(super) async fn region_card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
-    let identity = keystead_peers::ensure_identity(region).await.map_err(failed_precondition)?;
+    let identity =
+        keystead_peers::ensure_region_identity(region).await.map_err(failed_precondition)?;
     let authority = cluster::ensure_ca(region).await;
     let authority = authority.map_err(|error| Status::internal(error.to_string()))?;
     Ok(proto::RegionCard {
@@ -47,7 +48,7 @@ pub(super) async fn add_peer(
         return Err(Status::already_exists(text));
     }
     // This Region needs its own key pair (its identity) to sign messages to the peer.
-    keystead_peers::ensure_identity(region).await.map_err(failed_precondition)?;
+    keystead_peers::ensure_region_identity(region).await.map_err(failed_precondition)?;
     let peer = NewRegionPeer {
         region: name,
         cluster,
@@ -62,7 +63,7 @@ pub(super) async fn add_peer(
 pub(super) async fn remove_peer(region: &RegionServer, peer: &str) -> Result<(), Status> {
     let remove = state::RemoveRegionPeer { region: peer.to_owned() };
     region
-        .apply_system(command::Operation::RemoveRegionPeer(remove))
+        .propose_system_checked(command::Operation::RemoveRegionPeer(remove))
         .await
         .map_err(failed_precondition)
 }

@@ -12,8 +12,8 @@ use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::JoinCredential;
 use keystead_lifecycle::seals::{
-    self, AutomaticSeals, ManualSeals, NewSeal, SealStatus, UnsealError, UnsealProgress,
-    has_manual_seal, seal_statuses, warnings,
+    self, AutomaticSeals, ManualSealOptions, NewSeal, SealStatus, UnsealError, UnsealProgress,
+    has_manual_seal, seal_setup_warnings, seal_statuses,
 };
 use keystead_lifecycle::{backup, backup_folder, rewrap};
 use keystead_region::region::RegionServer;
@@ -27,7 +27,7 @@ use super::service::AdminService;
 use crate::served_region::ServedRegion;
 
 /// How long a call tries to open the seals if it needs the result only to add warnings.
-const SEAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+const SEAL_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[tonic::async_trait]
 impl RootOfTrust for AdminService {
@@ -44,9 +44,9 @@ impl RootOfTrust for AdminService {
                 self.probe_seals(region.view().wrapped_root_keys()).await?
             }
         };
-        let warnings = warnings(&seals).into_iter().map(str::to_owned).collect();
+        let warnings = seal_setup_warnings(&seals).into_iter().map(str::to_owned).collect();
         let seals = seals.into_iter().map(|seal| {
-            let (needed, count) = seal.shares.unwrap_or_default();
+            let (needed, count) = seal.threshold_and_count.unwrap_or_default();
             let (shares_needed, shares) = (needed.into(), count.into());
             proto::Seal { id: seal.id, shares_needed, shares, opens: seal.opens_automatically }
         });
@@ -65,7 +65,10 @@ impl RootOfTrust for AdminService {
         self.audit_call(&request, "Unseal")?;
         let unsealer = self.unseal_gate().cloned().ok_or_else(not_sealable_error)?;
         let Some(secret) = request.into_inner().secret.map(Zeroizing::new) else {
-            unsealer.unseal_automatically().await.map_err(|error| unseal_error_status(&error))?;
+            unsealer
+                .resume_automatic_unsealing()
+                .await
+                .map_err(|error| unseal_error_status(&error))?;
             return Ok(Response::new(proto::UnsealResponse { progress: None }));
         };
         if let Ok(ticket) = JoinCredential::parse(secret.as_bytes())
@@ -120,7 +123,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::AddSealResponse>, Status> {
         self.audit_call(&request, "AddSeal")?;
         let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
-        let ServedRegion { server: region, prepared_changes: prepared, .. } =
+        let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
             &**self.served_region(&region)?;
         let prepared = prepare.then_some(prepared);
         let made =
@@ -144,7 +147,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
         self.audit_call(&request, "ConfirmSeal")?;
         let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
-        let ServedRegion { server: region, prepared_changes: prepared, .. } =
+        let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
             &**self.served_region(&region)?;
         seals::confirm_seal(region, prepared, &seal, &shares).await.map_err(failed_precondition)?;
         let warnings = self.seal_warnings(region).await?;
@@ -215,8 +218,8 @@ impl RootOfTrust for AdminService {
         self.audit_call(&request, "PrepareRoot")?;
         let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
         let shares = shares.map(share_counts).transpose()?;
-        let manual = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
-        let ServedRegion { server, prepared_changes: prepared, .. } =
+        let manual = ManualSealOptions { shares, passphrase: passphrase.map(Zeroizing::new) };
+        let ServedRegion { server, prepared_seal_changes: prepared, .. } =
             &**self.served_region(&region)?;
         let next = seals::prepare_root_key(server, prepared, manual, self.automatic_seals()).await;
         let (next, shares) = next.map_err(failed_precondition)?;
@@ -234,7 +237,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
         self.audit_call(&request, "RotateRoot")?;
         let proto::RotateRootRequest { region, id } = request.into_inner();
-        let ServedRegion { server, prepared_changes: prepared, .. } =
+        let ServedRegion { server, prepared_seal_changes: prepared, .. } =
             &**self.served_region(&region)?;
         let untold =
             seals::rotate_root_key(server, prepared, &id).await.map_err(failed_precondition)?;
@@ -254,7 +257,7 @@ impl RootOfTrust for AdminService {
         let what =
             what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
         break_glass::restore_access(&region, &view, &what, |account, parameters| {
-            self.audit_change(&operator, "BreakGlass", account, parameters)
+            self.audit_intended_change(&operator, "BreakGlass", account, parameters)
         })
         .await
         .map(Response::new)
@@ -314,14 +317,14 @@ impl AdminService {
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 
-    /// Returns warnings about the seals. Waits at most `SEAL_CHECK_TIMEOUT`, because the response
+    /// Returns warnings about the seals. Waits at most `SEAL_PROBE_TIMEOUT`, because the response
     /// may also carry newly created shares, which must not be delayed.
     async fn seal_warnings(&self, region: &RegionServer) -> Result<Vec<String>, Status> {
         let view = region.view();
-        let found = match timeout(SEAL_CHECK_TIMEOUT, self.probe_seals(view.wrapped_root_keys()))
+        let found = match timeout(SEAL_PROBE_TIMEOUT, self.probe_seals(view.wrapped_root_keys()))
             .await
         {
-            Ok(seals) => warnings(&seals?),
+            Ok(seals) => seal_setup_warnings(&seals?),
             Err(_) => {
                 vec!["what keeps seals of this node does not answer; see `keystead seal status`"]
             }
@@ -338,8 +341,8 @@ impl AdminService {
 fn parse_new_seal(kind: Option<Kind>) -> Result<NewSeal, Status> {
     match kind {
         Some(Kind::File(path)) => Ok(NewSeal::File(path.into())),
-        Some(Kind::Pkcs11(_)) => Ok(NewSeal::External(seal::Kind::Pkcs11)),
-        Some(Kind::Kms(_)) => Ok(NewSeal::External(seal::Kind::Kms)),
+        Some(Kind::Pkcs11(_)) => Ok(NewSeal::External(seal::SealKind::Pkcs11)),
+        Some(Kind::Kms(_)) => Ok(NewSeal::External(seal::SealKind::Kms)),
         Some(Kind::Passphrase(text)) => Ok(NewSeal::Passphrase(text.into())),
         Some(Kind::Shares(shares)) => {
             share_counts(shares).map(|(needed, count)| NewSeal::Shares(needed, count))

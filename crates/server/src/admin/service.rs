@@ -46,12 +46,12 @@ impl AdminService {
         let operator = identify_operator(request);
         let operator =
             operator.ok_or_else(|| Status::unauthenticated("The caller has no name."))?;
-        self.append_audit_event(operation, operator.call_event(operation, clock::now()))?;
+        self.append_audit_event(operation, operator.admin_call_event(operation, clock::now()))?;
         Ok(operator)
     }
 
     /// Before a change, writes a second audit record that has the change's account and parameters.
-    pub(super) fn audit_change(
+    pub(super) fn audit_intended_change(
         &self,
         operator: &Operator,
         operation: &'static str,
@@ -60,7 +60,7 @@ impl AdminService {
     ) -> Result<(), Status> {
         self.append_audit_event(
             operation,
-            operator.change_event(operation, clock::now(), account, parameters),
+            operator.account_change_event(operation, clock::now(), account, parameters),
         )
     }
 
@@ -84,7 +84,7 @@ impl AdminService {
         let not_started = || {
             Status::unavailable(format!(
                 "the node is not ready: {}",
-                self.readiness.startup_state()
+                self.readiness.not_started_reason()
             ))
         };
         let regions = self.readiness.regions().ok_or_else(not_started)?;

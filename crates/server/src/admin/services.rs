@@ -70,7 +70,7 @@ pub(super) async fn create_access_key(
 ) -> Result<proto::ServiceKey, Status> {
     let account = service_account(&region.view(), name)?.id;
     let (id, secret) = access_key::generate().map_err(internal)?;
-    let sealed_secret = region.encrypt_secret(id.as_str(), &secret).map_err(internal)?;
+    let sealed_secret = region.encrypt_access_key_secret(id.as_str(), &secret).map_err(internal)?;
     let command = state::CreateAccessKey {
         account: account.number(),
         user: String::new(),
@@ -78,7 +78,7 @@ pub(super) async fn create_access_key(
         sealed_secret,
     };
     let command = command::Operation::CreateAccessKey(command);
-    region.apply_system(command).await.map_err(failed_precondition)?;
+    region.propose_system_checked(command).await.map_err(failed_precondition)?;
     Ok(access_key_to_proto(&id, &secret))
 }
 
@@ -94,7 +94,7 @@ pub(super) async fn delete_access_key(
         access_key_id: id.to_owned(),
     };
     let command = command::Operation::DeleteAccessKey(command);
-    region.apply_system(command).await.map_err(failed_precondition)
+    region.propose_system_checked(command).await.map_err(failed_precondition)
 }
 
 fn parse_service_name(name: &str) -> Result<ServiceName, Status> {

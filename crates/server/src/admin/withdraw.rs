@@ -33,7 +33,7 @@ pub(super) async fn withdraw_key(
     record(account, parameters.text_list("aliasNames", &aliases))?;
     for name in &aliases {
         let delete = DeleteAlias { account: account.number(), name: name.clone() };
-        match region.apply_system(command::Operation::DeleteAlias(delete)).await {
+        match region.propose_system_checked(command::Operation::DeleteAlias(delete)).await {
             // Another caller may have deleted the alias in the meantime.
             Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
             Err(error) => return Err(failed_precondition(error)),

@@ -23,7 +23,7 @@ pub struct ReinterpretedStatement {
     pub principals: Vec<String>,
 }
 
-const MISSING_VALUE_NOTE: &str = "a variable has no value: the statement may apply now";
+const UNSET_VARIABLE_NOTE: &str = "a variable has no value: the statement may apply now";
 
 const CROSS_ACCOUNT_NOTE: &str = "other accounts can only use keys, and not manage them";
 
@@ -49,14 +49,14 @@ pub fn reinterpreted_statements(view: &View) -> Vec<ReinterpretedStatement> {
         all.extend(cross_account_statements(view, key, &arn));
         // Shortcut: if no statement is affected even when all variables are unset, then none is
         // affected for any principal. This holds for most policies.
-        if key.policy.document.changed_statements(&Context::new()).is_empty() {
+        if key.policy.document.reinterpreted_statements(&Context::new()).is_empty() {
             continue;
         }
         for (name, known, _) in &everybody {
             found.add(&arn, &key.policy.document, known, name);
         }
     }
-    let change = MISSING_VALUE_NOTE;
+    let change = UNSET_VARIABLE_NOTE;
     all.extend(found.statements.into_iter().map(|((policy, statement, sid), affected)| {
         let AffectedPrincipals { listed: mut principals, unlisted_count: unlisted } = affected;
         principals.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
@@ -84,7 +84,7 @@ struct AffectedPrincipals {
 
 impl AffectedStatements {
     fn add(&mut self, policy: &str, document: &Document, known: &Context, principal: &str) {
-        for (place, sid) in document.changed_statements(known) {
+        for (place, sid) in document.reinterpreted_statements(known) {
             let statement =
                 (policy.to_owned(), to_proto::statement_number(place), sid.map(str::to_owned));
             let affected = self.statements.entry(statement).or_default();

@@ -1,7 +1,7 @@
 //! Reports where copies of deleted key material may remain.
 
 use keystead_admin_api::proto;
-use keystead_lifecycle::erasure::copies_from_before;
+use keystead_lifecycle::erasure::state_copies_before;
 use keystead_lifecycle::maintenance::MaintenanceSettings;
 use keystead_types::{KeyArn, KeyId};
 
@@ -41,7 +41,7 @@ impl Explainer<'_> {
             exists: present.is_some(),
             nodes: members.collect(),
             copies: lost
-                .map(|lost| copies_from_before(self.region, maintenance, lost.at))
+                .map(|lost| state_copies_before(self.region, maintenance, lost.at))
                 .unwrap_or_default(),
         })
     }

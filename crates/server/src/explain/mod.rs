@@ -19,7 +19,7 @@ use keystead_admin_api::proto;
 use keystead_kms::actions::Action;
 use keystead_region::region::RegionServer;
 use keystead_state::{Key, View};
-use keystead_types::{AccountId, IamArn, KeyState, Principal, PrincipalArn, SessionArn};
+use keystead_types::{AccountId, IamArn, KeyState, Principal, RootOrUserArn, SessionArn};
 use simulated_request::SimulatedRequest;
 
 pub use changed_semantics::{ReinterpretedStatement, reinterpreted_statements};
@@ -55,8 +55,9 @@ impl Explainer<'_> {
             resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
         let requester = Requester::new(&principal, self.condition_inputs(&simulated.simulation));
         let suspended = self.is_suspended(&principal).then(|| principal.account());
-        let answer = requester
-            .with_query(&resource, |question| self.decision_and_steps(question, key, suspended));
+        let answer = requester.with_query(&resource, |question| {
+            self.decision_and_other_steps(question, key, suspended)
+        });
         // An existing key always has an owner.
         let (decision, others) =
             answer.ok_or_else(|| ExplainError::NotFound("Nobody owns the key.".into()))?;
@@ -101,7 +102,7 @@ impl Explainer<'_> {
         if let Some(session) = simulated_session(arn) {
             return self.resolve_session(&session);
         }
-        let named: PrincipalArn = arn.parse().map_err(|_| {
+        let named: RootOrUserArn = arn.parse().map_err(|_| {
             let text = format!(
                 "{arn:?} is not the ARN of an account's root, a user, a role or a session."
             );
@@ -111,7 +112,7 @@ impl Explainer<'_> {
         if self.view.account(account).is_none() {
             return Err(ExplainError::NotFound(format!("There is no account {account}.")));
         }
-        let PrincipalArn::User(user) = &named else { return Ok(Principal::Root(account)) };
+        let RootOrUserArn::User(user) = &named else { return Ok(Principal::Root(account)) };
         let absent = || ExplainError::NotFound(format!("There is no user {arn}."));
         let id = self.view.user_id_by_arn(&named).ok_or_else(absent)?;
         let name = user.path_and_name().into();
@@ -136,7 +137,7 @@ impl Explainer<'_> {
 
     /// Returns the decision, and one step for each statement or grant that did not decide it. The
     /// steps include grants for other principals or operations, which a real request skips.
-    fn decision_and_steps(
+    fn decision_and_other_steps(
         &self,
         question: &AuthorisationQuery<'_, '_>,
         key: &Key,
@@ -149,14 +150,14 @@ impl Explainer<'_> {
         let grants: Vec<_> = grants.collect();
         let others = grants.iter().map(PreparedGrant::as_policy_grant);
         let others = others.filter(|grant| !looked_at.contains(grant.id));
-        let misses = others.map(|grant| grant.explanation_step(&question.query));
+        let misses = others.map(|grant| grant.explanation_entry(&question.query));
         let (decision, deciding) = match suspended {
             Some(account) => (to_proto::suspended_account_decision(account), Vec::new()),
             None => (to_proto::decision_proto(&verdict), to_proto::deciding_sources(&verdict)),
         };
         let steps = steps.into_iter().chain(misses).filter(|step| !deciding.contains(&step.source));
         let steps = steps
-            .map(|step| to_proto::other_statement_proto(&step, question.query.context))
+            .map(|step| to_proto::non_deciding_step_proto(&step, question.query.context))
             .collect();
         (decision, steps)
     }

@@ -56,7 +56,7 @@ impl Explainer<'_> {
     fn public_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
         let region = self.region.name().clone();
         let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
-        let stranger = self.unknown_account();
+        let stranger = self.unused_account_id();
         let contexts =
             OUTSIDER_ADDRESSES.map(|address| outsider_context(stranger, address, key.account));
         let statements =
@@ -70,7 +70,7 @@ impl Explainer<'_> {
     }
 
     /// Returns an account id that does not exist in this Region.
-    fn unknown_account(&self) -> AccountId {
+    fn unused_account_id(&self) -> AccountId {
         let mut numbers = (1..).filter_map(AccountId::from_number);
         let free = numbers.find(|id| self.view.account(*id).is_none());
         free.expect("there are more numbers than accounts")

@@ -68,7 +68,7 @@ impl Explainer<'_> {
             action: ASSUME_ROLE_ACTION,
             condition_values: ConditionValues::default(),
             authorising_grant: None,
-            unused_days: None,
+            days_without_key_usage: None,
             requested_name: RequestedName::Role(role.arn().to_string()),
             owner: Some(role.account),
             resolved_target: ResolvedTarget::Role(role.clone()),

@@ -18,7 +18,7 @@ use super::{ExplainError, Explainer};
 const ENCRYPTION_CONTEXT_PREFIX: &str = "kms:EncryptionContext:";
 
 /// Limits on the condition values of one simulation. `who_can` copies them for every principal.
-const MAX_VALUES: usize = 1000;
+const MAX_CONTEXT_VALUES: usize = 1000;
 const MAX_CONTEXT_BYTES: usize = 64 * 1024;
 
 pub(super) struct SimulatedRequest<'a> {
@@ -44,9 +44,9 @@ impl<'a> SimulatedRequest<'a> {
             id => Some(id.parse().map_err(|_| invalid_query(format!("{id:?} is no account id.")))?),
         };
         let bytes: usize = asked.context.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
-        if asked.context.len() > MAX_VALUES || bytes > MAX_CONTEXT_BYTES {
+        if asked.context.len() > MAX_CONTEXT_VALUES || bytes > MAX_CONTEXT_BYTES {
             return Err(invalid_query(format!(
-                "The context may have at most {MAX_VALUES} values and {MAX_CONTEXT_BYTES} bytes."
+                "The context may have at most {MAX_CONTEXT_VALUES} values and {MAX_CONTEXT_BYTES} bytes."
             )));
         }
         let mut encryption_context = BTreeMap::new();

@@ -30,7 +30,10 @@ pub(super) fn suspended_account_decision(account: AccountId) -> proto::Decision 
 }
 
 /// Converts a statement or grant that did not decide the verdict.
-pub(super) fn other_statement_proto(step: &ExplanationEntry<'_>, context: &Context) -> proto::Step {
+pub(super) fn non_deciding_step_proto(
+    step: &ExplanationEntry<'_>,
+    context: &Context,
+) -> proto::Step {
     proto::Step {
         source: Some(source_proto(&step.source)),
         denies: step.effect == Effect::Deny,

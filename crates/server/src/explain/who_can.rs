@@ -16,7 +16,7 @@ use super::{ExplainError, Explainer, obstacle_notes, to_proto};
 
 /// To list who may assume one role, every user and role needs a policy query. After this many
 /// queries, or `MAX_LISTED_NAMES` names, further roles are listed without who may assume them.
-const MAX_QUERIES: usize = 2_000_000;
+const MAX_ASSUME_ROLE_QUERIES: usize = 2_000_000;
 const MAX_LISTED_NAMES: usize = 100_000;
 
 impl Explainer<'_> {
@@ -58,7 +58,7 @@ impl Explainer<'_> {
             let requester = Requester::new(&session, self.condition_inputs(&simulated.simulation));
             if let Some(decision) = decide(&requester).filter(|_| !self.is_suspended(&session)) {
                 let mut one = allowed_principal(&role.arn().to_string(), "role", decision);
-                if questions < MAX_QUERIES && names < MAX_LISTED_NAMES {
+                if questions < MAX_ASSUME_ROLE_QUERIES && names < MAX_LISTED_NAMES {
                     one.taken_by = self.who_can_assume(role);
                     questions += candidates;
                     names += one.taken_by.len();

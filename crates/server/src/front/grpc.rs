@@ -23,7 +23,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 
 use super::health::KMS_SERVICE;
 use super::request::{ConnectionInfo, HttpRequest, header_text};
-use super::{Frontend, add_state_headers, grpc_sts, serialization_error};
+use super::{Frontend, add_index_and_leader_headers, grpc_sts, serialization_error};
 
 /// `ErrorInfo.domain` of every error.
 const ERROR_DOMAIN: &str = "keystead";
@@ -32,7 +32,7 @@ const ERROR_DOMAIN: &str = "keystead";
 const REGION_HEADER: &str = "keystead-region";
 
 const ENCODING_HEADER: &str = "grpc-encoding";
-const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
+const ACCEPT_ENCODING_HEADER: &str = "grpc-accept-encoding";
 const TIMEOUT_HEADER: &str = "grpc-timeout";
 
 /// The maximum size of an error message. The response headers carry the message twice (once
@@ -63,7 +63,7 @@ pub(super) async fn serve(
         Ok(framed) => ok_response(framed, request_id),
         Err(error) => error_to_status(&error, Some(request_id)).into_http(),
     };
-    add_state_headers(response.headers_mut(), index, leader.as_deref());
+    add_index_and_leader_headers(response.headers_mut(), index, leader.as_deref());
     response
 }
 
@@ -200,11 +200,11 @@ pub(super) fn error_to_status(error: &Error, request_id: Option<RequestId>) -> S
     let id = request_id.map(|id| id.to_string()).unwrap_or_default();
     let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
     let details = ErrorDetails::with_error_info(error.code().as_str(), ERROR_DOMAIN, metadata);
-    let text = &*with_proto_field_names(error.message_or_cause());
+    let text = &*with_proto_field_names(error.message_or_fallback());
     let text = &text[..text.floor_char_boundary(MAX_ERROR_MESSAGE_BYTES)];
     let mut status = Status::with_error_details(Code::from(error.grpc_code()), text, details);
     insert_metadata(status.metadata_mut(), "x-amzn-requestid", &id);
-    insert_metadata(status.metadata_mut(), ACCEPT_ENCODING, "identity");
+    insert_metadata(status.metadata_mut(), ACCEPT_ENCODING_HEADER, "identity");
     status
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn invoke(
     });
     let result =
         STS.invoke(&region.server, &region.audit, context, form, ResponseFormat::Json).await;
-    let text = result.map_err(|fault| to_grpc_error(&fault))?;
+    let text = result.map_err(|fault| fault_to_api_error(&fault))?;
     let result = serde_json::from_str::<Value>(&text).ok();
     let result = result
         .and_then(|answer| reply(&answer[format!("{name}Response")][format!("{name}Result")]));
@@ -114,7 +114,7 @@ fn result_to_protobuf<M: Message>(result: &Value) -> Option<Bytes> {
     Some(keystead_api::encode(Wire::Proto, &message))
 }
 
-fn to_grpc_error(fault: &Fault) -> Error {
+fn fault_to_api_error(fault: &Fault) -> Error {
     let code = match fault.code() {
         FaultCode::AccessDenied => ErrorCode::AccessDeniedException,
         FaultCode::ExpiredToken | FaultCode::ExpiredTokenException => {

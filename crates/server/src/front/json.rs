@@ -9,7 +9,7 @@ use keystead_types::RequestId;
 use tonic::body::Body;
 
 use super::request::{HttpRequest, header_text};
-use super::{Frontend, add_common_headers, add_state_headers, full_response};
+use super::{Frontend, add_common_headers, add_index_and_leader_headers, full_response};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
@@ -40,7 +40,7 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         }
         Err(failure) => error_response(&failure, request_id),
     };
-    add_state_headers(response.headers_mut(), index, leader.as_deref());
+    add_index_and_leader_headers(response.headers_mut(), index, leader.as_deref());
     response
 }
 

@@ -238,7 +238,7 @@ fn serialization_error(text: &'static str) -> Error {
 }
 
 /// Adds headers that name the leader and the log index of the View that the request used.
-fn add_state_headers(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
+fn add_index_and_leader_headers(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
     if let Some(index) = index {
         headers.insert("x-keystead-index", HeaderValue::from(index));
     }

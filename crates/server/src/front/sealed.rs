@@ -44,5 +44,5 @@ pub async fn serve_sealed_until<T: Send>(
     listener: Listener,
     event: impl Future<Output = T> + Send,
 ) -> (Listener, T) {
-    listener.serve_until(Arc::new(SealedService), event).await
+    listener.serve_until_unsealed(Arc::new(SealedService), event).await
 }

@@ -63,7 +63,7 @@ async fn status_reports_each_region() {
     accounts::ensure_account(&regions[0].server, &account).await.unwrap();
     serve(&path, regions.clone(), AuditTrail::to_stderr()).await;
 
-    let status = AdminClient::connect(&path).await.unwrap().status().await.unwrap();
+    let status = AdminClient::connect_local(&path).await.unwrap().status().await.unwrap();
 
     assert_eq!(status.version, env!("CARGO_PKG_VERSION"));
     let names: Vec<_> = status.regions.iter().map(|region| region.name.as_str()).collect();
@@ -84,7 +84,7 @@ async fn call_is_audited_before_the_response_is_sent() {
     let (_folder, path) = temp_socket_path();
     let trail = path.with_file_name("audit.json");
     serve(&path, Vec::new(), AuditTrail::open_file(&trail).unwrap()).await;
-    let mut client = AdminClient::connect(&path).await.unwrap();
+    let mut client = AdminClient::connect_local(&path).await.unwrap();
     assert_eq!(std::fs::read_to_string(&trail).unwrap(), "");
 
     client.status().await.unwrap();
@@ -100,7 +100,7 @@ async fn call_is_audited_before_the_response_is_sent() {
 async fn call_fails_if_the_audit_record_cannot_be_written() {
     let (_folder, path) = temp_socket_path();
     serve(&path, Vec::new(), AuditTrail::open_file(Path::new("/dev/full")).unwrap()).await;
-    let refused = AdminClient::connect(&path).await.unwrap().status().await;
+    let refused = AdminClient::connect_local(&path).await.unwrap().status().await;
     assert!(matches!(refused, Err(AdminClientError::Refused(_))), "{refused:?}");
 }
 
@@ -113,7 +113,7 @@ async fn an_abandoned_socket_is_replaced() {
     serve(&path, Vec::new(), AuditTrail::to_stderr()).await;
 
     assert_eq!(mode(&path), 0o600);
-    AdminClient::connect(&path).await.unwrap().status().await.unwrap();
+    AdminClient::connect_local(&path).await.unwrap().status().await.unwrap();
 }
 
 #[tokio::test]
@@ -128,7 +128,7 @@ async fn second_bind_fails_and_the_first_server_keeps_serving() {
     std::fs::remove_file(path.with_extension("lock")).unwrap();
     let third = AdminSocket::bind(&path).await;
     assert!(matches!(third, Err(AdminSocketError::InUse(_))));
-    AdminClient::connect(&path).await.unwrap().status().await.unwrap();
+    AdminClient::connect_local(&path).await.unwrap().status().await.unwrap();
 }
 
 #[tokio::test]
@@ -149,14 +149,14 @@ async fn shutdown_removes_the_socket_and_clients_get_errors() {
     let stopped = Box::pin(async { drop(stopped.await) });
     let serving = tokio::spawn(socket.serve(Arc::new(Readiness::new(Vec::new())), audit, stopped));
     // An idle connection does not keep the server from stopping.
-    let mut idle = AdminClient::connect(&path).await.unwrap();
+    let mut idle = AdminClient::connect_local(&path).await.unwrap();
     idle.status().await.unwrap();
 
     stop.send(()).unwrap();
     tokio::time::timeout(Duration::from_secs(10), serving).await.unwrap().unwrap();
 
     assert!(!path.exists());
-    let nobody = AdminClient::connect(&path).await.unwrap_err();
+    let nobody = AdminClient::connect_local(&path).await.unwrap_err();
     assert!(nobody.to_string().contains("cannot connect to the node at"), "{nobody}");
     assert!(matches!(idle.status().await, Err(AdminClientError::NoAnswer(_))));
     AdminSocket::bind(&path).await.unwrap();

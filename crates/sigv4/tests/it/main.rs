@@ -118,7 +118,7 @@ impl TestRequest {
     /// Returns the JSON error code and the message of the rejection.
     fn rejection_code_and_message(&self) -> (&'static str, String) {
         let rejection = self.verify().unwrap_err();
-        (rejection.codes().json, rejection.to_string())
+        (rejection.protocol_codes().json, rejection.to_string())
     }
 }
 
@@ -193,8 +193,8 @@ fn clock_skew_is_limited_to_five_minutes() {
     }
     let refusal = |now: u64| {
         let rejection = message.verify_at(UnixMillis(now)).unwrap_err();
-        assert_eq!(rejection.codes().json, "InvalidSignatureException");
-        assert_eq!(rejection.codes().query, "SignatureDoesNotMatch");
+        assert_eq!(rejection.protocol_codes().json, "InvalidSignatureException");
+        assert_eq!(rejection.protocol_codes().query, "SignatureDoesNotMatch");
         rejection.to_string()
     };
     assert_eq!(
@@ -273,8 +273,8 @@ fn wrong_secret_causes_a_signature_mismatch() {
     let other = signing_key(&authorization, "another secret");
     let expect = ExpectedScope::new(&["us-east-1"], &["kms"]);
     let rejection = verify(&request, &authorization, &other, SUITE_TIME, &expect).unwrap_err();
-    assert_eq!(rejection.codes().json, "InvalidSignatureException");
-    assert_eq!(rejection.codes().query, "SignatureDoesNotMatch");
+    assert_eq!(rejection.protocol_codes().json, "InvalidSignatureException");
+    assert_eq!(rejection.protocol_codes().query, "SignatureDoesNotMatch");
     assert_eq!(
         rejection.to_string(),
         "The request signature we calculated does not match the signature you provided. Check \
@@ -358,7 +358,7 @@ fn session_token_is_required_for_temporary_keys_and_else_rejected() {
     let authorization = parse(&request).unwrap();
     assert_eq!(authorization.session_token, Some("token"));
 
-    let codes = Rejection::InvalidToken.codes();
+    let codes = Rejection::InvalidToken.protocol_codes();
     assert_eq!((codes.json, codes.query), ("UnrecognizedClientException", "InvalidClientTokenId"));
     assert_eq!(
         Rejection::InvalidToken.to_string(),

@@ -145,11 +145,11 @@ pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccoun
         suspension_cutoff: UnixMillis(0),
         service,
     });
-    next.put_credential(AccessKey {
+    next.put_access_key(AccessKey {
         id: access_key,
         account: id,
         user: None,
-        sealed_secret: op.sealed_secret.clone(),
+        encrypted_secret: op.sealed_secret.clone(),
         created,
         active: true,
         rights_removed_at: 0,

@@ -4,7 +4,7 @@ use keystead_types::{KeyId, NodeId};
 
 use super::{OpResult, done};
 use crate::erasures::ErasureReport;
-use crate::limits::DELETION_RETENTION_MS;
+use crate::limits::DELETION_RECORD_RETENTION_MS;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
@@ -29,7 +29,7 @@ pub(super) fn record_report(next: &mut Transition<'_>, op: &proto::RecordErased)
 fn prune_expired(next: &mut Transition<'_>) {
     let clock = next.view.clock;
     let lost = next.view.erasures().deletions_after(0);
-    let old = lost.take_while(|lost| lost.at.plus(DELETION_RETENTION_MS) <= clock);
+    let old = lost.take_while(|lost| lost.at.plus(DELETION_RECORD_RETENTION_MS) <= clock);
     let old: Vec<KeyId> = old.take(MAX_PRUNED_PER_COMMAND).map(|lost| lost.key).collect();
     old.iter().for_each(|key| next.remove_deleted_material(key));
 

@@ -80,7 +80,7 @@ pub(super) fn refuse_pending_deletion(key: &Key) -> Result<(), Reason> {
 
 /// Rejects a multi-Region key if this Region was rolled back to an older state and still awaits a
 /// full sync from a peer. The primary may have moved to another Region in the meantime.
-pub(super) fn refuse_until_resynced(next: &Transition<'_>, key: &Key) -> Result<(), Reason> {
+pub(super) fn refuse_until_full_sync(next: &Transition<'_>, key: &Key) -> Result<(), Reason> {
     let unknown = key.multi_region.is_some() && next.view.awaits_full_sync();
     if unknown { Err(Reason::RelativesUnknown) } else { Ok(()) }
 }

@@ -13,7 +13,7 @@ use crate::transition::Transition;
 
 pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMaterial) -> OpResult {
     let clock = next.view.clock;
-    let mut key = external_key(next, at, op.key.as_ref())?;
+    let mut key = external_key_unless_stale(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     let material = parse_material(op, clock).ok_or(Reason::Malformed)?;
     if op.token_expires_ms <= clock.0 {
@@ -46,13 +46,13 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         key.state = KeyState::Enabled;
     }
     // A primary cannot rotate to this key material until its replicas have imported it too.
-    next.update_propagation(&mut key);
+    next.update_material_propagation(&mut key);
     next.put_key(key);
     Ok(OutcomeResult::MaterialImported(proto::MaterialImported { material_id }))
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMaterial) -> OpResult {
-    let mut key = external_key(next, at, op.key.as_ref())?;
+    let mut key = external_key_unless_stale(next, at, op.key.as_ref())?;
     let material = match op.material_id.as_slice() {
         [] => key.current_material(),
         id => {
@@ -89,7 +89,7 @@ pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> 
 }
 
 /// Returns a copy of the key, with expired material removed. Rejects origins other than `EXTERNAL`.
-fn external_key(
+fn external_key_unless_stale(
     next: &Transition<'_>,
     authorised_at: u64,
     key: Option<&proto::KeyRef>,

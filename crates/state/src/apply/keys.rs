@@ -33,7 +33,7 @@ pub(super) fn create(
         return Err(Reason::TagLimit.into());
     }
     let of_service = next.view.account(account).is_some_and(|account| account.service.is_some());
-    if !of_service && next.view.key_count_of(account) >= quotas.keys_per_account {
+    if !of_service && next.view.customer_key_count(account) >= quotas.keys_per_account {
         return Err(Reason::KeyLimit.into());
     }
     if let Some(stored) = &op.stored {

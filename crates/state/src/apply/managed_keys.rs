@@ -19,7 +19,7 @@ const ROTATION_PERIOD_DAYS: u32 = 365;
 
 pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> OpResult {
     let key = Key::aws_managed(op).ok_or(Reason::Malformed)?;
-    let name = alias_of(&op.service).ok_or(Reason::Malformed)?;
+    let name = managed_key_alias(&op.service).ok_or(Reason::Malformed)?;
     let material = op.material.clone().and_then(read_material);
     let material = material.filter(Material::is_present).ok_or(Reason::Malformed)?;
     if next.view.account(key.account).is_none() {
@@ -76,7 +76,7 @@ impl Key {
 }
 
 /// Returns `alias/aws/<service>`, or `None` unless `service` matches `[a-z0-9-]+`.
-fn alias_of(service: &str) -> Option<AliasName> {
+fn managed_key_alias(service: &str) -> Option<AliasName> {
     let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     let named = !service.is_empty() && service.bytes().all(allowed);
     named.then(|| format!("{}{service}", AliasName::RESERVED_PREFIX).parse().ok())?

@@ -4,20 +4,20 @@ mod aliases;
 mod cluster;
 mod erasures;
 mod execution;
-mod forwarded;
+mod forward_access_calls;
 mod grants;
 mod iam;
 mod imports;
 mod key_stores;
 mod keys;
+mod last_use;
 mod managed_keys;
 mod policies;
 mod regions;
-mod requests;
+mod request_results;
 mod root_of_trust;
 mod rotation;
 mod tags;
-mod uses;
 mod versions;
 
 use execution::{
@@ -34,7 +34,7 @@ use crate::rows::RowChange;
 use crate::transition::Transition;
 use crate::view::View;
 
-pub use versions::{AWS_POLICY_VERSION, CLUSTER_VERSION, required_version};
+pub use versions::{AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, required_version};
 
 #[derive(Debug)]
 pub struct Applied {
@@ -65,12 +65,12 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     if command.version > CLUSTER_VERSION {
         return Err(unknown);
     }
-    let uninitialised = (!view.is_initialised()).then(|| view.at_index(index));
+    let uninitialised = (!view.is_initialised()).then(|| view.with_applied_index(index));
     let mut next = Transition::new(view, index);
-    next.command_tag = requests::short_request_id(command);
+    next.command_tag = request_results::short_request_id(command);
     next.advance_clock(UnixMillis(command.time_ms));
-    requests::prune_expired(&mut next);
-    let repeated = requests::request_id(command);
+    request_results::prune_expired(&mut next);
+    let repeated = request_results::request_id(command);
     if let Some(outcome) = repeated.and_then(|id| next.view.first_outcome(&id)) {
         return Ok(Applied { outcome, changes: next.finish() });
     }
@@ -83,7 +83,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
         *next.view = uninitialised;
         return Ok(Applied { outcome, changes: Vec::new() });
     }
-    requests::store_result(&mut next, command, &outcome);
+    request_results::store_result(&mut next, command, &outcome);
     Ok(Applied { outcome, changes: next.finish() })
 }
 
@@ -119,16 +119,16 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::DeleteAlias(op) => aliases::delete(next, at, op),
         Operation::TagKey(op) => tags::tag(next, at, quotas, op),
         Operation::UntagKey(op) => tags::untag(next, at, op),
-        Operation::PutKeyPolicy(op) => policies::put(next, command, op),
+        Operation::PutKeyPolicy(op) => policies::put_key_policy(next, command, op),
         Operation::CreateGrant(op) => grants::create(next, at, quotas, op),
         Operation::RemoveGrant(op) => grants::remove(next, at, op),
         Operation::EnableKeyRotation(op) => rotation::enable(next, at, op),
         Operation::DisableKeyRotation(op) => rotation::disable(next, at, op),
         Operation::RotateKey(op) => rotation::rotate(next, at, op),
         Operation::RotateDueKeys(op) => rotation::rotate_due(next, op),
-        Operation::RecordKeyUses(op) => uses::record(next, op),
+        Operation::RecordKeyUses(op) => last_use::record_last_uses(next, op),
         Operation::RecordErased(op) => erasures::record_report(next, op),
-        Operation::RecordForwarded(op) => forwarded::record(next, op),
+        Operation::RecordForwarded(op) => forward_access_calls::record(next, op),
         Operation::RaiseVersion(op) => cluster::raise_version(next, command.version, op),
         Operation::ImportMaterial(op) => imports::import(next, at, op),
         Operation::DeleteMaterial(op) => imports::delete(next, at, op),
@@ -136,11 +136,11 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::CreateRegionIdentity(op) => regions::create_identity(next, op),
         Operation::AddRegionPeer(op) => regions::add_peer(next, op),
         Operation::RemoveRegionPeer(op) => regions::remove_peer(next, op),
-        Operation::ReplicateKey(op) => regions::replicate(next, command, op),
+        Operation::ReplicateKey(op) => regions::offer_replica(next, command, op),
         Operation::ReceiveMessages(op) => regions::receive(next, command, op),
         Operation::ConfirmMessages(op) => regions::confirm(next, op),
         Operation::Resynchronise(op) => regions::resynchronise(next, op),
-        Operation::UpdatePrimaryRegion(op) => regions::update_primary(next, at, op),
+        Operation::UpdatePrimaryRegion(op) => regions::start_take_over(next, at, op),
         Operation::FailOver(op) => regions::fail_over(next, op),
         Operation::ChangeSeals(op) => root_of_trust::change_seals(next, op),
         Operation::RotateRoot(op) => root_of_trust::rotate_root_key(next, op),

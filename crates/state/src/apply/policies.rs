@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::{
-    Caller, Context, Document, Kind, NamedDocument, NamedPrincipal, Policies, Query, Rules,
+    Caller, Context, Document, Kind, NamedDocument, NamedPrincipal, Policies, Query, RulesVersion,
     can_put_key_policy,
 };
-use keystead_types::{IamArn, KeyArn, PrincipalArn, SessionArn};
+use keystead_types::{IamArn, KeyArn, RootOrUserArn, SessionArn};
 
-use super::versions::AWS_POLICY_VERSION;
+use super::versions::AWS_POLICY_RULES_VERSION;
 use super::{OpResult, customer_key_unless_stale, done};
 use crate::model::Policy;
 use crate::proto::{self, Command, Reason};
 use crate::transition::Transition;
 use crate::view::{NamedPolicy, View, default_version_policy};
 
-pub(super) fn put(
+pub(super) fn put_key_policy(
     next: &mut Transition<'_>,
     command: &Command,
     op: &proto::PutKeyPolicy,
@@ -63,8 +63,8 @@ fn bind_principals(
     let unbound = make(BTreeMap::new());
     // While the cluster is at version 8, reject a policy that version 8 cannot parse. A peer Region
     // with a newer version may send such a policy when it replicates a key.
-    let is_too_new = rules_for_cluster_version(view) == Rules::Version8
-        && Document::parse_with_rules(Rules::Version8, kind, &unbound.text).is_err();
+    let is_too_new = rules_for_cluster_version(view) == RulesVersion::Version8
+        && Document::parse_with_rules(RulesVersion::Version8, kind, &unbound.text).is_err();
     if unbound.parse_error.is_some() || unbound.document.kind() != kind || is_too_new {
         return Err(Reason::PolicyMalformed);
     }
@@ -89,7 +89,8 @@ pub(super) fn resolve_principal(
         }
         NamedPrincipal::Account(account) => view.account(*account).map(|_| None),
         NamedPrincipal::Arn(_)
-            if named.is_federated_user() && rules_for_cluster_version(view) == Rules::Current =>
+            if named.is_federated_user()
+                && rules_for_cluster_version(view) == RulesVersion::Current =>
         {
             view.account(named.account()?).map(|_| None)
         }
@@ -142,8 +143,12 @@ pub(super) fn refuse_lockout(
 }
 
 /// Selects the policy rules by cluster version, so that members on different releases agree.
-fn rules_for_cluster_version(view: &View) -> Rules {
-    if view.cluster_version() < AWS_POLICY_VERSION { Rules::Version8 } else { Rules::Current }
+fn rules_for_cluster_version(view: &View) -> RulesVersion {
+    if view.cluster_version() < AWS_POLICY_RULES_VERSION {
+        RulesVersion::Version8
+    } else {
+        RulesVersion::Current
+    }
 }
 
 fn session_policies(
@@ -177,7 +182,7 @@ fn author_as_caller(view: &View, command: &Command) -> Result<Caller, Reason> {
         let caller = Caller::user(user.account, &user.path_and_name());
         return Ok(caller.with_unique_id(&command.user_id));
     }
-    let root: PrincipalArn = text.parse().map_err(|_| Reason::Malformed)?;
+    let root: RootOrUserArn = text.parse().map_err(|_| Reason::Malformed)?;
     Ok(Caller::root(root.account()))
 }
 

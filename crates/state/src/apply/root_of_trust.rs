@@ -126,7 +126,7 @@ pub(super) fn rotate_domain_key(
 /// been deleted, or rewrapped under the same or a later domain key.
 pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMaterials) -> OpResult {
     for new in &op.materials {
-        let known = next.view.domain_key(wrapping_epoch(&new.wrapped)).is_some();
+        let known = next.view.domain_key(domain_key_epoch_of(&new.wrapped)).is_some();
         let Some(key) = next.key(&parse_key_id(new.key.as_ref())?).filter(|_| known) else {
             continue;
         };
@@ -134,7 +134,7 @@ pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMate
         let material = key.materials.iter_mut().find(|material| {
             material.id.bytes()[..] == new.material_id[..]
                 && material.is_present()
-                && wrapping_epoch(&material.wrapped) < wrapping_epoch(&new.wrapped)
+                && domain_key_epoch_of(&material.wrapped) < domain_key_epoch_of(&new.wrapped)
         });
         if let Some(material) = material {
             material.wrapped = new.wrapped.clone().into();
@@ -150,7 +150,7 @@ fn root_key_epoch(sealed: &WrappedRootKey) -> u32 {
 }
 
 /// Returns the epoch of the domain key that wrapped these bytes, or 0 if they are not an envelope.
-fn wrapping_epoch(wrapped: &[u8]) -> u32 {
+fn domain_key_epoch_of(wrapped: &[u8]) -> u32 {
     envelope::epoch(wrapped).unwrap_or_default()
 }
 

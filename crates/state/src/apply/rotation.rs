@@ -3,7 +3,7 @@
 use keystead_types::{KeyState, Origin, UnixMillis};
 
 use super::{OpResult, customer_key_unless_stale, done, parse_key_id, refuse_pending_deletion};
-use crate::apply::execution::refuse_until_resynced;
+use crate::apply::execution::refuse_until_full_sync;
 use crate::limits::MAX_ON_DEMAND_ROTATIONS;
 use crate::model::{Key, Material, MaterialRotation, MaterialState, RotationSchedule};
 use crate::proto::outcome::Result as OutcomeResult;
@@ -49,11 +49,11 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
         key.rights_removed_at = next.index();
     }
     check_state_allows_rotation(&key)?;
-    refuse_until_resynced(next, &key)?;
+    refuse_until_full_sync(next, &key)?;
     if !key.can_rotate() {
         return Err(Reason::Malformed.into());
     }
-    if key.is_propagating() {
+    if key.has_propagating_material() {
         return Err(Reason::MaterialSpreading.into());
     }
     if key.on_demand_rotation_count() >= MAX_ON_DEMAND_ROTATIONS {
@@ -64,7 +64,7 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
     }
     let rotation = MaterialRotation { at: clock, on_demand: true };
     match key.origin {
-        Origin::External => rotate_to_pending(&mut key, rotation)?,
+        Origin::External => rotate_to_imported_material(&mut key, rotation)?,
         _ => add_current_material(&mut key, op.material.as_ref(), rotation)?,
     }
     next.put_key(key);
@@ -80,7 +80,7 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
         let id = parse_key_id(due.key.as_ref())?;
         let is_due = |key: &Key| key.next_rotation_at().is_some_and(|due| due <= clock);
         let Some(key) = next.key(&id).filter(|key| is_due(key)) else { continue };
-        if refuse_until_resynced(next, &key).is_err() {
+        if refuse_until_full_sync(next, &key).is_err() {
             continue;
         }
         if rotated.iter().any(|(_, other)| other.id == id) {
@@ -109,7 +109,7 @@ fn auto_rotatable_key(
 ) -> Result<Key, super::Refusal> {
     let key = customer_key_unless_stale(next, at, key)?;
     check_state_allows_rotation(&key)?;
-    refuse_until_resynced(next, &key)?;
+    refuse_until_full_sync(next, &key)?;
     if !key.can_rotate() || key.origin != Origin::AwsKms {
         return Err(Reason::Malformed.into());
     }
@@ -162,7 +162,7 @@ fn add_current_material(
     Ok(())
 }
 
-fn rotate_to_pending(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
+fn rotate_to_imported_material(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
     let pending = key.materials.iter().position(|material| {
         material.state == MaterialState::PendingRotation && material.is_present()
     });

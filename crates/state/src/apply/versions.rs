@@ -11,7 +11,7 @@ pub const CLUSTER_VERSION: u32 = 10;
 /// From this cluster version, policy evaluation follows the AWS documentation, including in the
 /// state machine. The version also adds AWS managed policies and federated users. It makes tag keys
 /// case-sensitive on policies and OIDC providers.
-pub const AWS_POLICY_VERSION: u32 = 9;
+pub const AWS_POLICY_RULES_VERSION: u32 = 9;
 /// From this cluster version, reactivating an access key or resuming a suspended account does not
 /// make its earlier sessions valid again.
 pub(super) const SESSION_CUTOFF_VERSION: u32 = 9;
@@ -21,7 +21,7 @@ pub(super) const FAILOVER_VERSION: u32 = 9;
 /// The cluster version from which the members' certificate authority can be replaced.
 const CA_ROTATION_VERSION: u32 = 9;
 /// The cluster version from which the state records when access keys and roles were last used.
-const IDENTITY_USE_VERSION: u32 = 9;
+const IAM_LAST_USED_VERSION: u32 = 9;
 /// The cluster version from which custom key stores exist.
 const KEY_STORES_VERSION: u32 = 9;
 
@@ -35,17 +35,17 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::RaiseVersion(op) => op.version,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
-        Operation::RecordKeyUses(op) if !op.identities.is_empty() => IDENTITY_USE_VERSION,
+        Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,
         Operation::CreateKeyStore(_)
         | Operation::UpdateKeyStore(_)
         | Operation::DeleteKeyStore(_)
         | Operation::SetConnection(_) => KEY_STORES_VERSION,
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
-        Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_VERSION,
-        _ if attaches_aws_policy(operation) => AWS_POLICY_VERSION,
+        Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_RULES_VERSION,
+        _ if names_aws_managed_policy(operation) => AWS_POLICY_RULES_VERSION,
         _ => match stored_policy(operation) {
             Some((kind, text)) if Document::is_rejected_by_version8(kind, text) => {
-                AWS_POLICY_VERSION
+                AWS_POLICY_RULES_VERSION
             }
             _ => FIRST_VERSION,
         },
@@ -59,7 +59,7 @@ fn names_federated_user(op: &CreateGrant) -> bool {
 }
 
 /// Returns whether an operation refers to an AWS managed policy, which is always named by ARN.
-fn attaches_aws_policy(operation: &Operation) -> bool {
+fn names_aws_managed_policy(operation: &Operation) -> bool {
     let named = match operation {
         Operation::AttachPolicy(op) => &op.policy,
         Operation::DetachPolicy(op) => &op.policy,

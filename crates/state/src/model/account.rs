@@ -37,7 +37,7 @@ pub struct AccessKey {
     /// The user that owns the access key, or `None` for the account root.
     pub user: Option<UserId>,
     /// The secret, encrypted by the keyring for `Purpose::Credential` and bound to `id`.
-    pub sealed_secret: Vec<u8>,
+    pub encrypted_secret: Vec<u8>,
     pub created: UnixMillis,
     /// Whether the access key may sign requests.
     pub active: bool,

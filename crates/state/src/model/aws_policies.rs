@@ -155,7 +155,7 @@ impl PublishedPolicy {
             updated,
             versions: vec![PolicyVersion { number: self.version, policy, created: updated }],
             default_version: self.version,
-            latest_version: self.version,
+            highest_version_used: self.version,
             tags: BTreeMap::new(),
             rights_removed_at: 0,
         }))

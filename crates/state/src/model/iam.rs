@@ -142,7 +142,7 @@ pub struct ManagedPolicy {
     /// The number of the default version, which is always in `versions`.
     pub default_version: u32,
     /// The highest version number ever used.
-    pub latest_version: u32,
+    pub highest_version_used: u32,
     /// Tag keys are case-sensitive once the cluster version is 9 or higher.
     pub tags: BTreeMap<String, String>,
     /// The log index of the last change that may have removed a permission.

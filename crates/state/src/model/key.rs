@@ -136,7 +136,7 @@ impl Key {
 
     /// Returns the key without the key material that has expired by `time`.
     #[must_use]
-    pub fn as_of(self: &Arc<Self>, time: UnixMillis) -> Arc<Self> {
+    pub fn without_expired_material(self: &Arc<Self>, time: UnixMillis) -> Arc<Self> {
         if self.next_expiry().is_none_or(|expiry| expiry > time) {
             return self.clone();
         }
@@ -184,7 +184,7 @@ impl Key {
     pub fn next_rotation_at(&self) -> Option<UnixMillis> {
         let rotates = self.state == KeyState::Enabled
             && self.as_replica().is_none()
-            && !self.is_propagating();
+            && !self.has_propagating_material();
         self.rotation.as_ref().filter(|_| rotates).map(|rotation| rotation.next_at)
     }
 

@@ -21,8 +21,8 @@ pub use identity_use::IdentityUse;
 pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, RotationSchedule};
 pub use keystead_crypto::seal::WrappedRootKey;
 pub use policy::{Policy, policy_size};
-pub use regions::{RegionIdentity, RegionPeer, RegionStream};
-pub(crate) use regions::{stream_generation, stream_name};
+pub use regions::{PeerStreams, RegionIdentity, RegionPeer};
+pub(crate) use regions::{new_stream_id, stream_generation};
 pub(crate) use related_keys::parse_optional_id;
 pub use related_keys::{
     DiscardedChanges, MultiRegion, RefusedOffer, RelatedKeysSecret, Replica, Revision,

@@ -50,12 +50,12 @@ impl Key {
     }
 
     /// Returns the id of the key material that is pending rotation, if this Region has imported it.
-    pub(crate) fn pending_import_id(&self) -> Option<MaterialId> {
+    pub(crate) fn imported_pending_material_id(&self) -> Option<MaterialId> {
         self.pending_material().filter(|pending| pending.is_present()).map(|pending| pending.id)
     }
 
     /// Returns whether some replica still lacks the newest key material.
-    pub fn is_propagating(&self) -> bool {
+    pub fn has_propagating_material(&self) -> bool {
         self.materials.iter().any(|material| material.state == MaterialState::Propagating)
     }
 

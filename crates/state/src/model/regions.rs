@@ -28,15 +28,15 @@ pub struct RegionPeer {
 
 /// How far the two ordered streams of messages, to a peer and from it, have advanced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RegionStream {
-    /// The id of the stream to the peer; see [`stream_name`].
-    pub outgoing_name: [u8; 16],
+pub struct PeerStreams {
+    /// The id of the stream to the peer; see [`new_stream_id`].
+    pub outgoing_stream_id: [u8; 16],
     /// The sequence number of the last outgoing message; 0 if there is none.
     pub sent_sequence: u64,
     /// The [`command_tag`](crate::Revision::command_tag) of the last message the peer confirmed.
     pub confirmed_tag: u64,
     /// The id of the stream from the peer; `None` until that stream is known.
-    pub incoming_name: Option<[u8; 16]>,
+    pub incoming_stream_id: Option<[u8; 16]>,
     /// The sequence number of the last incoming message that was applied.
     pub received_sequence: u64,
     /// The command tag of the last incoming message that was applied.
@@ -49,13 +49,13 @@ pub struct RegionStream {
     pub answered_sync_request: Option<[u8; 16]>,
 }
 
-impl RegionStream {
+impl PeerStreams {
     pub(crate) fn for_new_peer(random: [u8; 16]) -> Self {
         Self {
-            outgoing_name: stream_name(random, 1),
+            outgoing_stream_id: new_stream_id(random, 1),
             sent_sequence: 0,
             confirmed_tag: 0,
-            incoming_name: None,
+            incoming_stream_id: None,
             received_sequence: 0,
             received_tag: 0,
             sync_request: None,
@@ -77,7 +77,7 @@ pub(crate) fn stream_generation(name: &[u8; 16]) -> u64 {
 }
 
 /// Builds a stream id: `u64 generation ‖ 8 random bytes`.
-pub(crate) fn stream_name(random: [u8; 16], generation: u64) -> [u8; 16] {
+pub(crate) fn new_stream_id(random: [u8; 16], generation: u64) -> [u8; 16] {
     let mut name = random;
     name[..8].copy_from_slice(&generation.to_be_bytes());
     name

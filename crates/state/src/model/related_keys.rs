@@ -49,7 +49,7 @@ impl Revision {
     }
 
     /// Returns whether the epoch has advanced since `before` by at least as much as in a failover.
-    pub(crate) fn has_failed_over_from(self, before: Self) -> bool {
+    pub(crate) fn is_failover_ahead_of(self, before: Self) -> bool {
         self.epoch >= before.epoch.saturating_add(FAILOVER_EPOCHS)
     }
 }
@@ -124,7 +124,7 @@ pub struct MultiRegion {
     pub offer_revision: Option<Revision>,
     /// On a primary: the revision that added the newest key material. Set only until all replicas
     /// have that material, which then becomes current.
-    pub material_revision: Option<Revision>,
+    pub propagating_revision: Option<Revision>,
     /// On a primary: the Region that was asked to become the primary and has not answered yet.
     pub successor: Option<Region>,
     /// The secret that only the related keys know.
@@ -173,7 +173,7 @@ impl MultiRegion {
             replicas: Vec::new(),
             revision: Revision::FIRST,
             offer_revision: None,
-            material_revision: None,
+            propagating_revision: None,
             successor: None,
             secret,
             discarded_changes: None,

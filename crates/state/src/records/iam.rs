@@ -23,7 +23,7 @@ pub(crate) fn encode_user(user: &User) -> Vec<u8> {
         name: user.name.to_string(),
         created_ms: user.created.0,
         tags: user.tags.clone(),
-        inline_policies: inline_records(&user.permissions),
+        inline_policies: inline_policy_records(&user.permissions),
         attached_policies: to_strings(&user.permissions.attached),
         boundary: user.boundary.map(|id| id.to_string()).unwrap_or_default(),
         groups: to_strings(&user.groups),
@@ -59,7 +59,7 @@ pub(crate) fn encode_role(role: &Role) -> Vec<u8> {
         description: role.description.to_string(),
         max_session_seconds: role.max_session_seconds,
         trust_policy_id: role.trust_policy.id.to_vec(),
-        inline_policies: inline_records(&role.permissions),
+        inline_policies: inline_policy_records(&role.permissions),
         attached_policies: to_strings(&role.permissions.attached),
         boundary: role.boundary.map(|id| id.to_string()).unwrap_or_default(),
         tags: role.tags.clone(),
@@ -125,7 +125,7 @@ pub(crate) fn encode_group(group: &Group) -> Vec<u8> {
         path: group.path.to_string(),
         name: group.name.to_string(),
         created_ms: group.created.0,
-        inline_policies: inline_records(&group.permissions),
+        inline_policies: inline_policy_records(&group.permissions),
         attached_policies: to_strings(&group.permissions.attached),
         rights_removed_at: group.rights_removed_at,
     }
@@ -161,7 +161,7 @@ pub(crate) fn encode_managed_policy(policy: &ManagedPolicy) -> Vec<u8> {
         updated_ms: policy.updated.0,
         versions: policy.versions.iter().map(version).collect(),
         default_version: policy.default_version,
-        latest_version: policy.latest_version,
+        latest_version: policy.highest_version_used,
         tags: policy.tags.clone(),
         rights_removed_at: policy.rights_removed_at,
     }
@@ -189,7 +189,7 @@ pub(crate) fn read_managed_policy(
         updated: UnixMillis(record.updated_ms),
         versions: record.versions.iter().map(version).collect::<Option<_>>()?,
         default_version: record.default_version,
-        latest_version: record.latest_version,
+        highest_version_used: record.latest_version,
         tags: record.tags,
         rights_removed_at: record.rights_removed_at,
     };
@@ -197,7 +197,7 @@ pub(crate) fn read_managed_policy(
     Some(policy)
 }
 
-fn inline_records(permissions: &Permissions) -> Vec<proto::InlinePolicyRecord> {
+fn inline_policy_records(permissions: &Permissions) -> Vec<proto::InlinePolicyRecord> {
     let record = |(name, policy): (&PolicyName, &Arc<Policy>)| proto::InlinePolicyRecord {
         name: name.to_string(),
         policy_id: policy.id.to_vec(),

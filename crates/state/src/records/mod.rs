@@ -76,13 +76,13 @@ pub(crate) fn read_cluster_id(bytes: &[u8]) -> Option<ClusterId> {
 impl From<proto::SealedRootRecord> for WrappedRootKey {
     fn from(record: proto::SealedRootRecord) -> Self {
         let proto::SealedRootRecord { seal_id, check_value, blob, parameters } = record;
-        Self { seal_id, parameters, check_value, blob }
+        Self { seal_id, parameters, check_value, ciphertext: blob }
     }
 }
 
 impl From<WrappedRootKey> for proto::SealedRootRecord {
     fn from(root: WrappedRootKey) -> Self {
-        let WrappedRootKey { seal_id, parameters, check_value, blob } = root;
+        let WrappedRootKey { seal_id, parameters, check_value, ciphertext: blob } = root;
         Self { seal_id, check_value, blob, parameters }
     }
 }
@@ -160,11 +160,11 @@ pub(crate) fn read_account(record: &proto::AccountRecord) -> Option<Account> {
     })
 }
 
-pub(crate) fn encode_credential(credential: &AccessKey) -> Vec<u8> {
+pub(crate) fn encode_access_key(credential: &AccessKey) -> Vec<u8> {
     proto::CredentialRecord {
         access_key_id: credential.id.to_string(),
         account: credential.account.number(),
-        sealed_secret: credential.sealed_secret.clone(),
+        sealed_secret: credential.encrypted_secret.clone(),
         created_ms: credential.created.0,
         active: credential.active,
         rights_removed_at: credential.rights_removed_at,
@@ -174,7 +174,7 @@ pub(crate) fn encode_credential(credential: &AccessKey) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn read_credential(record: proto::CredentialRecord) -> Option<AccessKey> {
+pub(crate) fn read_access_key(record: proto::CredentialRecord) -> Option<AccessKey> {
     Some(AccessKey {
         id: record.access_key_id.parse().ok()?,
         account: AccountId::from_number(record.account)?,
@@ -182,7 +182,7 @@ pub(crate) fn read_credential(record: proto::CredentialRecord) -> Option<AccessK
             "" => None,
             id => Some(id.parse().ok()?),
         },
-        sealed_secret: record.sealed_secret,
+        encrypted_secret: record.sealed_secret,
         created: UnixMillis(record.created_ms),
         active: record.active,
         rights_removed_at: record.rights_removed_at,

@@ -4,7 +4,7 @@
 use keystead_types::{Region, UnixMillis};
 use prost::Message;
 
-use crate::model::{RegionIdentity, RegionPeer, RegionStream, parse_optional_id};
+use crate::model::{PeerStreams, RegionIdentity, RegionPeer, parse_optional_id};
 use crate::proto::{self, RegionMessage};
 use crate::records::read_cluster_id;
 
@@ -40,12 +40,12 @@ pub(crate) fn read_peer(record: proto::RegionPeerRecord) -> Option<RegionPeer> {
     })
 }
 
-pub(crate) fn encode_stream(region: &Region, stream: &RegionStream) -> Vec<u8> {
+pub(crate) fn encode_stream(region: &Region, stream: &PeerStreams) -> Vec<u8> {
     proto::RegionStreamRecord {
         region: region.to_string(),
-        outgoing: stream.outgoing_name.to_vec(),
+        outgoing: stream.outgoing_stream_id.to_vec(),
         sent: stream.sent_sequence,
-        incoming: stream.incoming_name.map(|name| name.to_vec()).unwrap_or_default(),
+        incoming: stream.incoming_stream_id.map(|name| name.to_vec()).unwrap_or_default(),
         received: stream.received_sequence,
         wanted: stream.sync_request.map(|id| id.to_vec()).unwrap_or_default(),
         answered: stream.answered_sync_request.map(|id| id.to_vec()).unwrap_or_default(),
@@ -73,11 +73,11 @@ pub(crate) fn read_identity(record: proto::RegionIdentityRecord) -> RegionIdenti
     }
 }
 
-pub(crate) fn read_stream(record: &proto::RegionStreamRecord) -> Option<(Region, RegionStream)> {
-    let stream = RegionStream {
-        outgoing_name: record.outgoing.as_slice().try_into().ok()?,
+pub(crate) fn read_stream(record: &proto::RegionStreamRecord) -> Option<(Region, PeerStreams)> {
+    let stream = PeerStreams {
+        outgoing_stream_id: record.outgoing.as_slice().try_into().ok()?,
         sent_sequence: record.sent,
-        incoming_name: parse_optional_id(&record.incoming)?,
+        incoming_stream_id: parse_optional_id(&record.incoming)?,
         received_sequence: record.received,
         sync_request: parse_optional_id(&record.wanted)?,
         answered_sync_request: parse_optional_id(&record.answered)?,

@@ -83,15 +83,15 @@ pub(crate) fn multi_region_record(related: &MultiRegion) -> proto::MultiRegionRe
         revision: (!is_first).then(|| revision_record(related.revision)),
         primary_region: related.primary.to_string(),
         since: related.offer_revision.map(revision_record),
-        spreads: related.material_revision.map(revision_record),
+        spreads: related.propagating_revision.map(revision_record),
         successor: related.successor.as_ref().map(ToString::to_string).unwrap_or_default(),
         family: related.secret.bytes(),
-        given_up: related.discarded_changes.as_deref().map(discarded_record),
+        given_up: related.discarded_changes.as_deref().map(discarded_changes_record),
         refused: related.refused_offers.iter().map(refused_offer_record).collect(),
     }
 }
 
-fn discarded_record(given_up: &DiscardedChanges) -> proto::GivenUpRecord {
+fn discarded_changes_record(given_up: &DiscardedChanges) -> proto::GivenUpRecord {
     proto::GivenUpRecord {
         region: given_up.region.to_string(),
         at_ms: given_up.at.0,
@@ -135,7 +135,7 @@ pub(crate) fn read_multi_region(record: proto::MultiRegionRecord) -> Option<Mult
         replicas: record.replicas.iter().map(read_replica).collect::<Option<_>>()?,
         revision: record.revision.map_or(Revision::FIRST, read_revision),
         offer_revision: record.since.map(read_revision),
-        material_revision: record.spreads.map(read_revision),
+        propagating_revision: record.spreads.map(read_revision),
         successor: match record.successor.as_str() {
             "" => None,
             region => Some(region.parse().ok()?),

@@ -84,8 +84,8 @@ impl Transition<'_> {
         let record = records::encode_managed_policy;
         self.put_row(rows::managed_policy(policy.id), old.as_deref().map(record), record(&policy));
         self.update_policy_refcounts(
-            old.map_or(Vec::new(), |old| version_policy_ids(&old)),
-            version_policy_ids(&policy),
+            old.map_or(Vec::new(), |old| policy_ids_of_versions(&old)),
+            policy_ids_of_versions(&policy),
         );
         self.view.iam.policies.put(Arc::new(policy));
     }
@@ -94,7 +94,7 @@ impl Transition<'_> {
         let old =
             self.view.iam.policies.get(policy.id).map(|old| records::encode_managed_policy(old));
         self.delete_row(rows::managed_policy(policy.id), old);
-        self.update_policy_refcounts(version_policy_ids(policy), Vec::new());
+        self.update_policy_refcounts(policy_ids_of_versions(policy), Vec::new());
         self.view.iam.policies.remove(policy);
     }
 
@@ -116,10 +116,10 @@ impl Transition<'_> {
         self.view.iam.oidc_providers.remove(provider);
     }
 
-    pub(crate) fn remove_credential(&mut self, credential: &AccessKey) {
+    pub(crate) fn remove_access_key(&mut self, credential: &AccessKey) {
         self.remove_identity_use(credential.id.as_str());
-        let old = self.view.access_key(&credential.id).map(|old| records::encode_credential(old));
-        self.delete_row(rows::credential(&credential.id), old);
+        let old = self.view.access_key(&credential.id).map(|old| records::encode_access_key(old));
+        self.delete_row(rows::access_key(&credential.id), old);
         self.view.access_keys.remove_mut(&credential.id);
         let entry = (credential.account, credential.user, credential.id.clone());
         self.view.iam.access_keys.remove_mut(&entry);
@@ -149,6 +149,6 @@ fn role_policy_ids(role: &Role) -> Vec<[u8; 32]> {
     documents
 }
 
-fn version_policy_ids(policy: &ManagedPolicy) -> Vec<[u8; 32]> {
+fn policy_ids_of_versions(policy: &ManagedPolicy) -> Vec<[u8; 32]> {
     policy.versions.iter().map(|version| version.policy.id).collect()
 }

@@ -12,15 +12,15 @@ use keystead_types::{AccountId, AliasName, KeyId, KeyManager, UnixMillis};
 use prost::Message;
 use rpds::HashTrieMapSync;
 
-use crate::erasures::{DeletedMaterial, ErasureReport, removes_material};
-use crate::forwarded::ForwardedCall;
+use crate::erasures::{ErasureReport, MaterialDeletion, removes_material};
+use crate::forward_access_calls::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{
     AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
     StoredCa,
 };
 use crate::records;
-use crate::requests::{RequestChunk, RequestResult, chunk_number};
+use crate::request_results::{RequestResult, ResultChunk, chunk_number};
 use crate::rows::{self, RowChange};
 use crate::view::{InternedPolicy, View};
 
@@ -112,10 +112,10 @@ impl<'v> Transition<'v> {
         self.view.accounts.insert_mut(account.id, account);
     }
 
-    pub(crate) fn put_credential(&mut self, credential: AccessKey) {
-        let row = rows::credential(&credential.id);
-        let old = self.view.access_key(&credential.id).map(|old| records::encode_credential(old));
-        self.put_row(row, old, records::encode_credential(&credential));
+    pub(crate) fn put_access_key(&mut self, credential: AccessKey) {
+        let row = rows::access_key(&credential.id);
+        let old = self.view.access_key(&credential.id).map(|old| records::encode_access_key(old));
+        self.put_row(row, old, records::encode_access_key(&credential));
         let owner = (credential.account, credential.user, credential.id.clone());
         self.view.iam.access_keys.insert_mut(owner);
         self.view.access_keys.insert_mut(credential.id.clone(), Arc::new(credential));
@@ -142,7 +142,7 @@ impl<'v> Transition<'v> {
 
     /// Stores a policy that is not stored yet.
     pub(crate) fn put_policy(&mut self, policy: Arc<Policy>) {
-        self.put_row(rows::policy(&policy.id), None, records::encode_policy(&policy));
+        self.put_row(rows::policy_text(&policy.id), None, records::encode_policy(&policy));
         self.view.policies.insert_mut(policy.id, InternedPolicy { policy, refcount: 0 });
     }
 
@@ -217,9 +217,9 @@ impl<'v> Transition<'v> {
         for name in names {
             self.remove_alias(key.account, &name);
         }
-        if let Some(old) = self.view.key_uses.get(&key.id) {
+        if let Some(old) = self.view.last_key_uses.get(&key.id) {
             self.delete_row(rows::key_use(&key.id), Some(old.to_record().encode_to_vec()));
-            self.view.key_uses.remove_mut(&key.id);
+            self.view.last_key_uses.remove_mut(&key.id);
         }
         self.unindex_key(key);
         if self.view.keys_by_account.remove_mut(&(key.account, key.id)) {
@@ -249,10 +249,15 @@ impl<'v> Transition<'v> {
     /// Records that every node must erase key material of this key.
     fn record_deleted_material(&mut self, key: &Key) {
         let (index, at) = (self.index(), self.view.clock);
-        self.put_deleted_material(DeletedMaterial { key: key.id, account: key.account, index, at });
+        self.put_deleted_material(MaterialDeletion {
+            key: key.id,
+            account: key.account,
+            index,
+            at,
+        });
     }
 
-    pub(crate) fn put_deleted_material(&mut self, lost: DeletedMaterial) {
+    pub(crate) fn put_deleted_material(&mut self, lost: MaterialDeletion) {
         let old =
             self.view.erasures.last_deletion(&lost.key).map(|old| old.to_record().encode_to_vec());
         self.put_row(rows::deleted_material(&lost.key), old, lost.to_record().encode_to_vec());
@@ -312,23 +317,27 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_key_use(&mut self, key_use: KeyUse) {
-        let old = self.view.key_uses.get(&key_use.key).map(|old| old.to_record().encode_to_vec());
+        let old =
+            self.view.last_key_uses.get(&key_use.key).map(|old| old.to_record().encode_to_vec());
         self.put_row(rows::key_use(&key_use.key), old, key_use.to_record().encode_to_vec());
-        self.view.key_uses.insert_mut(key_use.key, key_use);
+        self.view.last_key_uses.insert_mut(key_use.key, key_use);
     }
 
     pub(crate) fn put_identity_use(&mut self, reported: IdentityUse) {
-        let old =
-            self.view.identity_uses.get(&reported.id).map(|old| old.to_record().encode_to_vec());
+        let old = self
+            .view
+            .last_identity_uses
+            .get(&reported.id)
+            .map(|old| old.to_record().encode_to_vec());
         self.put_row(rows::identity_use(&reported.id), old, reported.to_record().encode_to_vec());
-        self.view.identity_uses.insert_mut(reported.id.clone(), reported);
+        self.view.last_identity_uses.insert_mut(reported.id.clone(), reported);
     }
 
     /// Removes the record of when an access key or role was last used, once it is deleted.
     pub(crate) fn remove_identity_use(&mut self, id: &str) {
-        if let Some(old) = self.view.identity_uses.get(id) {
+        if let Some(old) = self.view.last_identity_uses.get(id) {
             self.delete_row(rows::identity_use(id), Some(old.to_record().encode_to_vec()));
-            self.view.identity_uses.remove_mut(id);
+            self.view.last_identity_uses.remove_mut(id);
         }
     }
 
@@ -351,7 +360,7 @@ impl<'v> Transition<'v> {
         let refcount = if add { shared.refcount + 1 } else { shared.refcount.saturating_sub(1) };
         if refcount == 0 {
             self.view.policies.remove_mut(id);
-            self.delete_row(rows::policy(id), Some(records::encode_policy(&shared.policy)));
+            self.delete_row(rows::policy_text(id), Some(records::encode_policy(&shared.policy)));
         } else {
             self.view.policies.insert_mut(*id, InternedPolicy { refcount, ..shared });
         }
@@ -423,12 +432,12 @@ impl<'v> Transition<'v> {
         self.view.request_log_indexes.insert_mut(request.id, request.index);
         let key = rows::request_chunk(number);
         self.view.digest.add(&key, &request.to_record().encode_to_vec());
-        self.changes.push(RowChange { key, value: Some(chunk.record().to_vec()) });
+        self.changes.push(RowChange { key, value: Some(chunk.encoded_record().to_vec()) });
     }
 
-    pub(crate) fn load_request_chunk(&mut self, number: u64, chunk: RequestChunk) {
+    pub(crate) fn load_request_chunk(&mut self, number: u64, chunk: ResultChunk) {
         let key = rows::request_chunk(number);
-        for request in chunk.requests() {
+        for request in chunk.results() {
             self.view.digest.add(&key, &request.to_record().encode_to_vec());
             self.view.request_log_indexes.insert_mut(request.id, request.index);
         }
@@ -438,7 +447,7 @@ impl<'v> Transition<'v> {
     pub(crate) fn remove_request_chunk(&mut self, number: u64) {
         let Some(chunk) = self.view.request_chunks.get(&number).cloned() else { return };
         let key = rows::request_chunk(number);
-        for request in chunk.requests() {
+        for request in chunk.results() {
             self.view.digest.subtract(&key, &request.to_record().encode_to_vec());
             // An expired request may have been sent again, and then also appears in a later chunk.
             if self.view.request_log_indexes.get(&request.id) == Some(&request.index) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_types::{KeyId, Region};
 
-use crate::model::{Key, MaterialState, MultiRegion, RegionIdentity, RegionPeer, RegionStream};
+use crate::model::{Key, MaterialState, MultiRegion, PeerStreams, RegionIdentity, RegionPeer};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, RegionMessage};
 use crate::records::{self, encode_identity, encode_peer, encode_stream, revision_record};
@@ -24,7 +24,7 @@ impl Transition<'_> {
         self.view.regions.peers.insert_mut(new.region.clone(), Arc::new(new));
     }
 
-    pub(crate) fn put_region_stream(&mut self, region: &Region, new: RegionStream) {
+    pub(crate) fn put_region_stream(&mut self, region: &Region, new: PeerStreams) {
         let old = self.view.regions.streams.get(region).map(|old| encode_stream(region, old));
         self.put_row(rows::region_stream(region), old, encode_stream(region, &new));
         self.view.regions.streams.insert_mut(region.clone(), new);
@@ -77,14 +77,14 @@ impl Transition<'_> {
 
     fn enqueue_new(&mut self, region: &Region, key_id: Vec<u8>, kind: Kind) {
         let (kind, told_ms, tag) = (Some(kind), self.view.clock.0, self.command_tag);
-        self.requeue(region, &RegionMessage { key_id, kind, told_ms, tag });
+        self.append_to_outbox(region, &RegionMessage { key_id, kind, told_ms, tag });
     }
 
     /// Appends a copy of `message` to a peer's outbox, with the current command's tag.
-    pub(crate) fn requeue(&mut self, region: &Region, message: &RegionMessage) {
+    pub(crate) fn append_to_outbox(&mut self, region: &Region, message: &RegionMessage) {
         let Some(stream) = self.view.region_stream(region).copied() else { return };
         let sequence = stream.sent_sequence + 1;
-        self.put_region_stream(region, RegionStream { sent_sequence: sequence, ..stream });
+        self.put_region_stream(region, PeerStreams { sent_sequence: sequence, ..stream });
         let message = RegionMessage { tag: self.command_tag, ..message.clone() };
         self.put_outbox_message(region.clone(), sequence, Arc::new(message));
     }
@@ -94,7 +94,7 @@ impl Transition<'_> {
     pub(crate) fn begin_stream(
         &mut self,
         region: &Region,
-        new: RegionStream,
+        new: PeerStreams,
     ) -> Vec<Arc<RegionMessage>> {
         let unconfirmed: Vec<_> =
             self.view.outbox(region).map(|(at, message)| (at, message.clone())).collect();
@@ -121,7 +121,7 @@ impl Transition<'_> {
             && revision(old) == revision(new)
             && shared_properties_differ(old, new)
         {
-            let adds_material = new.is_propagating() && !old.is_propagating();
+            let adds_material = new.has_propagating_material() && !old.has_propagating_material();
             self.bump_revision(new, adds_material);
         }
     }
@@ -131,7 +131,8 @@ impl Transition<'_> {
     fn report_pending_import(&mut self, old: &Key, new: &Key) {
         let Some(replica) = new.as_replica() else { return };
         let primary = old.multi_region.as_deref().map(|related| &related.primary);
-        let (before, now) = (old.pending_import_id(), new.pending_import_id());
+        let (before, now) =
+            (old.imported_pending_material_id(), new.imported_pending_material_id());
         if before != now || (now.is_some() && primary != Some(&replica.primary)) {
             self.enqueue(&replica.primary, new.id, change_message(replica));
         }
@@ -147,11 +148,11 @@ impl Transition<'_> {
         }
         related.revision = related.revision.next(tag);
         if adds_material {
-            related.material_revision = Some(related.revision);
+            related.propagating_revision = Some(related.revision);
         }
         self.notify_replicas(key);
         // End the propagation of new key material at once if there is no replica to wait for.
-        self.update_propagation(key);
+        self.update_material_propagation(key);
     }
 
     /// Queues a `Change` message about the key for each replica that is known to exist.
@@ -164,7 +165,7 @@ impl Transition<'_> {
 
     /// Makes a primary's newest key material current (or, if imported, ready for rotation) once
     /// every replica in a connected Region has it.
-    pub(crate) fn update_propagation(&self, key: &mut Key) {
+    pub(crate) fn update_material_propagation(&self, key: &mut Key) {
         let Some(related) = key.as_primary() else { return };
         let mut reachable = related.replicas.iter().filter(|replica| {
             replica.known_revision.is_some() && self.view.region_peer(&replica.region).is_some()
@@ -175,7 +176,7 @@ impl Transition<'_> {
                 if waits { MaterialState::Propagating } else { MaterialState::PendingRotation };
             let mut materials = key.materials.iter_mut();
             materials.find(|one| one.id == pending).into_iter().for_each(|one| one.state = state);
-        } else if let Some(spreads) = related.material_revision {
+        } else if let Some(spreads) = related.propagating_revision {
             let waits = reachable.any(|replica| replica.known_revision < Some(spreads));
             if !waits {
                 key.finish_propagation();
@@ -196,7 +197,7 @@ impl Key {
     /// Makes the newest key material current, now that every replica has it.
     fn finish_propagation(&mut self) {
         if let Some(related) = self.multi_region.as_deref_mut() {
-            related.material_revision = None;
+            related.propagating_revision = None;
         }
         let newest = self.materials.iter().position(|one| one.state == MaterialState::Propagating);
         let Some(newest) = newest else { return };

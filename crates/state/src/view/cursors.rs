@@ -3,12 +3,12 @@
 
 use keystead_types::Region;
 
-use crate::model::{RegionStream, parse_optional_id, stream_generation};
+use crate::model::{PeerStreams, parse_optional_id, stream_generation};
 use crate::proto::StreamCursors;
 use crate::view::View;
 
 /// A validated [`StreamCursors`] from a peer. The fields are from the peer's point of view.
-pub(crate) struct Cursors {
+pub(crate) struct PeerCursors {
     pub(crate) outgoing_stream_id: [u8; 16],
     pub(crate) confirmed_sequence: u64,
     pub(crate) confirmed_tag: u64,
@@ -18,7 +18,7 @@ pub(crate) struct Cursors {
     pub(crate) sync_request: Option<[u8; 16]>,
 }
 
-impl Cursors {
+impl PeerCursors {
     /// Returns `None` if the positions are malformed.
     pub(crate) fn from_proto(cursors: &StreamCursors) -> Option<Self> {
         let outgoing = cursors.outgoing.as_slice().try_into().ok()?;
@@ -41,7 +41,7 @@ impl Cursors {
     }
 
     /// Returns whether the peer has requested a full sync that this Region has not sent yet.
-    pub(crate) fn needs_full_sync(&self, stream: &RegionStream) -> bool {
+    pub(crate) fn needs_full_sync(&self, stream: &PeerStreams) -> bool {
         self.sync_request.is_some() && stream.answered_sync_request != self.sync_request
     }
 }
@@ -52,10 +52,10 @@ impl View {
         let stream = self.region_stream(region)?;
         let id = |id: Option<[u8; 16]>| id.map(Vec::from).unwrap_or_default();
         Some(StreamCursors {
-            outgoing: stream.outgoing_name.to_vec(),
+            outgoing: stream.outgoing_stream_id.to_vec(),
             confirmed: self.last_confirmed_sequence(region),
             confirmed_tag: stream.confirmed_tag,
-            incoming: id(stream.incoming_name),
+            incoming: id(stream.incoming_stream_id),
             received: stream.received_sequence,
             received_tag: stream.received_tag,
             wanted: id(stream.sync_request),
@@ -65,25 +65,25 @@ impl View {
     /// Returns whether the peer's positions show that this Region was rolled back, or that the peer
     /// needs a full sync. Malformed positions also return `true`, so that `apply` rejects them.
     pub fn needs_resync(&self, region: &Region, peer: &StreamCursors) -> bool {
-        let read = Cursors::from_proto(peer).zip(self.region_stream(region));
+        let read = PeerCursors::from_proto(peer).zip(self.region_stream(region));
         read.is_none_or(|(peer, stream)| {
             self.is_rolled_back(region, &peer) || peer.needs_full_sync(stream)
         })
     }
 
     /// Returns whether the peer has a message or a confirmation that this Region has no record of.
-    pub(crate) fn is_rolled_back(&self, region: &Region, peer: &Cursors) -> bool {
+    pub(crate) fn is_rolled_back(&self, region: &Region, peer: &PeerCursors) -> bool {
         let Some(stream) = self.region_stream(region) else { return false };
         let has_got_more = match peer.incoming_stream_id {
-            Some(name) if name == stream.outgoing_name => {
+            Some(name) if name == stream.outgoing_stream_id => {
                 let tag = self.sent_tag(region, stream, peer.received_sequence);
                 peer.received_sequence > stream.sent_sequence
                     || tag.is_some_and(|tag| tag != peer.received_tag)
             }
-            Some(name) => stream_generation(&name) >= stream_generation(&stream.outgoing_name),
+            Some(name) => stream_generation(&name) >= stream_generation(&stream.outgoing_stream_id),
             None => false,
         };
-        let has_sent_more = match stream.incoming_name {
+        let has_sent_more = match stream.incoming_stream_id {
             Some(name) if name == peer.outgoing_stream_id => {
                 peer.confirmed_sequence > stream.received_sequence
             }
@@ -96,7 +96,7 @@ impl View {
     }
 
     /// Returns the command tag of the outgoing message `sequence`, if the tag is still stored.
-    fn sent_tag(&self, region: &Region, stream: &RegionStream, sequence: u64) -> Option<u64> {
+    fn sent_tag(&self, region: &Region, stream: &PeerStreams, sequence: u64) -> Option<u64> {
         if sequence == self.last_confirmed_sequence(region) {
             return Some(stream.confirmed_tag);
         }

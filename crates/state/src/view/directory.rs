@@ -109,7 +109,7 @@ pub(crate) trait Entity {
     fn id(&self) -> Self::Id;
     fn account(&self) -> AccountId;
     /// Returns the name under which the entity is indexed: case-folded, except for OIDC providers.
-    fn folded_name(&self) -> Arc<str>;
+    fn lookup_name(&self) -> Arc<str>;
 }
 
 macro_rules! impl_entity {
@@ -125,7 +125,7 @@ macro_rules! impl_entity {
                 self.account
             }
 
-            fn folded_name(&self) -> Arc<str> {
+            fn lookup_name(&self) -> Arc<str> {
                 self.name.case_folded()
             }
         }
@@ -152,7 +152,7 @@ impl Entity for OidcProvider {
         self.account
     }
 
-    fn folded_name(&self) -> Arc<str> {
+    fn lookup_name(&self) -> Arc<str> {
         self.issuer.to_arc()
     }
 }
@@ -215,17 +215,17 @@ impl<E: Entity> Table<E> {
     pub(crate) fn put(&mut self, entity: Arc<E>) {
         match self.by_id.get(&entity.id()) {
             Some(old) => {
-                let name = (old.account(), old.folded_name());
+                let name = (old.account(), old.lookup_name());
                 self.by_name.remove_mut(&name);
             }
             None => self.adjust_count(entity.account(), true),
         }
-        self.by_name.insert_mut((entity.account(), entity.folded_name()), entity.clone());
+        self.by_name.insert_mut((entity.account(), entity.lookup_name()), entity.clone());
         self.by_id.insert_mut(entity.id(), entity);
     }
 
     pub(crate) fn remove(&mut self, entity: &E) {
-        self.by_name.remove_mut(&(entity.account(), entity.folded_name()));
+        self.by_name.remove_mut(&(entity.account(), entity.lookup_name()));
         if self.by_id.remove_mut(&entity.id()) {
             self.adjust_count(entity.account(), false);
         }

@@ -159,10 +159,11 @@ impl View {
         account: AccountId,
         policy: &PolicyId,
     ) -> impl Iterator<Item = PolicyUse> {
-        self.policy_uses(policy).filter(move |entity| self.account_of(*entity) == Some(account))
+        self.policy_uses(policy)
+            .filter(move |entity| self.account_of_policy_use(*entity) == Some(account))
     }
 
-    fn account_of(&self, entity: PolicyUse) -> Option<AccountId> {
+    fn account_of_policy_use(&self, entity: PolicyUse) -> Option<AccountId> {
         match entity {
             PolicyUse::User(id) | PolicyUse::UserBoundary(id) => Some(self.user(&id)?.account),
             PolicyUse::Group(id) => Some(self.group(&id)?.account),

@@ -20,7 +20,7 @@ impl View {
     }
 
     /// Returns the number of keys in an account, in any key state, not counting AWS managed keys.
-    pub fn key_count_of(&self, account: AccountId) -> usize {
+    pub fn customer_key_count(&self, account: AccountId) -> usize {
         self.key_counts.get(&account).copied().unwrap_or_default()
     }
 
@@ -35,7 +35,7 @@ impl View {
     /// Returns a key as a request sees it: without expired key material, and `Unavailable` while
     /// its custom key store is not connected. The stored key state does not change.
     pub fn key_as_of(&self, id: &KeyId, time: UnixMillis) -> Option<Arc<Key>> {
-        let mut key = self.key(id)?.as_of(time);
+        let mut key = self.key(id)?.without_expired_material(time);
         let store =
             key.backing_key.as_ref().and_then(|stored| self.key_stores.get(&stored.store_id));
         if store.is_some_and(|store| store.connection != proto::Connection::Connected)
@@ -51,7 +51,7 @@ impl View {
     }
 
     pub fn last_use(&self, key: &KeyId) -> Option<&KeyUse> {
-        self.key_uses.get(key)
+        self.last_key_uses.get(key)
     }
 
     /// Returns when nodes started to report key usage, if they have.
@@ -94,7 +94,7 @@ impl View {
         self.rows().fold([0; 32], |digest, (row, value)| {
             let value = match row.first() {
                 Some(&rows::KEY) => without_volatile_fields(&value),
-                Some(&(rows::POLICY | rows::ALIAS | rows::GRANT)) => value,
+                Some(&(rows::POLICY_TEXT | rows::ALIAS | rows::GRANT)) => value,
                 _ => return digest,
             };
             let length = (row.len() as u64).to_be_bytes();

@@ -20,15 +20,15 @@ use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::digest::StateDigest;
 use crate::erasures::Erasures;
-use crate::forwarded::ForwardedCalls;
+use crate::forward_access_calls::ForwardedCalls;
 use crate::key_stores::KeyStores;
 use crate::model::{
     AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
     StoredCa, WrappedRootKey,
 };
-use crate::requests::RequestChunk;
+use crate::request_results::ResultChunk;
 
-pub(crate) use cursors::Cursors;
+pub(crate) use cursors::PeerCursors;
 pub use directory::PolicyUse;
 pub use iam::NamedPolicy;
 pub(crate) use iam::default_version_policy;
@@ -47,9 +47,9 @@ pub struct View {
     pub(crate) access_keys: HashTrieMapSync<AccessKeyId, Arc<AccessKey>>,
     pub(crate) policies: HashTrieMapSync<[u8; 32], InternedPolicy>,
     pub(crate) keys: HashTrieMapSync<KeyId, Arc<Key>>,
-    pub(crate) key_uses: HashTrieMapSync<KeyId, KeyUse>,
+    pub(crate) last_key_uses: HashTrieMapSync<KeyId, KeyUse>,
     /// The last use of each access key and role, by access key id or role id.
-    pub(crate) identity_uses: HashTrieMapSync<Arc<str>, IdentityUse>,
+    pub(crate) last_identity_uses: HashTrieMapSync<Arc<str>, IdentityUse>,
     pub(crate) keys_by_account: RedBlackTreeSetSync<(AccountId, KeyId)>,
     pub(crate) key_counts: HashTrieMapSync<AccountId, usize>,
     pub(crate) aliases: RedBlackTreeMapSync<(AccountId, AliasName), Arc<Alias>>,
@@ -70,7 +70,7 @@ pub struct View {
     /// Results of commands are stored to answer retries. This maps a request id to its log index.
     pub(crate) request_log_indexes: HashTrieMapSync<[u8; 32], u64>,
     /// The stored results, in chunks of consecutive log entries, by chunk number (oldest first).
-    pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<RequestChunk>>,
+    pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<ResultChunk>>,
 }
 
 #[derive(Debug, Clone)]
@@ -96,8 +96,8 @@ impl Default for View {
             access_keys: HashTrieMapSync::default(),
             policies: HashTrieMapSync::default(),
             keys: HashTrieMapSync::default(),
-            key_uses: HashTrieMapSync::default(),
-            identity_uses: HashTrieMapSync::default(),
+            last_key_uses: HashTrieMapSync::default(),
+            last_identity_uses: HashTrieMapSync::default(),
             keys_by_account: RedBlackTreeSetSync::default(),
             key_counts: HashTrieMapSync::default(),
             aliases: RedBlackTreeMapSync::default(),
@@ -138,7 +138,7 @@ impl View {
 
     /// Returns this state after a log entry that changes nothing (a blank or membership entry).
     #[must_use]
-    pub fn at_index(&self, applied: u64) -> Self {
+    pub fn with_applied_index(&self, applied: u64) -> Self {
         Self { applied_index: applied, ..self.clone() }
     }
 
@@ -217,8 +217,8 @@ impl View {
         let others = self.policies.size() + self.aliases.size() + self.request_chunks.size();
         let directory = &self.iam;
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();
-        let iam = iam + directory.oidc_providers.size() + self.identity_uses.size();
-        let keys = self.keys.size() + self.key_uses.size() + self.grants.size();
+        let iam = iam + directory.oidc_providers.size() + self.last_identity_uses.size();
+        let keys = self.keys.size() + self.last_key_uses.size() + self.grants.size();
         let keys = keys + self.key_stores.by_id.size();
         let reported = self.erasures.row_count() + self.forwarded_calls.count();
         let regions = 2 * self.regions.peers.size() + self.regions.outbox.size();

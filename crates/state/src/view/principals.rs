@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::NamedDocument;
-use keystead_types::{AccessKeyId, IamArn, IamResource, Principal, PrincipalArn, UserId};
+use keystead_types::{AccessKeyId, IamArn, IamResource, Principal, RootOrUserArn, UserId};
 
 use crate::model::{IdentityUse, Role, User};
 use crate::view::{NamedPolicy, View};
@@ -70,15 +70,15 @@ impl View {
     }
 
     /// Returns the unique id of a user; `None` if no user has this ARN.
-    pub fn user_id_by_arn(&self, arn: &PrincipalArn) -> Option<UserId> {
-        let PrincipalArn::User(arn) = arn else { return None };
+    pub fn user_id_by_arn(&self, arn: &RootOrUserArn) -> Option<UserId> {
+        let RootOrUserArn::User(arn) = arn else { return None };
         let user = self.user_named(arn.account, arn.user_name()?)?;
         (user.arn() == *arn).then_some(user.id)
     }
 
     /// Returns the last reported use of the access key or role with this id.
     pub fn last_identity_use(&self, id: &str) -> Option<&IdentityUse> {
-        self.identity_uses.get(id)
+        self.last_identity_uses.get(id)
     }
 
     pub fn has_access_key_or_role(&self, id: &str) -> bool {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_types::{KeyId, Region};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
-use crate::model::{Key, RegionIdentity, RegionPeer, RegionStream};
+use crate::model::{Key, PeerStreams, RegionIdentity, RegionPeer};
 use crate::proto::region_message::Kind;
 use crate::proto::{RegionMessage, SharedKeyRecord};
 use crate::records::revision_record;
@@ -16,7 +16,7 @@ use crate::view::View;
 pub(crate) struct Regions {
     pub(crate) identity: Option<Arc<RegionIdentity>>,
     pub(crate) peers: RedBlackTreeMapSync<Region, Arc<RegionPeer>>,
-    pub(crate) streams: RedBlackTreeMapSync<Region, RegionStream>,
+    pub(crate) streams: RedBlackTreeMapSync<Region, PeerStreams>,
     /// The messages that peers have not confirmed, by peer and sequence number.
     pub(crate) outbox: RedBlackTreeMapSync<(Region, u64), Arc<RegionMessage>>,
     pub(crate) multi_region_keys: RedBlackTreeSetSync<KeyId>,
@@ -38,7 +38,7 @@ impl View {
     }
 
     /// Returns the positions of the streams to and from a peer.
-    pub fn region_stream(&self, region: &Region) -> Option<&RegionStream> {
+    pub fn region_stream(&self, region: &Region) -> Option<&PeerStreams> {
         self.regions.streams.get(region)
     }
 
@@ -72,7 +72,7 @@ impl View {
                 change.since =
                     key.and_then(|key| key.as_replica()?.offer_revision).map(revision_record);
                 change.shared = shared;
-                let imported = key.and_then(|key| key.pending_import_id());
+                let imported = key.and_then(|key| key.imported_pending_material_id());
                 change.imported = imported.map(|id| id.bytes().to_vec()).unwrap_or_default();
             }
             Some(Kind::TakeOver(question)) => question.shared = shared,
@@ -83,7 +83,8 @@ impl View {
 
     /// Returns whether a peer has ever sent or confirmed a message.
     pub fn has_exchanged_messages(&self, region: &Region) -> bool {
-        let spoke = self.region_stream(region).is_some_and(|stream| stream.incoming_name.is_some());
+        let spoke =
+            self.region_stream(region).is_some_and(|stream| stream.incoming_stream_id.is_some());
         spoke || self.last_confirmed_sequence(region) > 0
     }
 
@@ -104,7 +105,7 @@ impl View {
     /// Returns whether this Region was rolled back and awaits a full sync from any peer. Until the
     /// sync arrives, this Region may not know all related keys of its keys.
     pub fn awaits_full_sync(&self) -> bool {
-        self.regions.streams.values().any(RegionStream::awaits_resync)
+        self.regions.streams.values().any(PeerStreams::awaits_resync)
     }
 
     pub fn multi_region_keys(&self) -> impl Iterator<Item = KeyId> {

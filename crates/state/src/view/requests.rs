@@ -4,10 +4,10 @@ use keystead_types::UnixMillis;
 use prost::Message;
 
 use super::View;
-use crate::limits::REQUEST_RETENTION_MS;
+use crate::limits::REQUEST_RESULT_RETENTION_MS;
 use crate::proto::Outcome;
 use crate::proto::outcome::Result as OutcomeResult;
-use crate::requests::{RequestResult, chunk_number};
+use crate::request_results::{RequestResult, chunk_number};
 
 impl View {
     /// Returns whether a request was executed within the retention time and its result was `Done`.
@@ -34,10 +34,10 @@ impl View {
     fn stored_result(&self, id: &[u8; 32]) -> Option<RequestResult> {
         let index = *self.request_log_indexes.get(id)?;
         let chunk = self.request_chunks.get(&chunk_number(index))?;
-        chunk.requests().find(|request| request.index == index)
+        chunk.results().find(|request| request.index == index)
     }
 
     pub(crate) fn is_result_expired(&self, at: UnixMillis) -> bool {
-        at.plus(REQUEST_RETENTION_MS) < self.clock
+        at.plus(REQUEST_RESULT_RETENTION_MS) < self.clock
     }
 }

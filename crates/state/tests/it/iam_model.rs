@@ -77,7 +77,7 @@ fn model_policy(policy: &ManagedPolicy) -> ModelPolicy {
         updated: policy.updated.0,
         versions: policy.versions.iter().map(version).collect(),
         default_version: policy.default_version,
-        latest_version: policy.latest_version,
+        latest_version: policy.highest_version_used,
         tags: policy.tags.clone(),
     }
 }

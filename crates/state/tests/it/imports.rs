@@ -322,7 +322,7 @@ fn expired_material_is_unusable_even_before_it_is_removed() {
     let mut replica = node_with_key_pending_import();
     replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST_MATERIAL))));
     let key = replica.view.key(&key_id(1)).unwrap();
-    let at = |millis| key.as_of(UnixMillis(START_MS + millis));
+    let at = |millis| key.without_expired_material(UnixMillis(START_MS + millis));
     assert_eq!(at(MINUTE - 1), *key);
     assert_eq!(at(MINUTE).state, KeyState::PendingImport);
     assert!(!at(MINUTE).current_material().unwrap().is_present());

@@ -149,7 +149,7 @@ fn managed_keys_do_not_count_towards_the_key_quota() {
     assert_eq!(send(create_key(3)), rejected(Reason::KeyLimit));
     assert_eq!(send(create_managed_key(4, "ebs")), key_created(4), "nor does one stand in its way");
     for _ in 0..2 {
-        assert_eq!(replica.view.key_count_of(account(OWNER)), 2);
+        assert_eq!(replica.view.customer_key_count(account(OWNER)), 2);
         assert_eq!(replica.view.keys_of(account(OWNER), None).count(), 4);
         replica.reload();
     }

@@ -463,7 +463,7 @@ fn check_keys(view: &View, model: &Model) {
         assert_eq!(listed(None), expected);
         let counted = model.keys.values().filter(|key| key.account == owner);
         let counted = counted.filter(|key| key.manager == KeyManager::Customer).count();
-        assert_eq!(view.key_count_of(account(owner)), counted);
+        assert_eq!(view.customer_key_count(account(owner)), counted);
         for after in (0..KEY_COUNT).map(key_id) {
             let later: Vec<_> = expected.iter().copied().filter(|id| *id > after).collect();
             assert_eq!(listed(Some(after)), later);

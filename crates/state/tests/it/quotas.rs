@@ -48,7 +48,7 @@ fn key_quota_counts_an_accounts_keys_in_any_state() {
     assert_accepted(&mut replica, delete_due_keys(&[2]));
     assert_accepted(&mut replica, create_key(3));
     assert_rejected(&mut replica, create_key(4), Reason::KeyLimit);
-    assert_eq!(replica.view.key_count_of(account(OWNER)), 2);
+    assert_eq!(replica.view.customer_key_count(account(OWNER)), 2);
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn deliver(from: &mut TestNode, to: &mut TestNode) -> Option<proto::MessagesRece
     if messages.is_empty() {
         return None;
     }
-    let stream = from.view.region_stream(&region(&names[1])).unwrap().outgoing_name.to_vec();
+    let stream = from.view.region_stream(&region(&names[1])).unwrap().outgoing_stream_id.to_vec();
     let receive = proto::ReceiveMessages {
         region: names[0].clone(),
         stream: stream.clone(),
@@ -292,7 +292,7 @@ fn duplicate_and_out_of_order_messages_change_nothing() {
     let mut regions = TwoRegions::replicated();
     regions.region_a.run(rotate(KEY, 10));
     let stream =
-        regions.region_a.view.region_stream(&region(REGION_B)).unwrap().outgoing_name.to_vec();
+        regions.region_a.view.region_stream(&region(REGION_B)).unwrap().outgoing_stream_id.to_vec();
     let (first, sent) = outbox_messages(&regions.region_a.view, REGION_B);
     let receive = |first, stream: &[u8]| {
         Operation::ReceiveMessages(proto::ReceiveMessages {
@@ -613,7 +613,7 @@ fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
     };
     regions.region_a.run(Operation::ReceiveMessages(receive));
     let stream = regions.region_a.view.region_stream(&region("us-east-1")).unwrap();
-    let (stream, through) = (stream.outgoing_name.to_vec(), stream.sent_sequence);
+    let (stream, through) = (stream.outgoing_stream_id.to_vec(), stream.sent_sequence);
     let confirm = proto::ConfirmMessages { region: "us-east-1".into(), stream, through };
     assert_eq!(regions.region_a.run(Operation::ConfirmMessages(confirm)), done());
     regions.deliver_all();

@@ -134,7 +134,7 @@ impl Simulation {
             return true;
         }
         let view = &self.regions[from].view;
-        let stream = view.region_stream(&region_name(to)).unwrap().outgoing_name.to_vec();
+        let stream = view.region_stream(&region_name(to)).unwrap().outgoing_stream_id.to_vec();
         let waiting: Vec<_> = view.outbox(&region_name(to)).collect();
         let Some(&(first, _)) = waiting.first() else { return false };
         let count = if whole { waiting.len() } else { self.rng.usize(1..=waiting.len()) };

@@ -1,7 +1,7 @@
 //! A retried request is not executed twice.
 
 use crate::common::*;
-use keystead_state::limits::{MAX_REQUEST_RESULTS, REQUEST_RETENTION_MS};
+use keystead_state::limits::{MAX_REQUEST_RESULTS, REQUEST_RESULT_RETENTION_MS};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{self, Reason};
@@ -99,7 +99,7 @@ fn requests_with_different_or_invalid_ids_are_not_deduplicated() {
 
 #[test]
 fn a_request_result_expires_after_ten_minutes_of_the_replicated_clock() {
-    assert_eq!(REQUEST_RETENTION_MS, 10 * MINUTE);
+    assert_eq!(REQUEST_RESULT_RETENTION_MS, 10 * MINUTE);
     let mut replica = TestNode::initialised();
     let rows = replica.rows().len();
     let refused = send_request(&mut replica, 1, set_description(1, ""));

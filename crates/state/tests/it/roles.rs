@@ -2,7 +2,7 @@
 
 use crate::common::iam::*;
 use crate::common::*;
-use keystead_policy::{Caller, Context, Policies, Query, Rules, decide};
+use keystead_policy::{Caller, Context, Policies, Query, RulesVersion, decide};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{self, Reason};
@@ -135,7 +135,7 @@ fn can_assume_role(view: &View, name: &str, caller: &Caller) -> bool {
         owner: role.account,
         context: &Context::new(),
         encryption_context: &[],
-        rules: Rules::Current,
+        rules: RulesVersion::Current,
     };
     let trust = Some(&role.trust_policy.document);
     decide(&query, &Policies { resource: trust, ..Policies::default() }).is_allow()

@@ -212,7 +212,10 @@ fn first_release_iam_rows_decode_to_the_expected_state() {
     let keys: Vec<_> = view.access_keys_of(owner, Some(&alicia.id)).collect();
     assert_eq!((keys.len(), keys[0].id.as_str(), keys[0].active), (1, "AKIA0", false));
     let write = view.managed_policy_named(owner, &"write".parse().unwrap()).unwrap();
-    assert_eq!((write.default_version, write.latest_version, write.versions.len()), (2, 3, 2));
+    assert_eq!(
+        (write.default_version, write.highest_version_used, write.versions.len()),
+        (2, 3, 2)
+    );
     let suspended: Vec<_> = view.accounts().map(|account| account.suspended).collect();
     assert_eq!(suspended, [false, true]);
 }

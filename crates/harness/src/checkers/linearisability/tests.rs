@@ -1,6 +1,8 @@
 use fastrand::Rng;
 
-use super::super::example::{history_after_create, observed_state, succeeded, unknown_outcome};
+use super::super::test_histories::{
+    history_after_create, observed_state, succeeded, unknown_outcome,
+};
 use super::*;
 use crate::history::KeyState::{Absent, Disabled, Enabled};
 use crate::history::OperationKind::{Create, Decrypt, Describe, Disable, Enable, Encrypt};

@@ -16,7 +16,7 @@ use super::{Cluster, Fixture, NODES, POLL_INTERVAL, START_TIMEOUT, random_value}
 use crate::client::Target;
 use crate::grpc::SERVICE_PATH;
 use crate::kms::KmsClient;
-use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
+use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, read_metric};
 use crate::process::Process;
 
 /// A writer cycles through this many tags on its key.
@@ -25,7 +25,7 @@ const TAGS_PER_KEY: usize = 8;
 const PLAINTEXT: &[u8] = &[7; 32];
 
 /// A running cluster and its keys.
-pub(super) struct Keystead {
+pub(super) struct KeysteadCluster {
     binary: PathBuf,
     nodes: Vec<Node>,
     processes: Vec<Process>,
@@ -41,7 +41,7 @@ struct Node {
     peer_addr: SocketAddr,
 }
 
-impl Keystead {
+impl KeysteadCluster {
     /// Starts a cluster, waits until all nodes are ready voters, and creates `keys` keys.
     pub(super) async fn start(binary: &Path, fixture: &Fixture, keys: usize) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
@@ -69,7 +69,7 @@ impl Keystead {
     }
 
     /// Returns a client that calls Encrypt on `node`. The client's `number` selects the key.
-    pub(super) fn encrypter(&self, number: usize, node: usize) -> LoadClient {
+    pub(super) fn encrypt_client(&self, number: usize, node: usize) -> LoadClient {
         let message = kms::EncryptRequest {
             key_id: Some(self.keys[number % self.keys.len()].clone()),
             plaintext: Some(PLAINTEXT.into()),
@@ -84,10 +84,12 @@ impl Keystead {
     pub(super) async fn read_barrier_latency(&self, time: Duration) -> Result<(f64, f64)> {
         let leader = self.leader().await?;
         let follower = (leader + 1) % NODES;
-        LoadRun::run(vec![self.encrypter(0, follower)], time).await?;
+        LoadRun::run(vec![self.encrypt_client(0, follower)], time).await?;
         let middle = async |node: usize, what: &str| {
             let name = format!("keystead_raft_{what}_seconds{{quantile=\"0.5\"}}");
-            metric(self.nodes[node].monitoring_addr, &name).await.map(|seconds| seconds * 1000.0)
+            read_metric(self.nodes[node].monitoring_addr, &name)
+                .await
+                .map(|seconds| seconds * 1000.0)
         };
         Ok((middle(leader, "confirm").await?, middle(follower, "read_index").await?))
     }
@@ -122,7 +124,7 @@ impl Keystead {
     }
 
     fn members(&self) -> Result<Vec<Value>> {
-        node::members(&self.binary, "--config", &self.nodes[0].config_path())
+        node::cluster_members(&self.binary, "--config", &self.nodes[0].config_path())
     }
 
     async fn create_keys(&mut self, count: usize) -> Result<()> {
@@ -139,7 +141,7 @@ impl Keystead {
     }
 }
 
-impl Cluster for Keystead {
+impl Cluster for KeysteadCluster {
     fn processes(&self) -> &[Process] {
         &self.processes
     }

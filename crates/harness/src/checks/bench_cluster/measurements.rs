@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::load::{LoadRun, Percentiles};
 use super::{Options, System, WriteRoute};
-use crate::checks::Outcome;
+use crate::checks::CheckReport;
 use crate::checks::bench::median;
 
 /// The measurements, with one value per round.
@@ -16,7 +16,7 @@ pub(super) struct Measurements {
     read_barrier_ms: Option<(f64, f64)>,
     mutations_per_sec: BTreeMap<(System, WriteRoute), Vec<f64>>,
     /// Encrypt latencies. The map key says whether other clients were writing at the same time.
-    latencies: BTreeMap<bool, Vec<Latency>>,
+    encrypt_latencies: BTreeMap<bool, Vec<Latency>>,
 }
 
 /// Call latencies on all nodes, on the leader and on the followers.
@@ -42,7 +42,7 @@ impl Measurements {
     }
 
     pub(super) fn record_encrypt(&mut self, busy: bool, latency: Latency) {
-        self.latencies.entry(busy).or_default().push(latency);
+        self.encrypt_latencies.entry(busy).or_default().push(latency);
     }
 
     /// Formats the median of each measurement. Ratios to etcd are computed per round first.
@@ -64,7 +64,7 @@ impl Measurements {
             ));
         }
         let beside = format!("while {writers} write");
-        for (busy, latencies) in &self.latencies {
+        for (busy, latencies) in &self.encrypt_latencies {
             let when = if *busy { beside.as_str() } else { "idle" };
             let latency = Latency::median(latencies);
             parts.push(format!("Encrypt at {connections} connections, {when}: {latency} ms"));
@@ -73,7 +73,7 @@ impl Measurements {
     }
 
     /// Adds a violation for each route on which Keystead's rate, relative to etcd's, is too low.
-    pub(super) fn report_violations(&self, options: &Options, outcome: &mut Outcome) {
+    pub(super) fn report_violations(&self, options: &Options, outcome: &mut CheckReport) {
         for (route, least) in
             [(WriteRoute::Leader, options.least_leader), (WriteRoute::All, options.least_all)]
         {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     fn violation_count(measured: &Measurements) -> usize {
-        let mut outcome = Outcome::default();
+        let mut outcome = CheckReport::default();
         measured.report_violations(&options(), &mut outcome);
         outcome.violations.len()
     }

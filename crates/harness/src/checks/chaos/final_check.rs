@@ -38,7 +38,7 @@ pub(super) struct FinalChecker<'a> {
     pub(super) next_client_number: usize,
 }
 
-type Keys = BTreeSet<Arc<str>>;
+type KeyIds = BTreeSet<Arc<str>>;
 
 impl FinalChecker<'_> {
     /// Lists and describes all keys on all nodes, enables them, and decrypts all ciphertexts on all
@@ -48,7 +48,7 @@ impl FinalChecker<'_> {
         let made =
             before.history.iter().filter(|operation| operation.kind == OperationKind::Create);
         let made = made.filter(|operation| operation.observed == ObservedResult::Success);
-        let acknowledged: Keys = made.map(|operation| operation.key.clone()).collect();
+        let acknowledged: KeyIds = made.map(|operation| operation.key.clone()).collect();
 
         let all = self.list_keys(&acknowledged, &mut final_check).await;
         self.describe_keys(&all, &acknowledged, &mut final_check).await?;
@@ -56,7 +56,7 @@ impl FinalChecker<'_> {
             final_reads.observed == ObservedResult::State(KeyState::Disabled)
         };
         let disabled = final_check.final_reads.iter().filter(disabled);
-        let disabled: Keys = disabled.map(|final_reads| final_reads.key.clone()).collect();
+        let disabled: KeyIds = disabled.map(|final_reads| final_reads.key.clone()).collect();
         self.enable_keys(disabled, &mut final_check).await?;
         self.decrypt_all(&before.ciphertexts, &mut final_check).await?;
         final_check.key_count = all.len();
@@ -64,8 +64,12 @@ impl FinalChecker<'_> {
     }
 
     /// Returns all listed keys. The nodes' lists must be equal and include every acknowledged key.
-    async fn list_keys(&mut self, acknowledged: &Keys, final_check: &mut FinalCheckResult) -> Keys {
-        let mut lists = Vec::<Keys>::new();
+    async fn list_keys(
+        &mut self,
+        acknowledged: &KeyIds,
+        final_check: &mut FinalCheckResult,
+    ) -> KeyIds {
+        let mut lists = Vec::<KeyIds>::new();
         for node in 0..NODES {
             let mut caller = self.new_client([node]);
             let listed = caller.list_keys().await;
@@ -91,8 +95,8 @@ impl FinalChecker<'_> {
     /// reads of keys whose creation was acknowledged.
     async fn describe_keys(
         &mut self,
-        keys: &Keys,
-        acknowledged: &Keys,
+        keys: &KeyIds,
+        acknowledged: &KeyIds,
         final_check: &mut FinalCheckResult,
     ) -> Result<()> {
         let keys: Vec<_> = keys.iter().cloned().collect();
@@ -108,7 +112,7 @@ impl FinalChecker<'_> {
                 (caller.log, descriptions)
             }));
         }
-        let mut made = BTreeMap::<String, Keys>::new();
+        let mut made = BTreeMap::<String, KeyIds>::new();
         for (mut log, descriptions) in join_tasks(tasks).await? {
             log.history.retain(|operation| acknowledged.contains(&operation.key));
             final_check.final_reads.extend(log.history.iter().cloned());
@@ -124,7 +128,11 @@ impl FinalChecker<'_> {
         Ok(())
     }
 
-    async fn enable_keys(&mut self, keys: Keys, final_check: &mut FinalCheckResult) -> Result<()> {
+    async fn enable_keys(
+        &mut self,
+        keys: KeyIds,
+        final_check: &mut FinalCheckResult,
+    ) -> Result<()> {
         let keys: Vec<_> = keys.into_iter().collect();
         let mut tasks = Vec::new();
         for part in keys.chunks(keys.len().div_ceil(CLIENTS_PER_NODE).max(1)) {

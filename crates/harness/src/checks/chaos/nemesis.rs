@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use fastrand::Rng;
 
-use super::probe::Probe;
+use super::probe::OutageProbe;
 use crate::cluster::{Cluster, Leadership};
 
 /// How long the cluster may take, after the faults end, until all nodes serve again.
@@ -18,7 +18,7 @@ const LONG_FAULT_MS: (u64, u64) = (600, 4000);
 const BRIEF_FAULT_MS: (u64, u64) = (100, 400);
 /// The minimum and maximum time for which a killed leader stays down, in milliseconds.
 const DOWNTIME_MS: (u64, u64) = (0, 1500);
-const FAULT_INTERVAL_MS: (u64, u64) = (600, 1200);
+const PAUSE_BETWEEN_FAULTS_MS: (u64, u64) = (600, 1200);
 /// The minimum number of leader kills per minute: 20 in 5 minutes.
 const MIN_KILLS_PER_MINUTE: u64 = 4;
 
@@ -83,7 +83,7 @@ pub(super) struct Report {
 
 pub(super) struct Nemesis<'a> {
     cluster: &'a mut Cluster,
-    probe: Probe,
+    probe: OutageProbe,
     rng: Rng,
     /// The faults that are still to be injected. The last element comes next.
     pending: Vec<Fault>,
@@ -92,7 +92,7 @@ pub(super) struct Nemesis<'a> {
 
 impl<'a> Nemesis<'a> {
     pub(super) async fn new(cluster: &'a mut Cluster, seed: u64) -> Result<Self> {
-        let probe = Probe::new(cluster).await?;
+        let probe = OutageProbe::new(cluster).await?;
         let rng = Rng::with_seed(seed ^ 0x6e65_6d65_7369_7300);
         let (mut pending, report) = (FAULTS.to_vec(), Report::default());
         pending.reverse();
@@ -128,10 +128,10 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn run_round(&mut self) -> Result<()> {
-        let pause = self.random_duration(FAULT_INTERVAL_MS);
+        let pause = self.random_duration(PAUSE_BETWEEN_FAULTS_MS);
         let leadership = self.wait_without_faults(pause).await?;
         self.kill_leader(leadership).await?;
-        let pause = self.random_duration(FAULT_INTERVAL_MS);
+        let pause = self.random_duration(PAUSE_BETWEEN_FAULTS_MS);
         let leadership = self.wait_without_faults(pause).await?;
         if self.pending.is_empty() {
             self.pending = FAULTS.to_vec();

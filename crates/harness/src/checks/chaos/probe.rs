@@ -20,13 +20,13 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_OUTAGE: Duration = Duration::from_secs(15);
 
 /// A connection to each node, opened before the fault.
-pub(super) struct Probe {
+pub(super) struct OutageProbe {
     clients: Vec<Client>,
     /// An idempotent mutation: it enables a key that is already enabled.
-    message: Bytes,
+    enable_key_request: Bytes,
 }
 
-impl Probe {
+impl OutageProbe {
     /// Creates a dedicated key for the probe's mutations.
     pub(super) async fn new(cluster: &Cluster) -> Result<Self> {
         let target = |node| cluster.target(node, Wire::Proto);
@@ -39,15 +39,16 @@ impl Probe {
             Err(refusal) => bail!("CreateKey was refused: {}", refusal.code),
         };
         let key_id = created.key_metadata.context("no metadata")?.key_id;
-        let message = keystead_api::encode(Wire::Proto, &kms::EnableKeyRequest { key_id });
+        let enable_key_request =
+            keystead_api::encode(Wire::Proto, &kms::EnableKeyRequest { key_id });
         let client = |node| Client::new(target(node)).with_timeout(REQUEST_TIMEOUT);
-        Ok(Self { clients: (0..NODES).map(client).collect(), message })
+        Ok(Self { clients: (0..NODES).map(client).collect(), enable_key_request })
     }
 
     /// Opens any connections that are closed.
     pub(super) async fn warm_up(&mut self) {
         for client in &mut self.clients {
-            try_mutation(client, &self.message).await;
+            try_mutation(client, &self.enable_key_request).await;
         }
     }
 
@@ -61,7 +62,7 @@ impl Probe {
                 Some(Ok(true)) = attempts.join_next() => return Some(since.elapsed()),
                 _ = ticks.tick() => {
                     for (node, client) in self.clients.iter().enumerate() {
-                        let (mut client, message) = (client.clone(), self.message.clone());
+                        let (mut client, message) = (client.clone(), self.enable_key_request.clone());
                         if node != lost {
                             attempts.spawn(async move { try_mutation(&mut client, &message).await });
                         }

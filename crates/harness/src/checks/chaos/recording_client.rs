@@ -17,7 +17,7 @@ const MAX_PAUSE_MS: u64 = 100;
 
 /// A client that sends each attempt to a random one of its nodes.
 pub(super) struct RecordingClient {
-    number: usize,
+    client_id: usize,
     rng: Rng,
     run_start: Instant,
     nodes: Vec<(usize, KmsClient)>,
@@ -62,12 +62,12 @@ impl ClientLog {
 }
 
 impl RecordingClient {
-    /// Creates a client that calls `nodes`. `number` identifies the client in the history. All
+    /// Creates a client that calls `nodes`. `client_id` identifies the client in the history. All
     /// clients measure time from `run_start`.
     pub(super) fn new(
         cluster: &Cluster,
         nodes: impl IntoIterator<Item = usize>,
-        number: usize,
+        client_id: usize,
         settings: ClientSettings,
         run_start: Instant,
         rng: Rng,
@@ -76,7 +76,7 @@ impl RecordingClient {
         let client =
             |node| (node, KmsClient::new(cluster.target(node, wire), wire, request_timeout));
         let nodes = nodes.into_iter().map(client).collect();
-        Self { number, rng, run_start, nodes, retry_timeout, log: ClientLog::default() }
+        Self { client_id, rng, run_start, nodes, retry_timeout, log: ClientLog::default() }
     }
 
     pub(super) fn rng(&mut self) -> &mut Rng {
@@ -289,7 +289,7 @@ impl RecordingClient {
                 }
             }
         };
-        let (client, returned, key) = (self.number, self.elapsed_nanos(), key.clone());
+        let (client, returned, key) = (self.client_id, self.elapsed_nanos(), key.clone());
         let operation = Operation {
             client,
             node,

@@ -26,7 +26,7 @@ const UNUSUAL_HEADERS: &[(&str, &str)] = &[
 
 /// A generated request and the facts needed to check its response.
 #[derive(Debug, Clone)]
-pub(super) struct Call {
+pub(super) struct GeneratedCall {
     pub(super) request: Request<Full<Bytes>>,
     /// Whether the path names an existing operation.
     pub(super) known_method: bool,
@@ -39,7 +39,7 @@ pub(super) fn build_call(
     target: &Target,
     operation: &str,
     body: Vec<u8>,
-) -> Result<Call> {
+) -> Result<GeneratedCall> {
     let (known_method, path) = match rng.u8(..50) {
         0 => (false, format!("{SERVICE_PATH}{}", operation.to_lowercase())),
         1 => (false, format!("{SERVICE_PATH}{operation}{}", rng.alphanumeric())),
@@ -56,5 +56,5 @@ pub(super) fn build_call(
         request.headers_mut().insert(HeaderName::from_static(name), value);
     }
     let has_valid_token = request.headers()["authorization"] == token.as_str();
-    Ok(Call { request, known_method, has_valid_token })
+    Ok(GeneratedCall { request, known_method, has_valid_token })
 }

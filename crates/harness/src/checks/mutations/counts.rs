@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::calls::Call;
-use crate::checks::Outcome;
+use super::calls::GeneratedCall;
+use crate::checks::CheckReport;
 use crate::client::Reply;
 use crate::damage;
 use crate::grpc::GrpcResponse;
@@ -11,7 +11,7 @@ use crate::grpc::GrpcResponse;
 const MAX_FAILURES_SHOWN: usize = 10;
 
 /// Errors that do not show whether the service could decode the body.
-const ERRORS_BEFORE_DECODING: &[&str] = &[
+const INCONCLUSIVE_ERRORS: &[&str] = &[
     "IncompleteSignature",
     "IncompleteSignatureException",
     "InvalidSignatureException",
@@ -31,7 +31,7 @@ const AUTHENTICATION_ERRORS: &[&str] =
     &["InvalidSignatureException", "IncompleteSignatureException", "UnrecognizedClientException"];
 
 #[derive(Default)]
-pub(super) struct Counts {
+pub(super) struct ResponseCounts {
     json: MutatedRequestCounts,
     grpc: MutatedRequestCounts,
     damaged_requests: BTreeMap<String, usize>,
@@ -49,7 +49,7 @@ struct MutatedRequestCounts {
     decoded_ops: BTreeSet<String>,
 }
 
-impl Counts {
+impl ResponseCounts {
     /// Records the response to a mutated AWS JSON request. `describe` formats the request.
     pub(super) fn record_json(
         &mut self,
@@ -68,7 +68,7 @@ impl Counts {
     pub(super) fn record_grpc(
         &mut self,
         operation: &str,
-        call: &Call,
+        call: &GeneratedCall,
         answer: &GrpcResponse,
         describe: impl Fn() -> String,
     ) {
@@ -96,7 +96,7 @@ impl Counts {
     }
 
     pub(super) fn record_damaged(&mut self, answer: &[u8], describe: impl Fn() -> String) {
-        let kind = damage::classify(answer);
+        let kind = damage::classify_response(answer);
         let status = kind.strip_prefix("HTTP ").or_else(|| kind.strip_prefix("HTTP/2 "));
         if status.is_some_and(|status| status.starts_with('5')) || kind.contains("INTERNAL_ERROR") {
             let text = String::from_utf8_lossy(answer);
@@ -122,7 +122,7 @@ impl Counts {
 
     /// Adds a violation for each kind of failure, and for each operation whose decoder never
     /// accepted a body or never rejected one.
-    pub(super) fn report_violations(&self, operations: &[&str], outcome: &mut Outcome) {
+    pub(super) fn report_violations(&self, operations: &[&str], outcome: &mut CheckReport) {
         for (kind, (count, example)) in self.failures.iter().take(MAX_FAILURES_SHOWN) {
             outcome.add_violation(format!("{kind}, {count} times, such as for {example}"));
         }
@@ -152,7 +152,7 @@ impl MutatedRequestCounts {
     fn record(&mut self, operation: &str, code: String) {
         if DECODER_ERRORS.contains(&code.as_str()) {
             self.decode_failed_ops.insert(operation.to_owned());
-        } else if !ERRORS_BEFORE_DECODING.contains(&code.as_str())
+        } else if !INCONCLUSIVE_ERRORS.contains(&code.as_str())
             && !code.starts_with("HTTP")
             && !code.starts_with("gRPC")
         {
@@ -171,7 +171,7 @@ impl MutatedRequestCounts {
         self.decoded_ops.extend(other.decoded_ops);
     }
 
-    fn report_violations(&self, wire: &str, operations: &[&str], outcome: &mut Outcome) {
+    fn report_violations(&self, wire: &str, operations: &[&str], outcome: &mut CheckReport) {
         for name in operations {
             outcome.require(self.decode_failed_ops.contains(*name), || {
                 format!("no body over {wire} reached the decoder of {name} and was refused there")
@@ -203,12 +203,12 @@ mod tests {
 
     fn violations_for(status: Status, known_method: bool, has_valid_token: bool) -> Vec<String> {
         let request = Request::new(http_body_util::Full::default());
-        let call = Call { request, known_method, has_valid_token };
+        let call = GeneratedCall { request, known_method, has_valid_token };
         let answer =
             GrpcResponse { http_status: 200, status: Some(status), ..GrpcResponse::default() };
-        let mut counts = Counts::default();
+        let mut counts = ResponseCounts::default();
         counts.record_grpc("Encrypt", &call, &answer, || "bytes".into());
-        let mut outcome = Outcome::default();
+        let mut outcome = CheckReport::default();
         counts.report_violations(&[], &mut outcome);
         outcome.violations
     }
@@ -245,8 +245,8 @@ mod tests {
 
     #[test]
     fn every_operation_must_be_exercised_over_json_and_grpc() {
-        let mut outcome = Outcome::default();
-        Counts::default().report_violations(&["Encrypt"], &mut outcome);
+        let mut outcome = CheckReport::default();
+        ResponseCounts::default().report_violations(&["Encrypt"], &mut outcome);
         assert_eq!(outcome.violations.len(), 4, "{:?}", outcome.violations);
     }
 }

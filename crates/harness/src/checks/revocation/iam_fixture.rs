@@ -10,7 +10,7 @@ use crate::node::ACCOUNT;
 use crate::query::xml_text;
 
 /// The name of the inline policy that allows a user, a group or a role to use the key.
-pub(super) const POLICY_NAME: &str = "racing";
+pub(super) const INLINE_POLICY_NAME: &str = "racing";
 
 /// A KMS key whose policy delegates to IAM, and the IAM entities that use it.
 pub(super) struct IamFixture {
@@ -48,7 +48,7 @@ impl IamFixture {
         create_user(owner, &assumer, false).await?;
         let assumer_key = create_access_key(owner, &assumer).await?;
         create_user(owner, &allowed_user, true).await?;
-        let written = [("PolicyName", POLICY_NAME), ("PolicyDocument", &document)];
+        let written = [("PolicyName", INLINE_POLICY_NAME), ("PolicyDocument", &document)];
         let toggled_key = create_access_key(owner, &allowed_user).await?;
         owner.call_iam("CreateGroup", &[("GroupName", &group)]).await?;
         owner
@@ -91,7 +91,7 @@ pub(super) async fn create_user(
     owner.call_iam("CreateUser", &[("UserName", user)]).await?;
     if with_right {
         let document = allow_policy();
-        let written = [("PolicyName", POLICY_NAME), ("PolicyDocument", &*document)];
+        let written = [("PolicyName", INLINE_POLICY_NAME), ("PolicyDocument", &*document)];
         owner.call_iam("PutUserPolicy", &[&[("UserName", user)], &written[..]].concat()).await?;
     }
     Ok(())

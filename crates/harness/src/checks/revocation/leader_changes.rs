@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, Leadership};
 /// How long to wait after a disruption for all nodes to serve again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum and maximum time between two disruptions, in milliseconds.
-const FAULT_INTERVAL_MS: (u64, u64) = (600, 2000);
+const DISRUPTION_INTERVAL_MS: (u64, u64) = (600, 2000);
 /// The minimum and maximum time before a killed leader is restarted.
 const DOWNTIME_MS: (u64, u64) = (0, 1000);
 /// The minimum and maximum length of a pause. Both exceed the longest election timeout, 400 ms.
@@ -74,7 +74,7 @@ impl LeaderDisruptor<'_> {
         let mut leadership = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         for disruption in DISRUPTIONS.iter().cycle() {
             let began = self.clock.elapsed_nanos();
-            let rest = self.random_duration(FAULT_INTERVAL_MS);
+            let rest = self.random_duration(DISRUPTION_INTERVAL_MS);
             let ended = tokio::time::timeout(rest, over.wait_for(|over| *over)).await.is_ok();
             let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
             if before.term != leadership.term {

@@ -22,7 +22,7 @@ use crate::query::{QueryClient, Service};
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long the owner retries one call.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-const MAX_PAUSE_MS: u64 = 50;
+const MAX_RETRY_PAUSE_MS: u64 = 50;
 
 const NOT_FOUND_CODES: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
 
@@ -180,7 +180,7 @@ impl AccountOwner {
     }
 
     async fn pause(&mut self) {
-        tokio::time::sleep(Duration::from_millis(self.rng.u64(..MAX_PAUSE_MS))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.u64(..MAX_RETRY_PAUSE_MS))).await;
     }
 }
 
@@ -188,7 +188,7 @@ pub(super) async fn send_revoke_sessions(
     socket: &Path,
     request: &proto::RevokeSessionsRequest,
 ) -> Result<()> {
-    let mut admin = AdminClient::connect(socket).await?;
+    let mut admin = AdminClient::connect_local(socket).await?;
     admin.api().revoke_sessions(request.clone()).await.into_message()?;
     Ok(())
 }

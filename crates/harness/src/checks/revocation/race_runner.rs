@@ -37,13 +37,13 @@ pub(super) struct RaceRunner {
     lane_index: usize,
     owner: AccountOwner,
     user_clients: Vec<KmsClient>,
-    tenant_root_access_key: AccessKey,
+    other_account_root_key: AccessKey,
     races_left: Arc<AtomicUsize>,
-    results: Results,
+    results: RaceResults,
 }
 
 #[derive(Default)]
-pub(super) struct Results {
+pub(super) struct RaceResults {
     pub(super) race_counts: BTreeMap<RevocationKind, usize>,
     pub(super) findings: Findings,
     pub(super) unexpected_errors: BTreeMap<String, usize>,
@@ -77,17 +77,18 @@ impl RaceRunner {
             lane_index,
             owner,
             user_clients,
-            tenant_root_access_key: tenant_key,
+            other_account_root_key: tenant_key,
             races_left,
-            results: Results::default(),
+            results: RaceResults::default(),
         }
     }
 
-    pub(super) async fn run(mut self) -> Results {
+    pub(super) async fn run(mut self) -> RaceResults {
         match IamFixture::create(&mut self.owner, self.lane_index).await {
             Ok(iam_fixture) => {
-                let tenant_key = self.tenant_root_access_key.clone();
-                self.run_races(&Principals { tenant_root_key: tenant_key, iam_fixture }).await;
+                let tenant_key = self.other_account_root_key.clone();
+                self.run_races(&Principals { other_account_access_key: tenant_key, iam_fixture })
+                    .await;
             }
             Err(error) => self.results.race_errors.push(format!("before the races: {error:#}")),
         }
@@ -196,7 +197,7 @@ fn workers<'a>(
         rng: rng.fork(),
         key: &right.key_arn,
         ciphertext: None,
-        mutation: right.mutation,
+        mutation: right.allowed_mutation,
         log: UseLog::default(),
     })
 }
@@ -214,7 +215,7 @@ async fn revoke_after_delay(
     revoked
 }
 
-impl Results {
+impl RaceResults {
     pub(super) fn add(&mut self, other: Self) {
         for (kind, times) in other.race_counts {
             *self.race_counts.entry(kind).or_default() += times;

@@ -56,7 +56,7 @@ pub(super) const KINDS: [RevocationKind; 16] = [
 pub(super) struct Right {
     pub(super) key_arn: String,
     /// The mutating operation that the holder may call.
-    pub(super) mutation: Mutation,
+    pub(super) allowed_mutation: Mutation,
     pub(super) holder_access_key: AccessKey,
     pub(super) revocation: Revocation,
 }

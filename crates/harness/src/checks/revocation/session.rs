@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::iam_fixture::{
-    IamFixture, POLICY_NAME, allow_policy, create_access_key, create_role, create_user,
+    INLINE_POLICY_NAME, IamFixture, allow_policy, create_access_key, create_role, create_user,
     parse_access_key,
 };
 use super::owner::AccountOwner;
@@ -59,8 +59,10 @@ pub(super) async fn set_up_right(
             // IAM does not delete a user that still has access keys or policies.
             revocation_steps
                 .push(iam_action("DeleteAccessKey", &[of_user, ("AccessKeyId", &issuer.id)]));
-            revocation_steps
-                .push(iam_action("DeleteUserPolicy", &[of_user, ("PolicyName", POLICY_NAME)]));
+            revocation_steps.push(iam_action(
+                "DeleteUserPolicy",
+                &[of_user, ("PolicyName", INLINE_POLICY_NAME)],
+            ));
             revocation_steps.push(iam_action("DeleteUser", &[of_user]));
             get_session_token(owner, &issuer).await?
         }
@@ -73,7 +75,9 @@ pub(super) async fn set_up_right(
             assume_role(owner, assumer_key, &name).await?
         }
         _ => {
-            owner.run_iam_action(&put_role_policy(role, POLICY_NAME, &allow_policy())).await?;
+            owner
+                .run_iam_action(&put_role_policy(role, INLINE_POLICY_NAME, &allow_policy()))
+                .await?;
             owner
                 .run_iam_action(&put_role_policy(
                     role,
@@ -83,7 +87,7 @@ pub(super) async fn set_up_right(
                 .await?;
             match kind {
                 RevocationKind::DeletedRolePolicy => {
-                    let parameters = [("RoleName", &**role), ("PolicyName", POLICY_NAME)];
+                    let parameters = [("RoleName", &**role), ("PolicyName", INLINE_POLICY_NAME)];
                     revocation_steps.push(iam_action("DeleteRolePolicy", &parameters));
                 }
                 RevocationKind::DenyOlderSessions => revocation_steps.push(put_role_policy(
@@ -102,7 +106,7 @@ pub(super) async fn set_up_right(
     };
     Ok(Right {
         key_arn,
-        mutation: Mutation::TagResource,
+        allowed_mutation: Mutation::TagResource,
         holder_access_key: holder_key,
         revocation,
     })

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::iam_fixture::{self, IamFixture, POLICY_NAME};
+use super::iam_fixture::{self, INLINE_POLICY_NAME, IamFixture};
 use super::owner::AccountOwner;
 use super::right::RevocationKind;
 use super::session;
@@ -17,7 +17,7 @@ use crate::client::AccessKey;
 /// The principals that can be given rights.
 pub(super) struct Principals {
     /// The access key of the root user of [`OTHER_ACCOUNT`].
-    pub(super) tenant_root_key: AccessKey,
+    pub(super) other_account_access_key: AccessKey,
     pub(super) iam_fixture: IamFixture,
 }
 
@@ -30,8 +30,8 @@ impl RevocationKind {
     ) -> Result<Right> {
         let foreign = |key_arn, revocation| Right {
             key_arn,
-            mutation: Mutation::CreateGrant,
-            holder_access_key: principals.tenant_root_key.clone(),
+            allowed_mutation: Mutation::CreateGrant,
+            holder_access_key: principals.other_account_access_key.clone(),
             revocation,
         };
         let allowed: [Statement<'_>; 1] = [("Allow", &ACTIONS)];
@@ -90,7 +90,7 @@ impl RevocationKind {
             _ => user_key,
         };
         let of_key = vec![("UserName", &**allowed_user), ("AccessKeyId", &holder_key.id)];
-        let of_policy = vec![("UserName", &**user), ("PolicyName", POLICY_NAME)];
+        let of_policy = vec![("UserName", &**user), ("PolicyName", INLINE_POLICY_NAME)];
         let of_group = vec![("GroupName", &**group), ("UserName", user)];
         let of_user = vec![("UserName", &**user), ("PolicyArn", policy_arn)];
         let status = |status| [&of_key[..], &[("Status", status)]].concat();
@@ -120,7 +120,7 @@ impl RevocationKind {
         let (action, parameters) = revocation;
         Ok(Right {
             key_arn: iam_fixture.key_arn.clone(),
-            mutation: Mutation::TagResource,
+            allowed_mutation: Mutation::TagResource,
             holder_access_key: holder_key.clone(),
             revocation: Revocation::Iam(vec![iam_action(action, &parameters)]),
         })

@@ -80,7 +80,11 @@ impl Plan {
         plan.skip_signature_vectors()?;
         // No KMS operation lets the caller choose the AES key and IV: Keystead derives both, and
         // has its own ciphertext format. `crates/crypto` tests the AES-GCM library directly.
-        plan.skip("AES-GCM", "the ciphertext format is Keystead's own", aes_gcm_vector_count()?);
+        plan.count_skipped(
+            "AES-GCM",
+            "the ciphertext format is Keystead's own",
+            aes_gcm_vector_count()?,
+        );
         Ok(plan)
     }
 
@@ -91,12 +95,12 @@ impl Plan {
             all.into_iter().partition(|job| job.vectors.len() < min_vectors);
         rng.shuffle(&mut with_few);
         for job in with_few.drain(keys.min(with_few.len())..) {
-            self.skip(job.suite, "not chosen this time", job.vectors.len());
+            self.count_skipped(job.suite, "not chosen this time", job.vectors.len());
         }
         self.keys = kept.into_iter().chain(with_few).collect();
     }
 
-    fn skip(&mut self, suite: &'static str, reason: &'static str, count: usize) {
+    fn count_skipped(&mut self, suite: &'static str, reason: &'static str, count: usize) {
         *self.skipped.entry((suite, reason)).or_default() += count;
     }
 
@@ -132,7 +136,7 @@ impl Plan {
             {
                 let importable = (len..=128).contains(&test.key.len());
                 if importable && test.msg.is_empty() {
-                    self.skip(HMAC, "AWS KMS has no empty messages", 1);
+                    self.count_skipped(HMAC, "AWS KMS has no empty messages", 1);
                     continue;
                 }
                 let job = self.vectors_for_key(HMAC, spec, KeyUsage::GenerateVerifyMac, &test.key);
@@ -194,7 +198,11 @@ impl Plan {
                     3072 => KeySpec::Rsa3072,
                     4096 => KeySpec::Rsa4096,
                     _ => {
-                        self.skip(OAEP, "AWS KMS has no keys of this size", group.tests.len());
+                        self.count_skipped(
+                            OAEP,
+                            "AWS KMS has no keys of this size",
+                            group.tests.len(),
+                        );
                         continue;
                     }
                 };
@@ -204,7 +212,11 @@ impl Plan {
                         "RSAES_OAEP_SHA_256"
                     }
                     _ => {
-                        self.skip(OAEP, "AWS KMS has SHA-1 or SHA-256 twice", group.tests.len());
+                        self.count_skipped(
+                            OAEP,
+                            "AWS KMS has SHA-1 or SHA-256 twice",
+                            group.tests.len(),
+                        );
                         continue;
                     }
                 };
@@ -220,15 +232,19 @@ impl Plan {
     fn skip_signature_vectors(&mut self) -> Result<()> {
         const REASON: &str = "they have public keys only";
         for name in ecdsa::TestName::all() {
-            self.skip("ECDSA", REASON, map_load_error(ecdsa::TestSet::load(name))?.number_of_tests);
+            self.count_skipped(
+                "ECDSA",
+                REASON,
+                map_load_error(ecdsa::TestSet::load(name))?.number_of_tests,
+            );
         }
         for name in rsa_pkcs1_verify::TestName::all() {
             let count = map_load_error(rsa_pkcs1_verify::TestSet::load(name))?.number_of_tests;
-            self.skip("RSASSA-PKCS1-v1_5", REASON, count);
+            self.count_skipped("RSASSA-PKCS1-v1_5", REASON, count);
         }
         for name in rsa_pss_verify::TestName::all() {
             let count = map_load_error(rsa_pss_verify::TestSet::load(name))?.number_of_tests;
-            self.skip("RSASSA-PSS", REASON, count);
+            self.count_skipped("RSASSA-PSS", REASON, count);
         }
         Ok(())
     }

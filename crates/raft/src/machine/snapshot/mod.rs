@@ -28,10 +28,10 @@ use prost::Message;
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
 use crate::node_metadata::WrappedRootProto;
+use crate::proto_codec::{LogIdProto, ProtoCodec, StoredMembershipProto};
 use crate::snapshot_data::{Reader, SnapshotData};
 use crate::traits::Row;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
-use crate::wire::{LogIdProto, ProtoCodec, StoredMembershipProto};
 
 pub use store::SnapshotStore;
 
@@ -93,7 +93,7 @@ impl Header {
         if self.cluster_id == cluster {
             return Ok(());
         }
-        Err(damage_error(format!("it belongs to cluster {}", self.cluster_id)))
+        Err(invalid_snapshot(format!("it belongs to cluster {}", self.cluster_id)))
     }
 }
 
@@ -121,7 +121,7 @@ pub(super) fn write_to(
     codec: &Codec,
 ) -> io::Result<()> {
     // Encrypt with the View's root key, even if a rotation has replaced that key since.
-    let codec = codec.for_wrapped_roots(&header.wrapped_root_keys);
+    let codec = codec.pinned_to_root_key(&header.wrapped_root_keys);
     let mut writer = DigestWriter::new(output);
     writer.write_part(&MAGIC)?;
     let encoded = header.encode();
@@ -168,7 +168,7 @@ pub(super) fn read(
     let (header, parts) = PartReader::open(data)?;
     header.check_cluster(codec.cluster_id())?;
     if header.meta != *expected {
-        return Err(damage_error(format!("it covers {} instead of {expected}", header.meta)));
+        return Err(invalid_snapshot(format!("it covers {} instead of {expected}", header.meta)));
     }
     let mut records =
         Records { parts, codec, plain_digest: ChainedDigest::default(), failure: None };
@@ -177,17 +177,19 @@ pub(super) fn read(
     if let Some(error) = records.failure.take() {
         return Err(error);
     }
-    let view = view.map_err(|error| damage_error(error.to_string()))?;
+    let view = view.map_err(|error| invalid_snapshot(error.to_string()))?;
     records.check_trailer()?;
     Ok(view)
 }
 
 /// Returns the header of a snapshot and the digest of its plaintext records.
-fn header_and_digest(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
+fn header_and_plaintext_digest(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
     let (header, _) = PartReader::open(data)?;
     let mut digest = [0; 32];
-    let at =
-        data.len().checked_sub(2 * DIGEST_BYTES).ok_or_else(|| damage_error("too short".into()))?;
+    let at = data
+        .len()
+        .checked_sub(2 * DIGEST_BYTES)
+        .ok_or_else(|| invalid_snapshot("too short".into()))?;
     data.reader_at(at).read_exact(&mut digest)?;
     Ok((header, digest))
 }
@@ -205,7 +207,7 @@ impl PartReader<BufReader<Reader>> {
         let mut magic = [0; MAGIC.len()];
         reader.read_exact(&mut magic)?;
         if magic != MAGIC {
-            return Err(damage_error("it does not begin like a snapshot".into()));
+            return Err(invalid_snapshot("it does not begin like a snapshot".into()));
         }
         let mut parts = Self { reader, record_count: 0, digest: ChainedDigest::default() };
         parts.digest.add(&magic);
@@ -244,7 +246,7 @@ impl<R: Read> PartReader<R> {
         self.digest.add(&[&0u32.to_be_bytes()[..], &count, &plain].concat());
         let more = self.reader.read(&mut [0])? != 0;
         if digest != self.digest.0 || u64::from_be_bytes(count) != self.record_count || more {
-            return Err(damage_error("its digest is wrong".into()));
+            return Err(invalid_snapshot("its digest is wrong".into()));
         }
         Ok(plain)
     }
@@ -269,7 +271,7 @@ impl<R: Read> Records<'_, R> {
 
     fn check_trailer(self) -> io::Result<()> {
         if self.parts.read_trailer()? != self.plain_digest.0 {
-            return Err(damage_error("the digest of its records is wrong".into()));
+            return Err(invalid_snapshot("the digest of its records is wrong".into()));
         }
         Ok(())
     }
@@ -322,7 +324,7 @@ impl<W: Write> DigestWriter<W> {
 }
 
 fn frame_record(key: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
-    let too_long = || damage_error("a row key is too long for it".into());
+    let too_long = || invalid_snapshot("a row key is too long for it".into());
     let key_length = u16::try_from(key.len()).map_err(|_| too_long())?;
     let body = [&key_length.to_be_bytes()[..], key, sealed].concat();
     Ok([&part_len(&body)?.to_be_bytes()[..], &body].concat())
@@ -334,29 +336,29 @@ fn split_record(record: &[u8]) -> io::Result<(&[u8], &[u8])> {
         let key_length = u16::from_be_bytes(key_length.try_into().ok()?);
         rest.split_at_checked(usize::from(key_length))
     };
-    split().ok_or_else(|| damage_error("a record is cut short".into()))
+    split().ok_or_else(|| invalid_snapshot("a record is cut short".into()))
 }
 
 fn part_len(part: &[u8]) -> io::Result<u32> {
     u32::try_from(part.len())
         .ok()
         .filter(|length| *length <= MAX_PART_BYTES)
-        .ok_or_else(|| damage_error("a part is too long for it".into()))
+        .ok_or_else(|| invalid_snapshot("a part is too long for it".into()))
 }
 
 /// Reads `length` bytes. The length is untrusted, so the buffer grows only as the bytes arrive.
 fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     if length > MAX_PART_BYTES {
-        return Err(damage_error("a part is too long".into()));
+        return Err(invalid_snapshot("a part is too long".into()));
     }
     let mut part = Vec::new();
     reader.take(u64::from(length)).read_to_end(&mut part)?;
     if part.len() as u64 != u64::from(length) {
-        return Err(damage_error("it is cut short".into()));
+        return Err(invalid_snapshot("it is cut short".into()));
     }
     Ok(part)
 }
 
-fn damage_error(why: String) -> io::Error {
+fn invalid_snapshot(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot cannot be used: {why}"))
 }

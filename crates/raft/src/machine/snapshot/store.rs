@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::{header_and_digest, verify_digest};
+use super::{header_and_plaintext_digest, verify_digest};
 use crate::failpoint::{self, crash_point};
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{LogId, Snapshot, SnapshotMeta};
@@ -130,9 +130,9 @@ impl SnapshotStore {
                     .create(true)
                     .truncate(true)
                     .open(&path)?;
-                Target::File(BufWriter::new(options), path)
+                DraftTarget::File(BufWriter::new(options), path)
             }
-            None => Target::Memory(Vec::new()),
+            None => DraftTarget::Memory(Vec::new()),
         };
         Ok(Draft { target, _draft_lock: turn })
     }
@@ -144,8 +144,8 @@ impl SnapshotStore {
         meta: SnapshotMeta,
     ) -> io::Result<Snapshot<SnapshotData>> {
         let data = match draft.target {
-            Target::Memory(bytes) => SnapshotData::from_bytes(bytes),
-            Target::File(file, path) => {
+            DraftTarget::Memory(bytes) => SnapshotData::from_bytes(bytes),
+            DraftTarget::File(file, path) => {
                 let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
                 crash_point(failpoint::SNAPSHOT_AFTER_WRITE);
                 file.sync_all()?;
@@ -154,7 +154,7 @@ impl SnapshotStore {
                 SnapshotData::from_file(file)?
             }
         };
-        let (_, digest) = header_and_digest(&data)?;
+        let (_, digest) = header_and_plaintext_digest(&data)?;
         let kept = StoredSnapshot { snapshot: Snapshot { meta, snapshot: data }, digest };
         let snapshot = kept.snapshot.clone();
         let mut current = self.lock();
@@ -208,7 +208,7 @@ fn open_file(path: &Path) -> Option<StoredSnapshot> {
     let read = || {
         let data = SnapshotData::from_file(File::open(path)?)?;
         verify_digest(&data)?;
-        let (header, digest) = header_and_digest(&data)?;
+        let (header, digest) = header_and_plaintext_digest(&data)?;
         Ok::<_, io::Error>(StoredSnapshot {
             snapshot: Snapshot { meta: header.meta, snapshot: data },
             digest,
@@ -236,11 +236,11 @@ static INCOMING_COUNTER: AtomicU64 = AtomicU64::new(0);
 
 /// A snapshot being written.
 pub(super) struct Draft<'a> {
-    target: Target,
+    target: DraftTarget,
     _draft_lock: MutexGuard<'a, ()>,
 }
 
-enum Target {
+enum DraftTarget {
     File(BufWriter<File>, PathBuf),
     Memory(Vec<u8>),
 }
@@ -248,15 +248,15 @@ enum Target {
 impl Write for Draft<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.target {
-            Target::File(file, _) => file.write(bytes),
-            Target::Memory(buffer) => buffer.write(bytes),
+            DraftTarget::File(file, _) => file.write(bytes),
+            DraftTarget::Memory(buffer) => buffer.write(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.target {
-            Target::File(file, _) => file.flush(),
-            Target::Memory(_) => Ok(()),
+            DraftTarget::File(file, _) => file.flush(),
+            DraftTarget::Memory(_) => Ok(()),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_policy::{
-    Caller, Context, Grant, NamedDocument, Policies, Query, Rules, Verdict, decide,
+    Caller, Context, Grant, NamedDocument, Policies, Query, RulesVersion, Verdict, decide,
 };
 use keystead_state::proto::command::Operation;
 use keystead_state::{NamedPolicy, User, proto as state};
@@ -17,9 +17,9 @@ use random_state::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
 
 use super::*;
 
-const STATE_COUNT: u64 = 1000;
+const RANDOM_STATE_COUNT: u64 = 1000;
 
-async fn region() -> RegionServer {
+async fn start_region() -> RegionServer {
     let (name, seals) = (REGION.parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
     setup.open_or_initialise().await.unwrap()
@@ -108,7 +108,7 @@ impl NaiveExplainer<'_> {
             owner: key.account,
             context: &context,
             encryption_context: &pairs,
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         let policies = Policies {
             resource: Some(&key.policy.document),
@@ -124,9 +124,9 @@ impl NaiveExplainer<'_> {
 
 #[tokio::test]
 async fn who_can_and_explain_match_the_evaluator() {
-    let region = region().await;
+    let region = start_region().await;
     let mut seen = BTreeSet::new();
-    for seed in 0..STATE_COUNT {
+    for seed in 0..RANDOM_STATE_COUNT {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
         let (action, dept) = random_state::random_request(&mut rng);
@@ -170,7 +170,7 @@ async fn who_can_and_explain_match_the_evaluator() {
 
 #[tokio::test]
 async fn explain_lists_every_key_policy_statement_and_grant() {
-    let region = region().await;
+    let region = start_region().await;
     for seed in 0..100 {
         let mut rng = Rng::new(seed);
         let world = TestState::random(&mut rng);
@@ -203,7 +203,7 @@ async fn explain_lists_every_key_policy_statement_and_grant() {
 
 #[tokio::test]
 async fn report_lists_old_and_root_access_keys() {
-    let region = region().await;
+    let region = start_region().await;
     let mut rng = Rng::new(1);
     let mut world = TestState::random(&mut rng);
     let is_user = |principal: &&Principal| principal.user_id().is_some();
@@ -245,7 +245,7 @@ async fn report_lists_old_and_root_access_keys() {
 
 #[tokio::test]
 async fn invalid_queries_return_clear_errors() {
-    let region = region().await;
+    let region = start_region().await;
     let world = TestState::random(&mut Rng::new(2));
     let explainer = Explainer { region: &region, view: &world.view };
     let root = world.principals[0].to_string();

@@ -21,11 +21,11 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAcces
         return Err(Reason::AccessKeyLimit.into());
     }
     let (created, version) = (next.view.clock, next.index());
-    next.put_credential(AccessKey {
+    next.put_access_key(AccessKey {
         id,
         account,
         user,
-        sealed_secret: op.sealed_secret.clone(),
+        encrypted_secret: op.sealed_secret.clone(),
         created,
         active: true,
         rights_removed_at: 0,
@@ -36,7 +36,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAcces
 }
 
 pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAccessKey) -> OpResult {
-    let mut key = find(next, at, op.account, &op.user, &op.access_key_id)?;
+    let mut key = find_owned_key(next, at, op.account, &op.user, &op.access_key_id)?;
     if key.active != op.active {
         if !op.active {
             key.rights_removed_at = next.index();
@@ -46,19 +46,19 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAcces
             }
         }
         key.active = op.active;
-        next.put_credential(key);
+        next.put_access_key(key);
     }
     Ok(done())
 }
 
 pub(crate) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAccessKey) -> OpResult {
-    let key = find(next, at, op.account, &op.user, &op.access_key_id)?;
-    next.remove_credential(&key);
+    let key = find_owned_key(next, at, op.account, &op.user, &op.access_key_id)?;
+    next.remove_access_key(&key);
     Ok(done())
 }
 
 /// Returns an access key of the named owner. Another owner's key counts as not found.
-fn find(
+fn find_owned_key(
     next: &Transition<'_>,
     at: u64,
     account: u64,

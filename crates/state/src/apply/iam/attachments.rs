@@ -14,7 +14,7 @@ pub(crate) fn attach(next: &mut Transition<'_>, at: u64, op: &proto::AttachPolic
         if attached.len() > MAX_ATTACHED_POLICIES {
             return Err(Reason::AttachmentLimit.into());
         }
-        holder.put(next);
+        holder.put_and_mark_stale(next);
     }
     Ok(done())
 }
@@ -25,6 +25,6 @@ pub(crate) fn detach(next: &mut Transition<'_>, at: u64, op: &proto::DetachPolic
     if !holder.permissions_mut().attached.remove(&policy) {
         return Err(Reason::PolicyNotAttached.into());
     }
-    holder.put(next);
+    holder.put_and_mark_stale(next);
     Ok(done())
 }

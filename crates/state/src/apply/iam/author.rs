@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use keystead_types::{AccountId, Arn, OidcProviderId, PolicyId, RoleId, UserId};
 
-use super::sessions::refuse_revoked;
+use super::sessions::check_session_not_revoked;
 use super::{check_not_stale, parse};
 use crate::apply::Refusal;
-use crate::apply::versions::AWS_POLICY_VERSION;
+use crate::apply::versions::AWS_POLICY_RULES_VERSION;
 use crate::model::{Role, User};
 use crate::proto::{Command, Reason};
 use crate::transition::Transition;
@@ -22,7 +22,7 @@ pub(in crate::apply) fn check_author(
     let (at, issued) = (command.authorised_at, command.session_issued_ms);
     let user: Option<UserId> = parse_optional_id(&command.user_id)?;
     let role: Option<RoleId> = parse_optional_id(&command.role_id)?;
-    check_credential(next, command, user)?;
+    check_access_key(next, command, user)?;
     check_forwarding_service(next, command)?;
     for id in &command.session_policy_ids {
         check_policy(next, parse(id)?, at)?;
@@ -31,13 +31,13 @@ pub(in crate::apply) fn check_author(
         let user = next.view.user(&id).ok_or(Refusal::Stale)?;
         check_account(next, user.account, at)?;
         check_user(next, user, at)?;
-        refuse_revoked(user.sessions_valid_after, issued)?;
+        check_session_not_revoked(user.sessions_valid_after, issued)?;
     }
     if let Some(id) = role {
         let role = next.view.role(&id).ok_or(Refusal::Stale)?;
         check_account(next, role.account, at)?;
         check_role(next, role, at)?;
-        refuse_revoked(role.sessions_valid_after, issued)?;
+        check_session_not_revoked(role.sessions_valid_after, issued)?;
     }
     if let Some(id) = parse_optional_id::<OidcProviderId>(&command.provider_id)? {
         next.view.oidc_provider(&id).ok_or(Refusal::Stale)?;
@@ -47,7 +47,7 @@ pub(in crate::apply) fn check_author(
     let Some(account) = account else { return Ok(()) };
     if user.is_none() && role.is_none() {
         let root = next.view.account(account).map(|account| account.sessions_valid_after);
-        root.map_or(Ok(()), |valid_after| refuse_revoked(valid_after, issued))?;
+        root.map_or(Ok(()), |valid_after| check_session_not_revoked(valid_after, issued))?;
     }
     check_account(next, account, at)
 }
@@ -56,7 +56,7 @@ fn parse_optional_id<T: FromStr>(text: &str) -> Result<Option<T>, Reason> {
     if text.is_empty() { Ok(None) } else { parse(text).map(Some) }
 }
 
-fn check_credential(
+fn check_access_key(
     next: &Transition<'_>,
     command: &Command,
     user: Option<UserId>,
@@ -89,7 +89,7 @@ fn check_forwarding_service(next: &Transition<'_>, command: &Command) -> Result<
     }
     check_not_stale(key.rights_removed_at, at)?;
     let account = next.view.account(key.account).ok_or(Refusal::Stale)?;
-    refuse_revoked(account.sessions_valid_after, command.session_issued_ms)?;
+    check_session_not_revoked(account.sessions_valid_after, command.session_issued_ms)?;
     check_account(next, key.account, at)
 }
 
@@ -121,7 +121,7 @@ fn check_role(next: &Transition<'_>, role: &Role, at: u64) -> Result<(), Refusal
 
 fn check_policy(next: &Transition<'_>, id: PolicyId, at: u64) -> Result<(), Refusal> {
     let policy = next.view.managed_policy(&id).ok_or(Refusal::Stale)?;
-    if policy.account == AccountId::AWS && next.view.cluster_version() < AWS_POLICY_VERSION {
+    if policy.account == AccountId::AWS && next.view.cluster_version() < AWS_POLICY_RULES_VERSION {
         return Err(Refusal::Stale);
     }
     check_not_stale(policy.rights_removed_at, at)

@@ -1,7 +1,7 @@
 //! Permissions boundaries of users and roles. Deleting a boundary also makes earlier authorisations
 //! stale: another principal's policy may require it with `iam:PermissionsBoundary`.
 
-use super::entity::{self, put_role, put_user};
+use super::entity::{self, put_role_and_mark_stale, put_user_and_mark_stale};
 use super::{OpResult, done};
 use crate::proto;
 use crate::transition::Transition;
@@ -14,7 +14,7 @@ pub(crate) fn put_for_user(
     let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     let policy = entity::attachable_policy(next, at, op.account, &op.policy)?;
     if user.boundary.replace(policy) != Some(policy) {
-        put_user(next, user);
+        put_user_and_mark_stale(next, user);
     }
     Ok(done())
 }
@@ -26,7 +26,7 @@ pub(crate) fn delete_for_user(
 ) -> OpResult {
     let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     if user.boundary.take().is_some() {
-        put_user(next, user);
+        put_user_and_mark_stale(next, user);
     }
     Ok(done())
 }
@@ -39,7 +39,7 @@ pub(crate) fn put_for_role(
     let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     let policy = entity::attachable_policy(next, at, op.account, &op.policy)?;
     if role.boundary.replace(policy) != Some(policy) {
-        put_role(next, role);
+        put_role_and_mark_stale(next, role);
     }
     Ok(done())
 }
@@ -51,7 +51,7 @@ pub(crate) fn delete_for_role(
 ) -> OpResult {
     let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     if role.boundary.take().is_some() {
-        put_role(next, role);
+        put_role_and_mark_stale(next, role);
     }
     Ok(done())
 }

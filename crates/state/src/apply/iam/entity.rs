@@ -8,7 +8,7 @@ use keystead_types::{
 
 use super::{check_not_stale, existing_account, parse};
 use crate::apply::Refusal;
-use crate::apply::versions::AWS_POLICY_VERSION;
+use crate::apply::versions::AWS_POLICY_RULES_VERSION;
 use crate::limits::{MAX_GROUP_INLINE_CHARS, MAX_ROLE_INLINE_CHARS, MAX_USER_INLINE_CHARS};
 use crate::model::{Group, ManagedPolicy, OidcProvider, Permissions, Role, User};
 use crate::proto::{EntityKind, EntityRef, Reason};
@@ -92,7 +92,7 @@ pub(super) fn attachable_policy(
     owner: u64,
     named: &str,
 ) -> Result<PolicyId, Refusal> {
-    if !named.starts_with("arn:") || next.view.cluster_version() < AWS_POLICY_VERSION {
+    if !named.starts_with("arn:") || next.view.cluster_version() < AWS_POLICY_RULES_VERSION {
         return managed_policy_unless_stale(next, at, owner, named).map(|policy| policy.id);
     }
     let arn: IamArn = parse(named)?;
@@ -156,31 +156,31 @@ impl PolicyHolder {
     }
 
     /// Stores the changed entity, which makes earlier authorisations stale.
-    pub(super) fn put(self, next: &mut Transition<'_>) {
+    pub(super) fn put_and_mark_stale(self, next: &mut Transition<'_>) {
         match self {
-            Self::User(user) => put_user(next, user),
-            Self::Group(group) => put_group(next, group),
-            Self::Role(role) => put_role(next, role),
+            Self::User(user) => put_user_and_mark_stale(next, user),
+            Self::Group(group) => put_group_and_mark_stale(next, group),
+            Self::Role(role) => put_role_and_mark_stale(next, role),
         }
     }
 }
 
-pub(super) fn put_user(next: &mut Transition<'_>, user: User) {
+pub(super) fn put_user_and_mark_stale(next: &mut Transition<'_>, user: User) {
     next.put_user(User { rights_removed_at: next.index(), ..user });
 }
 
-pub(super) fn put_group(next: &mut Transition<'_>, group: Group) {
+pub(super) fn put_group_and_mark_stale(next: &mut Transition<'_>, group: Group) {
     next.put_group(Group { rights_removed_at: next.index(), ..group });
 }
 
-pub(super) fn put_role(next: &mut Transition<'_>, role: Role) {
+pub(super) fn put_role_and_mark_stale(next: &mut Transition<'_>, role: Role) {
     next.put_role(Role { rights_removed_at: next.index(), ..role });
 }
 
-pub(super) fn put_oidc_provider(next: &mut Transition<'_>, provider: OidcProvider) {
+pub(super) fn put_oidc_provider_and_mark_stale(next: &mut Transition<'_>, provider: OidcProvider) {
     next.put_oidc_provider(OidcProvider { rights_removed_at: next.index(), ..provider });
 }
 
-pub(super) fn put_managed_policy(next: &mut Transition<'_>, policy: ManagedPolicy) {
+pub(super) fn put_managed_policy_and_mark_stale(next: &mut Transition<'_>, policy: ManagedPolicy) {
     next.put_managed_policy(ManagedPolicy { rights_removed_at: next.index(), ..policy });
 }

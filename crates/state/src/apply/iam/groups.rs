@@ -2,7 +2,7 @@
 
 use keystead_types::{GroupId, GroupName};
 
-use super::entity::{self, put_group, put_user};
+use super::entity::{self, put_group_and_mark_stale, put_user_and_mark_stale};
 use super::{OpResult, done, existing_account, parse};
 use crate::limits::{GROUPS_PER_ACCOUNT, GROUPS_PER_USER};
 use crate::model::{Group, Permissions};
@@ -24,7 +24,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateGroup) -> OpRe
     }
     let (created, permissions) = (next.view.clock, Permissions::default());
     let group = Group { id, account, path, name, created, permissions, rights_removed_at: 0 };
-    put_group(next, group);
+    put_group_and_mark_stale(next, group);
     Ok(done())
 }
 
@@ -45,7 +45,7 @@ pub(super) fn update(
     if next.view.group_named(group.account, &group.name).is_some_and(|other| other.id != group.id) {
         return Err(Reason::GroupExists.into());
     }
-    put_group(next, group);
+    put_group_and_mark_stale(next, group);
     Ok(done())
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn add_user(next: &mut Transition<'_>, at: u64, op: &proto::AddUserTo
         if user.groups.len() > GROUPS_PER_USER {
             return Err(Reason::GroupsPerUserLimit.into());
         }
-        put_user(next, user);
+        put_user_and_mark_stale(next, user);
     }
     Ok(done())
 }
@@ -84,7 +84,7 @@ pub(crate) fn remove_user(
     let group = entity::group_unless_stale(next, at, op.account, &op.group)?;
     let mut user = entity::user_unless_stale(next, at, op.account, &op.user)?;
     if user.groups.remove(&group.id) {
-        put_user(next, user);
+        put_user_and_mark_stale(next, user);
     }
     Ok(done())
 }

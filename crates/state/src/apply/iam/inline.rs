@@ -21,7 +21,7 @@ pub(crate) fn put(next: &mut Transition<'_>, at: u64, op: &proto::PutInlinePolic
         return Err(Reason::InlinePoliciesTooLong.into());
     }
     permissions.inline.insert(name, next.intern_policy_text(&op.document));
-    holder.put(next);
+    holder.put_and_mark_stale(next);
     Ok(done())
 }
 
@@ -35,6 +35,6 @@ pub(crate) fn delete(
     if holder.permissions_mut().inline.remove(&name).is_none() {
         return Err(Reason::InlinePolicyNotFound.into());
     }
-    holder.put(next);
+    holder.put_and_mark_stale(next);
     Ok(done())
 }

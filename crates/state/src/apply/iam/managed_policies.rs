@@ -2,7 +2,7 @@
 
 use keystead_types::{PolicyId, PolicyName};
 
-use super::entity::{self, put_managed_policy};
+use super::entity::{self, put_managed_policy_and_mark_stale};
 use super::{OpResult, done, existing_account, parse, tags};
 use crate::limits::POLICIES_PER_ACCOUNT;
 use crate::model::{ManagedPolicy, PolicyVersion};
@@ -38,11 +38,11 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
         updated: created,
         versions: vec![first],
         default_version: 1,
-        latest_version: 1,
+        highest_version_used: 1,
         tags,
         rights_removed_at: 0,
     };
-    put_managed_policy(next, policy);
+    put_managed_policy_and_mark_stale(next, policy);
     Ok(done())
 }
 

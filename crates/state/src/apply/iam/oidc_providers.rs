@@ -3,7 +3,7 @@
 
 use keystead_types::{Issuer, OidcProviderId};
 
-use super::entity::{self, put_oidc_provider};
+use super::entity::{self, put_oidc_provider_and_mark_stale};
 use super::{OpResult, done, existing_account, parse, tags};
 use crate::limits::{CLIENT_IDS_PER_PROVIDER, OIDC_PROVIDERS_PER_ACCOUNT};
 use crate::model::OidcProvider;
@@ -23,7 +23,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) 
         return Err(Reason::OidcProviderLimit.into());
     }
     let mut client_ids = Vec::new();
-    op.client_ids.iter().try_for_each(|client_id| add_unique(&mut client_ids, client_id))?;
+    op.client_ids.iter().try_for_each(|client_id| insert_client_id(&mut client_ids, client_id))?;
     let provider = OidcProvider {
         id,
         account,
@@ -34,7 +34,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) 
         created: next.view.clock,
         rights_removed_at: 0,
     };
-    put_oidc_provider(next, provider);
+    put_oidc_provider_and_mark_stale(next, provider);
     Ok(done())
 }
 
@@ -44,8 +44,8 @@ pub(crate) fn add_client_id(
     op: &proto::AddClientId,
 ) -> OpResult {
     let mut provider = entity::oidc_provider_unless_stale(next, at, op.account, &op.issuer)?;
-    add_unique(&mut provider.client_ids, &op.client_id)?;
-    put_oidc_provider(next, provider);
+    insert_client_id(&mut provider.client_ids, &op.client_id)?;
+    put_oidc_provider_and_mark_stale(next, provider);
     Ok(done())
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn remove_client_id(
 ) -> OpResult {
     let mut provider = entity::oidc_provider_unless_stale(next, at, op.account, &op.issuer)?;
     provider.client_ids.retain(|client_id| *client_id != op.client_id);
-    put_oidc_provider(next, provider);
+    put_oidc_provider_and_mark_stale(next, provider);
     Ok(done())
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn put_thumbprints(
 ) -> OpResult {
     let mut provider = entity::oidc_provider_unless_stale(next, at, op.account, &op.issuer)?;
     provider.thumbprints = op.thumbprints.clone();
-    put_oidc_provider(next, provider);
+    put_oidc_provider_and_mark_stale(next, provider);
     Ok(done())
 }
 
@@ -77,7 +77,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> 
     Ok(done())
 }
 
-fn add_unique(client_ids: &mut Vec<String>, client_id: &str) -> Result<(), Reason> {
+fn insert_client_id(client_ids: &mut Vec<String>, client_id: &str) -> Result<(), Reason> {
     if client_id.is_empty() {
         return Err(Reason::Malformed);
     }

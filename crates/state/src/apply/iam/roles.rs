@@ -2,7 +2,7 @@
 
 use keystead_types::{RoleId, RoleName, UnixMillis};
 
-use super::entity::{self, put_role};
+use super::entity::{self, put_role_and_mark_stale};
 use super::{OpResult, done, existing_account, parse, tags};
 use crate::apply::policies;
 use crate::limits::{ROLE_SESSION_SECONDS, ROLES_PER_ACCOUNT};
@@ -47,7 +47,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
         rights_removed_at: 0,
         sessions_valid_after: UnixMillis(0),
     };
-    put_role(next, role);
+    put_role_and_mark_stale(next, role);
     Ok(done())
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateRole)
     if let Some(seconds) = op.max_session_seconds {
         role.max_session_seconds = check_session_duration(seconds)?;
     }
-    put_role(next, role);
+    put_role_and_mark_stale(next, role);
     Ok(done())
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn put_trust_policy(
     let mut role = entity::role_unless_stale(next, at, op.account, &op.role)?;
     let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
     role.trust_policy = next.intern_policy(trust_policy);
-    put_role(next, role);
+    put_role_and_mark_stale(next, role);
     Ok(done())
 }
 

@@ -2,7 +2,7 @@
 
 use keystead_types::UnixMillis;
 
-use super::entity::{self, put_role, put_user};
+use super::entity::{self, put_role_and_mark_stale, put_user_and_mark_stale};
 use super::{OpResult, done, existing_account};
 use crate::apply::Refusal;
 use crate::model::{Account, Role, User};
@@ -21,12 +21,12 @@ pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessi
         (user, "") => {
             let mut user = entity::user_unless_stale(next, at, op.account, user)?;
             user.sessions_valid_after = from;
-            put_user(next, user);
+            put_user_and_mark_stale(next, user);
         }
         ("", role) => {
             let mut role = entity::role_unless_stale(next, at, op.account, role)?;
             role.sessions_valid_after = from;
-            put_role(next, role);
+            put_role_and_mark_stale(next, role);
         }
         _ => return Err(Reason::Malformed.into()),
     }
@@ -40,17 +40,26 @@ pub(crate) fn revoke_all(next: &mut Transition<'_>) {
     for account in accounts {
         let users: Vec<_> = next.view.users_of(account.id, None).cloned().collect();
         for user in users {
-            put_user(next, User { sessions_valid_after: from, ..User::clone(&user) });
+            put_user_and_mark_stale(
+                next,
+                User { sessions_valid_after: from, ..User::clone(&user) },
+            );
         }
         let roles: Vec<_> = next.view.roles_of(account.id, None).cloned().collect();
         for role in roles {
-            put_role(next, Role { sessions_valid_after: from, ..Role::clone(&role) });
+            put_role_and_mark_stale(
+                next,
+                Role { sessions_valid_after: from, ..Role::clone(&role) },
+            );
         }
         next.put_account(Account { sessions_valid_after: from, ..account });
     }
 }
 
 /// Returns `Stale` if the caller's session was revoked. `issued_ms` is 0 if it has no session.
-pub(super) fn refuse_revoked(valid_after: UnixMillis, issued_ms: u64) -> Result<(), Refusal> {
+pub(super) fn check_session_not_revoked(
+    valid_after: UnixMillis,
+    issued_ms: u64,
+) -> Result<(), Refusal> {
     if issued_ms != 0 && issued_ms < valid_after.0 { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -4,10 +4,13 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::entity::{self, put_managed_policy, put_oidc_provider, put_role, put_user};
+use super::entity::{
+    self, put_managed_policy_and_mark_stale, put_oidc_provider_and_mark_stale,
+    put_role_and_mark_stale, put_user_and_mark_stale,
+};
 use super::{OpResult, done};
 use crate::apply::Refusal;
-use crate::apply::versions::AWS_POLICY_VERSION;
+use crate::apply::versions::AWS_POLICY_RULES_VERSION;
 use crate::limits::TAGS_PER_ENTITY;
 use crate::proto::{self, EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
@@ -36,7 +39,7 @@ impl CaseSensitivity {
     fn for_kind(view: &View, kind: EntityKind) -> Self {
         match kind {
             EntityKind::User | EntityKind::Role => Self::Insensitive,
-            _ if view.cluster_version() < AWS_POLICY_VERSION => Self::Insensitive,
+            _ if view.cluster_version() < AWS_POLICY_RULES_VERSION => Self::Insensitive,
             _ => Self::Sensitive,
         }
     }
@@ -68,24 +71,24 @@ fn change_tags(
         EntityKind::User => {
             let mut user = entity::user_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut user.tags, case)?;
-            put_user(next, user);
+            put_user_and_mark_stale(next, user);
         }
         EntityKind::Role => {
             let mut role = entity::role_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut role.tags, case)?;
-            put_role(next, role);
+            put_role_and_mark_stale(next, role);
         }
         EntityKind::ManagedPolicy => {
             let mut policy =
                 entity::managed_policy_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut policy.tags, case)?;
-            put_managed_policy(next, policy);
+            put_managed_policy_and_mark_stale(next, policy);
         }
         EntityKind::OidcProvider => {
             let mut provider =
                 entity::oidc_provider_unless_stale(next, at, entity.account, &entity.name)?;
             change(&mut provider.tags, case)?;
-            put_oidc_provider(next, provider);
+            put_oidc_provider_and_mark_stale(next, provider);
         }
         EntityKind::Group | EntityKind::Unspecified => {
             return Err(Refusal::Rejected(Reason::Malformed));

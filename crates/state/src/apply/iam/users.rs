@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use keystead_types::{UnixMillis, UserId, UserName};
 
-use super::entity::{self, put_user};
+use super::entity::{self, put_user_and_mark_stale};
 use super::{OpResult, done, existing_account, parse, tags};
 use crate::limits::USERS_PER_ACCOUNT;
 use crate::model::{Permissions, User};
@@ -41,7 +41,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser)
         rights_removed_at: 0,
         sessions_valid_after: UnixMillis(0),
     };
-    put_user(next, user);
+    put_user_and_mark_stale(next, user);
     Ok(done())
 }
 
@@ -62,7 +62,7 @@ pub(super) fn update(
     if next.view.user_named(user.account, &user.name).is_some_and(|other| other.id != user.id) {
         return Err(Reason::UserExists.into());
     }
-    put_user(next, user);
+    put_user_and_mark_stale(next, user);
     Ok(done())
 }
 

@@ -1,6 +1,6 @@
 //! Commands for managed policy versions. Only the default version affects permissions.
 
-use super::entity::{self, put_managed_policy};
+use super::entity::{self, put_managed_policy_and_mark_stale};
 use super::{OpResult, done};
 use crate::limits::MAX_POLICY_VERSIONS;
 use crate::model::PolicyVersion;
@@ -21,9 +21,9 @@ pub(crate) fn create(
         return Err(Reason::PolicyVersionLimit.into());
     }
     // Version numbers are never reused, so a policy is limited to about four billion versions.
-    let number = policy.latest_version.checked_add(1).ok_or(Reason::PolicyVersionLimit)?;
+    let number = policy.highest_version_used.checked_add(1).ok_or(Reason::PolicyVersionLimit)?;
     let created = next.view.clock;
-    policy.latest_version = number;
+    policy.highest_version_used = number;
     policy.updated = created;
     policy.versions.push(PolicyVersion {
         number,
@@ -32,7 +32,7 @@ pub(crate) fn create(
     });
     if op.set_as_default {
         policy.default_version = number;
-        put_managed_policy(next, policy);
+        put_managed_policy_and_mark_stale(next, policy);
     } else {
         next.put_managed_policy(policy);
     }
@@ -69,7 +69,7 @@ pub(crate) fn set_default(
     if policy.default_version != op.version {
         policy.default_version = op.version;
         policy.updated = next.view.clock;
-        put_managed_policy(next, policy);
+        put_managed_policy_and_mark_stale(next, policy);
     }
     Ok(done())
 }

@@ -49,17 +49,17 @@ fn promote_replica(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Re
     }
     related.revision = related.revision.after_failover(tag);
     related.primary = own.clone();
-    (related.offer_revision, related.material_revision, related.successor) = (None, None, None);
+    (related.offer_revision, related.propagating_revision, related.successor) = (None, None, None);
     related.replicas.retain(|replica| replica.region != *own && replica.region != *lost);
     // The other replicas' revisions are unknown here, so assume the lowest until they report.
     let holds = Some(Revision::default());
     related.replicas.iter_mut().for_each(|replica| replica.known_revision = holds);
     related.replicas.push(Replica::offered(lost.clone(), related.revision));
-    let spreads = new.is_propagating();
+    let spreads = new.has_propagating_material();
     next.bump_revision(&mut new, spreads);
     new.update_deletion_state(next.view.clock);
     next.put_key(new);
-    enqueue_change(next, key.id, lost);
+    enqueue_shared_properties(next, key.id, lost);
     true
 }
 
@@ -82,13 +82,13 @@ fn stop_waiting_for_replica(next: &mut Transition<'_>, key: &Key, lost: &Region)
         // A new primary stays `Updating` until the old one answers. A lost Region never answers.
         new.leave_updating_state();
     }
-    next.update_propagation(&mut new);
+    next.update_material_propagation(&mut new);
     next.put_key(new);
-    enqueue_change(next, key.id, lost);
+    enqueue_shared_properties(next, key.id, lost);
 }
 
 /// Queues the key's shared properties, to be sent when the Region is reachable again.
-fn enqueue_change(next: &mut Transition<'_>, id: KeyId, region: &Region) {
+fn enqueue_shared_properties(next: &mut Transition<'_>, id: KeyId, region: &Region) {
     let key = next.key(&id);
     if let Some(related) = key.as_deref().and_then(|key| key.multi_region.as_deref()) {
         next.enqueue(region, id, transition::change_message(related));

@@ -3,10 +3,10 @@
 
 use keystead_types::{KeyId, Region};
 
-use super::{orphans, replicas, shared_properties, take_over};
+use super::{orphaned_replicas, replicas, shared_properties, take_over};
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::apply::{OpResult, done};
-use crate::model::{Key, RegionStream, Revision, stream_generation};
+use crate::model::{Key, PeerStreams, Revision, stream_generation};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Command, Reason};
@@ -22,13 +22,15 @@ pub(in crate::apply) fn receive(
 ) -> OpResult {
     let (region, mut stream) = peer_stream(next, &op.region)?;
     let name = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
-    if stream.incoming_name != Some(name) {
-        if stream_generation(&name) <= stream.incoming_name.as_ref().map_or(0, stream_generation) {
+    if stream.incoming_stream_id != Some(name) {
+        if stream_generation(&name)
+            <= stream.incoming_stream_id.as_ref().map_or(0, stream_generation)
+        {
             return Err(Reason::MessagesMissing.into());
         }
         // The peer has started a new stream.
-        stream = RegionStream {
-            incoming_name: Some(name),
+        stream = PeerStreams {
+            incoming_stream_id: Some(name),
             received_sequence: 0,
             received_tag: 0,
             ..stream
@@ -63,7 +65,7 @@ pub(in crate::apply) fn receive(
     // Read `sent_sequence` again: applying the messages may have queued replies to this peer.
     let sent =
         next.view.region_stream(&region).map_or(stream.sent_sequence, |now| now.sent_sequence);
-    next.put_region_stream(&region, RegionStream { sent_sequence: sent, ..stream });
+    next.put_region_stream(&region, PeerStreams { sent_sequence: sent, ..stream });
     Ok(OutcomeResult::MessagesReceived(Box::new(received)))
 }
 
@@ -106,7 +108,7 @@ fn apply_message(
         }
         Kind::End(end) => replicas::handle_replica_deleted(next, from, id, end),
         Kind::Inquiry(inquiry) => shared_properties::handle_inquiry(next, from, id, inquiry),
-        Kind::PrimaryEnd(end) => orphans::handle_primary_missing(next, from, id, end),
+        Kind::PrimaryEnd(end) => orphaned_replicas::handle_primary_missing(next, from, id, end),
         Kind::TakeOver(question) => {
             if take_over::handle_take_over(next, from, id, question) {
                 received.primaries.push(name);
@@ -128,7 +130,7 @@ pub(in crate::apply) fn confirm(
     op: &proto::ConfirmMessages,
 ) -> OpResult {
     let (region, stream) = peer_stream(next, &op.region)?;
-    if op.stream != stream.outgoing_name || op.through > stream.sent_sequence {
+    if op.stream != stream.outgoing_stream_id || op.through > stream.sent_sequence {
         return Err(Reason::MessagesMissing.into());
     }
     let confirmed: Vec<_> = next
@@ -138,7 +140,7 @@ pub(in crate::apply) fn confirm(
         .map(|(sequence, message)| (sequence, message.clone()))
         .collect();
     if let Some((_, last)) = confirmed.last() {
-        next.put_region_stream(&region, RegionStream { confirmed_tag: last.tag, ..stream });
+        next.put_region_stream(&region, PeerStreams { confirmed_tag: last.tag, ..stream });
     }
     for (sequence, message) in confirmed {
         next.remove_outbox_message(&region, sequence);
@@ -173,7 +175,7 @@ pub(super) fn record_replica_revision(
         let change = transition::change_message(related);
         next.enqueue(region, id, change);
     }
-    next.update_propagation(&mut key);
+    next.update_material_propagation(&mut key);
     key.finish_promotion();
     next.put_key(key);
 }
@@ -182,7 +184,7 @@ pub(super) fn record_replica_revision(
 pub(super) fn peer_stream(
     next: &Transition<'_>,
     region: &str,
-) -> Result<(Region, RegionStream), Reason> {
+) -> Result<(Region, PeerStreams), Reason> {
     let region: Region = region.parse().map_err(|_| Reason::Malformed)?;
     let stream = next.view.region_stream(&region).copied();
     Ok((region, stream.ok_or(Reason::RegionPeerNotFound)?))

@@ -2,7 +2,7 @@
 
 mod fail_over;
 mod messages;
-mod orphans;
+mod orphaned_replicas;
 mod replicas;
 mod resynchronise;
 mod shared_properties;
@@ -12,16 +12,16 @@ use keystead_types::Region;
 
 use super::versions::FAILOVER_VERSION;
 use super::{OpResult, done};
-use crate::model::{RegionIdentity, RegionPeer, RegionStream};
+use crate::model::{PeerStreams, RegionIdentity, RegionPeer};
 use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
 
 pub(super) use fail_over::fail_over;
 pub(super) use messages::{confirm, receive};
-pub(super) use replicas::{notify_replica_deleted, replicate};
+pub(super) use replicas::{notify_replica_deleted, offer_replica};
 pub(super) use resynchronise::resynchronise;
-pub(super) use take_over::update_primary;
+pub(super) use take_over::start_take_over;
 
 pub(super) fn create_identity(
     next: &mut Transition<'_>,
@@ -58,12 +58,12 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
         return Ok(done());
     }
     next.put_region_peer(peer);
-    let first = RegionStream::for_new_peer(stream);
+    let first = PeerStreams::for_new_peer(stream);
     let joining = next.view.cluster_version() >= FAILOVER_VERSION;
     next.put_region_stream(
         &region,
         match joining {
-            true => RegionStream { sync_request: Some(stream), is_initial_sync: joining, ..first },
+            true => PeerStreams { sync_request: Some(stream), is_initial_sync: joining, ..first },
             false => first,
         },
     );
@@ -84,6 +84,6 @@ pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPee
         return Err(Reason::PrimaryMoving.into());
     }
     next.remove_region_peer(&region);
-    replicas::stop_waiting_for_peer(next, &region);
+    replicas::handle_peer_disconnected(next, &region);
     Ok(done())
 }

@@ -5,7 +5,7 @@ use keystead_types::{
 };
 
 use super::take_over::cancel_take_over;
-use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
+use crate::apply::execution::{refuse_until_full_sync, refuse_unusable};
 use crate::apply::versions::FAILOVER_VERSION;
 use crate::apply::{OpResult, customer_key_unless_stale, done, policies};
 use crate::model::{Key, MultiRegion, RefusedOffer, RelatedKeysSecret, Replica, Revision};
@@ -17,7 +17,7 @@ use crate::transition::{self, Transition};
 
 /// Asks a peer to create a replica, by sending an offer. The primary lists the replica at once, but
 /// sends the properties that related keys share only after the peer has accepted.
-pub(in crate::apply) fn replicate(
+pub(in crate::apply) fn offer_replica(
     next: &mut Transition<'_>,
     command: &Command,
     op: &proto::ReplicateKey,
@@ -27,7 +27,7 @@ pub(in crate::apply) fn replicate(
     refuse_unusable(&key)?;
     let own = next.view.region().ok_or(Reason::NotInitialised)?;
     let related = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
-    refuse_until_resynced(next, &key)?;
+    refuse_until_full_sync(next, &key)?;
     if region == *own || related.replica(&region).is_some() {
         return Err(Reason::ReplicaExists.into());
     }
@@ -122,7 +122,7 @@ fn new_replica_key(
     if offer.tags.len() > quotas.tags_per_key {
         return Err(Reason::TagLimit);
     }
-    if next.view.key_count_of(account) >= quotas.keys_per_account {
+    if next.view.customer_key_count(account) >= quotas.keys_per_account {
         return Err(Reason::KeyLimit);
     }
     let policy = policies::parse_key_policy(next.view, &offer.policy)?;
@@ -148,7 +148,7 @@ fn new_replica_key(
             replicas: Vec::new(),
             revision: Revision::default(),
             offer_revision: Some(offer.since.map(read_revision).unwrap_or_default()),
-            material_revision: None,
+            propagating_revision: None,
             successor: None,
             secret: RelatedKeysSecret::from_bytes(&shared.family).ok_or(Reason::Malformed)?,
             discarded_changes: None,
@@ -213,7 +213,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
         next.notify_replicas(&key);
     }
     key.update_deletion_state(next.view.clock);
-    next.update_propagation(&mut key);
+    next.update_material_propagation(&mut key);
     key.finish_promotion();
     next.put_key(key);
 }
@@ -227,7 +227,7 @@ pub(super) fn is_takeover_target(next: &Transition<'_>, region: &Region) -> bool
 
 /// Updates the primary keys after an operator disconnected `region`. Withdraws unanswered replica
 /// offers, and stops waiting for that Region to confirm a takeover or new key material.
-pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) {
+pub(super) fn handle_peer_disconnected(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let Some(key) = next.key(&id) else { continue };
@@ -243,7 +243,7 @@ pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) 
             cancel_take_over(&mut new, next.command_tag);
             next.notify_replicas(&new);
         }
-        next.update_propagation(&mut new);
+        next.update_material_propagation(&mut new);
         if !new.awaits_successor() {
             // A new primary is `Updating` until the old one answers, which may be in `region`.
             new.leave_updating_state();

@@ -8,11 +8,11 @@ use keystead_types::{KeyId, Region};
 use super::messages::peer_stream;
 use super::take_over::take_over_request;
 use crate::apply::{OpResult, done};
-use crate::model::{Key, RegionStream, stream_generation, stream_name};
+use crate::model::{Key, PeerStreams, new_stream_id, stream_generation};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Reason, RegionMessage};
 use crate::transition::{self, Transition};
-use crate::view::Cursors;
+use crate::view::PeerCursors;
 
 /// Starts recovery if this Region was rolled back, and sends a full sync if the peer requests one.
 pub(in crate::apply) fn resynchronise(
@@ -22,13 +22,13 @@ pub(in crate::apply) fn resynchronise(
     let (region, _) = peer_stream(next, &op.region)?;
     let random = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let wanted = op.wanted.as_slice().try_into().map_err(|_| Reason::Malformed)?;
-    let peer = op.peer.as_ref().and_then(Cursors::from_proto).ok_or(Reason::Malformed)?;
+    let peer = op.peer.as_ref().and_then(PeerCursors::from_proto).ok_or(Reason::Malformed)?;
     if next.view.is_rolled_back(&region, &peer) && peer_stream(next, &op.region)?.1.is_initial_sync
     {
         // Not a rollback: the peer was added again, and still has its streams from before.
         restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
-            next.put_region_stream(&region, RegionStream { sync_request: Some(wanted), ..stream });
+            next.put_region_stream(&region, PeerStreams { sync_request: Some(wanted), ..stream });
         }
         enqueue_inquiries(next, &region);
     } else if next.view.is_rolled_back(&region, &peer) {
@@ -37,8 +37,7 @@ pub(in crate::apply) fn resynchronise(
         let all: Vec<Region> = next.view.region_peers().map(|peer| peer.region.clone()).collect();
         for region in &all {
             let Some(stream) = next.view.region_stream(region).copied() else { continue };
-            let asks =
-                RegionStream { sync_request: Some(wanted), is_initial_sync: false, ..stream };
+            let asks = PeerStreams { sync_request: Some(wanted), is_initial_sync: false, ..stream };
             next.put_region_stream(region, asks);
             enqueue_inquiries(next, region);
         }
@@ -47,7 +46,7 @@ pub(in crate::apply) fn resynchronise(
     if peer.needs_full_sync(&stream) {
         next.put_region_stream(
             &region,
-            RegionStream { answered_sync_request: peer.sync_request, ..stream },
+            PeerStreams { answered_sync_request: peer.sync_request, ..stream },
         );
         enqueue_full_sync(next, &region);
         let wanted = peer.sync_request.map(Vec::from).unwrap_or_default();
@@ -58,12 +57,17 @@ pub(in crate::apply) fn resynchronise(
 
 /// Starts a new outgoing stream with a full sync. The incoming stream skips to the peer's position,
 /// so the caller must request a full sync to make up for the skipped messages.
-fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random: [u8; 16]) {
+fn restart_stream(
+    next: &mut Transition<'_>,
+    region: &Region,
+    peer: &PeerCursors,
+    random: [u8; 16],
+) {
     let Some(old) = next.view.region_stream(region).copied() else { return };
     let known = peer.incoming_stream_id.as_ref().map_or(0, stream_generation);
-    let newest = stream_generation(&old.outgoing_name).max(known);
-    let mut new = RegionStream {
-        outgoing_name: stream_name(random, newest + 1),
+    let newest = stream_generation(&old.outgoing_stream_id).max(known);
+    let mut new = PeerStreams {
+        outgoing_stream_id: new_stream_id(random, newest + 1),
         sent_sequence: 0,
         confirmed_tag: 0,
         answered_sync_request: None,
@@ -71,13 +75,13 @@ fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, ra
     };
     // If the peer was rolled back too, it reports an older stream than we know. Do not adopt that.
     if stream_generation(&peer.outgoing_stream_id)
-        >= old.incoming_name.as_ref().map_or(0, stream_generation)
+        >= old.incoming_stream_id.as_ref().map_or(0, stream_generation)
     {
-        new.incoming_name = Some(peer.outgoing_stream_id);
+        new.incoming_stream_id = Some(peer.outgoing_stream_id);
         (new.received_sequence, new.received_tag) = (peer.confirmed_sequence, peer.confirmed_tag);
     }
     for message in next.begin_stream(region, new) {
-        next.requeue(region, &message);
+        next.append_to_outbox(region, &message);
     }
     enqueue_full_sync(next, region);
 }
@@ -108,7 +112,7 @@ pub(super) fn enqueue_full_sync(next: &mut Transition<'_>, region: &Region) {
         let Some(key) = next.key(&id) else { continue };
         // Resend an unconfirmed offer: a replica gets no key material until the peer accepts it.
         if let Some(offer) = offers.get(&id.bytes()[..]) {
-            next.requeue(region, offer);
+            next.append_to_outbox(region, offer);
         } else if let Some(kind) = sync_message(next, &key, region) {
             next.enqueue(region, id, kind);
         }

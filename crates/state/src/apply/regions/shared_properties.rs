@@ -36,13 +36,13 @@ pub(super) fn handle_change(
         known_revision: Some(received.revision),
         imported_material: records::read_material_id(&change.imported),
     });
-    if received.revision > related.revision && received.includes_material(&key) {
+    if received.revision > related.revision && received.includes_required_material(&key) {
         match received.primary == own {
             true => become_primary(next, &key, replica, &received),
             false => become_replica(next, &own, &key, related, &received),
         }
     } else if key.as_primary().is_some() {
-        answer_as_primary(next, from, &key, replica, &received);
+        handle_change_as_primary(next, from, &key, replica, &received);
     } else if received.revision != related.revision {
         next.enqueue(from, id, transition::change_message(related));
     } else if related.revision == Revision::default() {
@@ -109,11 +109,11 @@ fn become_primary(
     related.replicas = all.map(|one| Replica { known_revision: holds, ..one.clone() }).collect();
     related.primary.clone_from(&received.primary);
     related.revision = received.revision;
-    (related.offer_revision, related.material_revision, related.successor) = (None, None, None);
+    (related.offer_revision, related.propagating_revision, related.successor) = (None, None, None);
     record_replica(related, replica);
     new.leave_updating_state();
     update_key_state(next, &mut new);
-    let spreads = new.is_propagating();
+    let spreads = new.has_propagating_material();
     next.bump_revision(&mut new, spreads);
     next.put_key(new);
 }
@@ -138,7 +138,7 @@ fn become_replica(
         replicas: received.replicas.clone(),
         revision: received.revision,
         offer_revision: Some(since),
-        material_revision: None,
+        propagating_revision: None,
         successor: None,
         secret: before.secret,
         discarded_changes: discarded_changes(next, key, before, received)
@@ -175,7 +175,7 @@ fn discarded_changes(
     if next.view.cluster_version() < FAILOVER_VERSION {
         return None;
     }
-    if before.offer_revision.is_some() || !received.revision.has_failed_over_from(before.revision) {
+    if before.offer_revision.is_some() || !received.revision.is_failover_ahead_of(before.revision) {
         return None;
     }
     let is_received = |own: &&Material| received.materials.iter().any(|one| one.id == own.id);
@@ -199,7 +199,7 @@ fn discarded_changes(
 
 /// Handles a change that the local primary does not adopt. Records the sender's replica, and adds
 /// key material that only the sender has. Replies with our shared properties if theirs differ.
-fn answer_as_primary(
+fn handle_change_as_primary(
     next: &mut Transition<'_>,
     from: &Region,
     key: &Key,
@@ -216,7 +216,7 @@ fn answer_as_primary(
     }
     record_replica(related, replica);
     let (before, change) = (related.revision, transition::change_message(related));
-    next.update_propagation(&mut new);
+    next.update_material_propagation(&mut new);
     new.finish_promotion();
     update_key_state(next, &mut new);
     next.put_key(new);
@@ -302,7 +302,7 @@ impl<'a> ReceivedProperties<'a> {
     }
 
     /// Returns whether all key material was sent. Always true for imported keys, which send none.
-    pub(super) fn includes_material(&self, key: &Key) -> bool {
+    pub(super) fn includes_required_material(&self, key: &Key) -> bool {
         key.origin == Origin::External || self.materials.iter().all(Material::is_present)
     }
 

@@ -5,7 +5,7 @@
 use keystead_types::{KeyId, KeyState, Region};
 
 use super::shared_properties::ReceivedProperties;
-use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
+use crate::apply::execution::{refuse_until_full_sync, refuse_unusable};
 use crate::apply::{OpResult, customer_key_unless_stale, done};
 use crate::model::{Key, MultiRegion, Replica, Revision};
 use crate::proto::region_message::Kind;
@@ -14,7 +14,7 @@ use crate::records::{read_replica, read_revision, revision_record, shared_replic
 use crate::transition::{self, Transition};
 
 /// Asks the Region of a replica to become the primary.
-pub(in crate::apply) fn update_primary(
+pub(in crate::apply) fn start_take_over(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::UpdatePrimaryRegion,
@@ -26,7 +26,7 @@ pub(in crate::apply) fn update_primary(
         return Ok(done());
     }
     refuse_unusable(&key)?;
-    refuse_until_resynced(next, &key)?;
+    refuse_until_full_sync(next, &key)?;
     related.replica(&region).ok_or(Reason::ReplicaNotFound)?;
     // A replica that is still being created would not accept a new primary.
     if related.replicas.iter().any(Replica::is_creating) {
@@ -81,7 +81,7 @@ pub(super) fn handle_take_over(
         return false;
     }
     if let Some(mut key) = key.and_then(|key| promoted_key(next, from, &key, first, op)) {
-        let spreads = key.is_propagating();
+        let spreads = key.has_propagating_material();
         next.bump_revision(&mut key, spreads);
         next.put_key(key);
         return true;
@@ -104,7 +104,7 @@ fn promoted_key(
         return None;
     }
     let received = ReceivedProperties::from_record(op.shared.as_ref()?)?;
-    if !received.matches_key(key, from) || !received.includes_material(key) {
+    if !received.matches_key(key, from) || !received.includes_required_material(key) {
         return None;
     }
     let replicas: Vec<_> = op.replicas.iter().map(read_replica).collect::<Option<_>>()?;
@@ -120,7 +120,7 @@ fn promoted_key(
         replicas,
         revision: first,
         offer_revision: None,
-        material_revision: None,
+        propagating_revision: None,
         successor: None,
         secret: related.secret,
         discarded_changes: None,

@@ -77,7 +77,7 @@ impl AckTable {
 pub(crate) struct RollbackGuard {
     is_verified: AtomicBool,
     /// The highest term known at the rollback check. The node votes only in later terms.
-    last_term_before_start: AtomicU64,
+    highest_term_at_check: AtomicU64,
     /// The last entry of the longest log that a member reported at the rollback check, and a
     /// deadline. Until then, this node supports no candidate with a shorter log, not even itself.
     longest_log: Mutex<Option<(LogId, Instant)>>,
@@ -97,17 +97,17 @@ impl RollbackGuard {
 
     /// Whether the node may have voted in the term of `vote` before it started.
     pub(crate) fn may_have_voted(&self, vote: &Vote) -> bool {
-        vote.leader_id.term <= self.last_term_before_start.load(Ordering::Acquire)
+        vote.leader_id.term <= self.highest_term_at_check.load(Ordering::Acquire)
     }
 
     /// Whether a candidate whose log ends at `last` must still yield to a member with a longer log.
-    pub(crate) fn awaits_longer_log(&self, last: Option<LogId>, now: Instant) -> bool {
+    pub(crate) fn must_yield_to_longer_log(&self, last: Option<LogId>, now: Instant) -> bool {
         let longest_log = *self.longest_log.lock().unwrap_or_else(PoisonError::into_inner);
         longest_log.is_some_and(|(longest_log, until)| now < until && last < Some(longest_log))
     }
 
     pub(crate) fn mark_verified(&self, term: u64, longest_log: Option<(LogId, Instant)>) {
-        self.last_term_before_start.store(term, Ordering::Release);
+        self.highest_term_at_check.store(term, Ordering::Release);
         *self.longest_log.lock().unwrap_or_else(PoisonError::into_inner) = longest_log;
         self.is_verified.store(true, Ordering::Release);
     }

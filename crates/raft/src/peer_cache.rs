@@ -9,7 +9,7 @@ use crate::member::Member;
 use crate::traits::{ConnectionPurpose, Peer, Transport};
 
 /// Holds one handle for each member and [`ConnectionPurpose`].
-pub(crate) struct Peers {
+pub(crate) struct PeerCache {
     transport: Arc<dyn Transport>,
     cache: Mutex<BTreeMap<(NodeId, ConnectionPurpose), CachedPeer>>,
 }
@@ -19,7 +19,7 @@ struct CachedPeer {
     peer: Arc<dyn Peer>,
 }
 
-impl Peers {
+impl PeerCache {
     pub(crate) fn new(transport: Arc<dyn Transport>) -> Self {
         Self { transport, cache: Mutex::new(BTreeMap::new()) }
     }

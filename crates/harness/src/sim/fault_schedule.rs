@@ -56,17 +56,17 @@ pub(super) enum Fault {
 
 /// One scheduled fault. `delay` counts from the start of the previous fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Step {
+pub(super) struct ScheduledFault {
     pub(super) delay: Duration,
     pub(super) fault: Fault,
     pub(super) duration: Duration,
 }
 
 /// Returns a schedule of `steps` faults, which may overlap.
-pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
+pub(super) fn generate_schedule(seed: u64, steps: usize) -> Vec<ScheduledFault> {
     let mut rng = Rng::with_seed(derive_seed(seed, &[1]));
     (0..steps)
-        .map(|_| Step {
+        .map(|_| ScheduledFault {
             delay: Duration::from_millis(rng.u64(150..1200)),
             fault: random_fault(&mut rng),
             duration: Duration::from_millis(rng.u64(200..3000)),
@@ -108,7 +108,7 @@ fn random_target(rng: &mut Rng) -> Target {
     if rng.bool() { Target::Leader } else { Target::Host(rng.usize(0..MEMBER_COUNT)) }
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for ScheduledFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} for {} ms", self.fault, self.duration.as_millis())
     }

@@ -18,16 +18,16 @@ use zeroize::Zeroizing;
 use super::{generate_key_material, join_prefixed, public_key_der, split_prefixed};
 use crate::error::{CryptoError, DecryptError, OperationError};
 use crate::material::KeyMaterial;
-use crate::public::PublicKey;
+use crate::public_key::PublicKey;
 use crate::secret::Key32;
 use crate::{committing_aead, digest, kbkdf};
 
 const KEM: KeySpec = KeySpec::MlKem1024;
 const KEM_ALGORITHM: EncapsulationAlgorithm = EncapsulationAlgorithm::MlKem;
 const KEM_CIPHERTEXT_LEN: usize = 1568;
-const CURVE: KeySpec = KeySpec::EccNistP384;
+const ECDH_CURVE: KeySpec = KeySpec::EccNistP384;
 /// The length of a P-384 SubjectPublicKeyInfo with an uncompressed point.
-const CURVE_KEY_LEN: usize = 120;
+const ECDH_PUBLIC_KEY_LEN: usize = 120;
 
 const HEADER: [u8; 4] = [0x52, 0x01, 0, 0];
 
@@ -43,7 +43,7 @@ pub struct ReceiverKeys {
 
 impl ReceiverKeys {
     pub fn generate() -> Result<Self, CryptoError> {
-        let (kem, curve) = (generate_key_material(KEM)?, generate_key_material(CURVE)?);
+        let (kem, curve) = (generate_key_material(KEM)?, generate_key_material(ECDH_CURVE)?);
         let public = join_prefixed(public_key_der(&kem)?, public_key_der(&curve)?)
             .ok_or(CryptoError::Library)?;
         Ok(Self { kem, ecdh: curve, public_keys: public })
@@ -62,7 +62,7 @@ impl ReceiverKeys {
     pub fn decrypt(self, aad: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
         let (ciphertext, rest) =
             message.split_at_checked(KEM_CIPHERTEXT_LEN).ok_or(DecryptError)?;
-        let (sender, sealed) = rest.split_at_checked(CURVE_KEY_LEN).ok_or(DecryptError)?;
+        let (sender, sealed) = rest.split_at_checked(ECDH_PUBLIC_KEY_LEN).ok_or(DecryptError)?;
         let kem = self.kem.decapsulate(KEM_ALGORITHM, ciphertext).map_err(|_| DecryptError)?;
         let agreed = self
             .ecdh
@@ -95,7 +95,7 @@ pub fn encrypt_message(
     let invalid = OperationError::InvalidPublicKey;
     let (kem, curve) = split_prefixed(receiver).ok_or(invalid)?;
     let encapsulated = PublicKey::parse(KEM, kem)?.encapsulate(KEM_ALGORITHM)?;
-    let own = generate_key_material(CURVE)?;
+    let own = generate_key_material(ECDH_CURVE)?;
     let agreed = own.derive_shared_secret(KeyAgreementAlgorithm::Ecdh, curve)?;
     let (ciphertext, sender) = (&encapsulated.ciphertext, public_key_der(&own)?);
     let transcript: [&[u8]; 3] = [receiver, ciphertext, sender];

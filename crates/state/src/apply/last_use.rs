@@ -9,7 +9,7 @@ use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
 /// Records a batch of uses. Needs no permission, and makes no request stale.
-pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> OpResult {
+pub(super) fn record_last_uses(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> OpResult {
     if op.uses.len().max(op.identities.len()) > KEY_USES_PER_COMMAND {
         return Err(Reason::Malformed.into());
     }

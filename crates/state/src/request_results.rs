@@ -25,12 +25,12 @@ pub(crate) struct RequestResult {
 
 /// The results of one chunk of the log. They stay encoded, as writes far outnumber reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct RequestChunk {
+pub(crate) struct ResultChunk {
     newest_time: UnixMillis,
     record: Vec<u8>,
 }
 
-impl RequestChunk {
+impl ResultChunk {
     /// Parses chunk `number`. Returns `None` if it is malformed or has a result of another chunk.
     pub(crate) fn decode(number: u64, record: &[u8]) -> Option<Self> {
         let RequestChunkRecord { requests } = RequestChunkRecord::decode(record).ok()?;
@@ -45,7 +45,7 @@ impl RequestChunk {
         Some(Self { newest_time, record: record.to_vec() })
     }
 
-    pub(crate) fn record(&self) -> &[u8] {
+    pub(crate) fn encoded_record(&self) -> &[u8] {
         &self.record
     }
 
@@ -63,9 +63,9 @@ impl RequestChunk {
     }
 
     /// Returns the chunk's requests in log order.
-    pub(crate) fn requests(&self) -> impl Iterator<Item = RequestResult> {
+    pub(crate) fn results(&self) -> impl Iterator<Item = RequestResult> {
         // Decoding cannot fail: `Self::decode` validated the bytes, or `push` encoded them.
-        let record = RequestChunkRecord::decode(self.record()).unwrap_or_default();
+        let record = RequestChunkRecord::decode(self.encoded_record()).unwrap_or_default();
         record.requests.into_iter().filter_map(RequestResult::from_record)
     }
 }

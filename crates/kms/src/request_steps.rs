@@ -81,7 +81,7 @@ pub(crate) async fn authorise<'a>(
         call.resources.push(resolver.resolve(target)?);
     }
     (rules.add_cross_resource_conditions)(&mut call.resources);
-    record_resources(call, event);
+    audit_resources(call, event);
 
     if !is_charged {
         let keys = call.resources.iter().filter_map(|resource| Some(resource.key()?.spec));
@@ -95,9 +95,9 @@ pub(crate) async fn authorise<'a>(
         let verified =
             Box::pin(recipient::verify_attestation(call.kms, account, given, now)).await?;
         let attested = &*attestation.insert(verified);
-        event.additional_data().recipient = recipient::audit_fields(attested);
+        event.additional_data_mut().recipient = recipient::audit_fields(attested);
         for resource in &mut call.resources {
-            resource.condition_values.set_claims(&attested.conditions);
+            resource.condition_values.set_claims(&attested.condition_keys);
         }
         call.recipient = Some(attested);
     }
@@ -124,14 +124,14 @@ pub(crate) async fn authorise<'a>(
     Ok((admitted, unsafe_use))
 }
 
-fn record_resources(call: &Call<'_>, event: &mut Event) {
+fn audit_resources(call: &Call<'_>, event: &mut Event) {
     event.resources = Some(Vec::new());
     for resource in &call.resources {
         match (&resource.resolved_target, &resource.requested_name) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
                 event.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
                 if let Some(stored) = &key.backing_key {
-                    let data = event.additional_data();
+                    let data = event.additional_data_mut();
                     data.custom_key_store_id = Some(stored.store_id.to_string());
                     data.xks_key_id = key.xks_key_id().map(str::to_owned);
                 }
@@ -168,13 +168,18 @@ async fn create_missing_managed_keys(
 /// Checks the state and then the usage of every key that the operation uses.
 pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
     if rules.state_rule != StateRule::Any {
-        wait_for_related_keys(call, rules).await?;
+        wait_for_peer_sync(call, rules).await?;
     }
     for key in call.keys() {
         let arn = call.key_arn(key);
         key_state::check(rules.state_rule, key.origin, key.state, &arn)?;
         if rules.required_usage.is_some_and(|usage| usage != key.usage) {
-            return Err(messages::usage_not_valid(&arn, key.usage.as_str(), call.operation).into());
+            return Err(messages::usage_not_valid_for_operation(
+                &arn,
+                key.usage.as_str(),
+                call.operation,
+            )
+            .into());
         }
     }
     Ok(())
@@ -182,7 +187,7 @@ pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
 
 /// After a start or a restore, this Region may lack changes to a multi-Region key, so this waits
 /// for the Regions of its related keys. The wait is short, because they may be permanently down.
-async fn wait_for_related_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
+async fn wait_for_peer_sync(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
     for key in call.keys().filter(|key| key.multi_region.is_some()) {
         let peers = &call.region.peer_tracker;
         if peers.wait_for_peers(&call.view, key).await {
@@ -203,7 +208,11 @@ pub(crate) fn stop_if_dry_run(ends_here: bool) -> Result<(), Error> {
 }
 
 /// Completes the audit record of a successful request.
-pub(crate) fn record_success(call: &Call<'_>, unsafe_use: Option<UnsafeUse>, event: &mut Event) {
+pub(crate) fn complete_audit_event(
+    call: &Call<'_>,
+    unsafe_use: Option<UnsafeUse>,
+    event: &mut Event,
+) {
     if let Some(kind) = unsafe_use {
         pipeline::record_unsafe_use(kind, event);
     }

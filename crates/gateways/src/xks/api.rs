@@ -58,16 +58,19 @@ impl XksApi {
     }
 
     /// Checks health with DescribeKey, which fails without a quorum or valid proxy credentials.
-    pub async fn health(&self) -> xks::Health {
+    pub async fn health(&self) -> xks::GetHealthStatusResponse {
         let key = self.key_ids.values().next().map_or("", String::as_str);
         let health_status = match self.describe(key).await.map_err(|error| error.error_name) {
             Ok(_) => HealthStatus::Active,
             Err(DependencyTimeoutException | InternalException) => HealthStatus::Unavailable,
             Err(_) => HealthStatus::Degraded,
         };
-        let cluster =
-            xks::KeyManager { id: "cluster".into(), model: "Keystead".into(), health_status };
-        xks::Health {
+        let cluster = xks::ExternalKeyManager {
+            id: "cluster".into(),
+            model: "Keystead".into(),
+            health_status,
+        };
+        xks::GetHealthStatusResponse {
             xks_proxy_fleet_size: 1,
             xks_proxy_vendor: "Keystead".into(),
             xks_proxy_model: format!("keystead xks {}", self.version),
@@ -158,7 +161,7 @@ impl XksApi {
 
 fn check_request(algorithm: &str, text: &[u8], aad: &[u8]) -> XksResult<()> {
     require(algorithm == xks::AES_GCM, "encryptionAlgorithm must be AES_GCM")?;
-    if text.len() > xks::MAX_TEXT_BYTES || aad.len() > xks::MAX_AAD_BYTES {
+    if text.len() > xks::MAX_PAYLOAD_BYTES || aad.len() > xks::MAX_AAD_BYTES {
         let limits = "a text has at most 4300 bytes, and additional data at most 8192";
         return Err(UnsupportedOperationException.with_message(limits));
     }

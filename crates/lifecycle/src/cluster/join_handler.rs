@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use keystead_audit::{AuditTrail, Event, Operator, Parameters};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::peer::join::{
-    Admission, Greeting, JoinHandler, JoiningNode, Secret, root_key_aad,
+    Admission, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -21,14 +21,14 @@ use crate::seals;
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers the requests of nodes that want to join or to be unsealed.
-pub struct MemberJoinHost {
+pub struct MemberJoinHandler {
     region: Arc<RegionServer>,
     name: String,
     /// Records each unsealing of another member. If `None`, this member refuses to unseal others.
     unseal_audit: Option<Arc<AuditTrail>>,
 }
 
-impl MemberJoinHost {
+impl MemberJoinHandler {
     pub fn new(region: Arc<RegionServer>, name: String) -> Self {
         Self { region, name, unseal_audit: None }
     }
@@ -42,7 +42,7 @@ impl MemberJoinHost {
     /// Marks a token as used. Call this first, so that no later failure leaves the token reusable.
     async fn consume_token(&self, token: proto::UsedJoinToken) -> Result<(), String> {
         let used = proto::UseJoinToken { token: Some(token) };
-        let done = self.region.apply_system(command::Operation::UseJoinToken(used)).await;
+        let done = self.region.propose_system_checked(command::Operation::UseJoinToken(used)).await;
         done.map_err(|error| error.to_string())
     }
 
@@ -55,13 +55,13 @@ impl MemberJoinHost {
 }
 
 #[tonic::async_trait]
-impl JoinHandler for MemberJoinHost {
+impl JoinHandler for MemberJoinHandler {
     fn greeting(&self) -> Greeting {
         // Report membership even without a leader: the cluster exists all the same.
         Greeting { name: self.name.clone(), is_member: true, instance_id: 0 }
     }
 
-    fn token_secret(&self, token: &[u8]) -> Option<Secret> {
+    fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {
         token::derive_secret(&self.region, token).ok()
     }
 
@@ -119,7 +119,7 @@ impl JoinHandler for MemberJoinHost {
         }
         self.consume_token(used).await?;
         let request_parameters = Some(Parameters::new().text("nodeId", &Some(node.to_string())));
-        let event = Operator::this_process().call_event("UnsealMember", clock::now());
+        let event = Operator::this_process().admin_call_event("UnsealMember", clock::now());
         let written = event.and_then(|event| audit.append(&Event { request_parameters, ..event }));
         written.map_err(|error| error.to_string())?;
         tracing::warn!(%node, "unsealed another member");

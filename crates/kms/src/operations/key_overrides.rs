@@ -13,12 +13,12 @@ const ID_TAG: &str = "_custom_id_";
 pub(super) const MATERIAL_TAG: &str = "_custom_key_material_";
 
 #[derive(Default)]
-pub(super) struct FixedKey {
+pub(super) struct KeyOverrides {
     pub(super) id: Option<KeyId>,
     pub(super) material: Option<KeyMaterial>,
 }
 
-impl FixedKey {
+impl KeyOverrides {
     /// Reads both tags. Removes the key material tag from `tags`, so that it is never stored.
     pub(super) fn take_from_tags(
         tags: &mut BTreeMap<String, String>,

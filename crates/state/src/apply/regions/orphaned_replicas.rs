@@ -43,7 +43,7 @@ pub(super) fn handle_primary_missing(
         // The new primary does not know which revision each replica has until they report it.
         let holds = Some(Revision::default());
         related.replicas.iter_mut().for_each(|replica| replica.known_revision = holds);
-        let spreads = new.is_propagating();
+        let spreads = new.has_propagating_material();
         next.bump_revision(&mut new, spreads);
         new.update_deletion_state(next.view.clock);
         next.put_key(new);

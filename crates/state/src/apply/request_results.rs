@@ -5,7 +5,7 @@ use prost::Message;
 use crate::limits::MAX_REQUEST_RESULTS;
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{Command, Outcome};
-use crate::requests::RequestResult;
+use crate::request_results::RequestResult;
 use crate::transition::Transition;
 
 /// Stores a result. `Stale` is not stored, because the proposer authorises again and retries.

@@ -38,7 +38,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{observed_state, succeeded};
+    use super::super::test_histories::{observed_state, succeeded};
     use super::*;
     use crate::history::{KeyState, OperationKind};
 
@@ -72,7 +72,7 @@ mod tests {
         let lost = with_client_and_index(
             1,
             7,
-            super::super::example::unknown_outcome(OperationKind::Disable, 10),
+            super::super::test_histories::unknown_outcome(OperationKind::Disable, 10),
         );
         let read = with_client_and_index(1, 7, succeeded(OperationKind::Encrypt, 10, 20));
         let encrypted = with_client_and_index(2, 6, succeeded(OperationKind::Encrypt, 30, 40));

@@ -13,7 +13,7 @@ pub(super) fn check_rotatable(call: &Call<'_>, operation: &str) -> Result<(), Er
     let arn = call.key_arn(key);
     match key.spec {
         KeySpec::SymmetricDefault => Err(messages::origin_not_valid(arn, key.origin)),
-        spec => Err(messages::spec_not_valid(arn, spec, operation)),
+        spec => Err(messages::spec_not_valid_for_operation(arn, spec, operation)),
     }
 }
 

@@ -11,7 +11,9 @@ use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
 
 use super::service::AdminService;
-use super::{accounts, declared, fail_over, members, regions, repair, services, status, withdraw};
+use super::{
+    accounts, declared_state, fail_over, members, regions, repair, services, status, withdraw,
+};
 
 #[tonic::async_trait]
 impl Admin for AdminService {
@@ -100,7 +102,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::IssueNodeCertificateResponse>, Status> {
         self.audit_call(&request, "IssueNodeCertificate")?;
         let region = self.region(&request.get_ref().region)?;
-        members::issue_certificate(region).map(Response::new)
+        members::issue_node_credentials(region).map(Response::new)
     }
 
     async fn create_join_token(
@@ -263,7 +265,7 @@ impl Admin for AdminService {
         self.audit_call(&request, "PlanDeclared")?;
         let proto::PlanDeclaredRequest { region, state, prune } = request.into_inner();
         let (region, view) = self.region_after_barrier(&region).await?;
-        let plan = declared::plan(region, view, state, prune).await?;
+        let plan = declared_state::plan(region, view, state, prune).await?;
         Ok(Response::new(plan.to_proto()))
     }
 
@@ -277,14 +279,14 @@ impl Admin for AdminService {
         let proto::ApplyDeclaredRequest { region, state, prune, fingerprint } =
             request.into_inner();
         let (region, view) = self.region_after_barrier(&region).await?;
-        let plan = declared::plan(region.clone(), view, state, prune).await?;
+        let plan = declared_state::plan(region.clone(), view, state, prune).await?;
         if plan.to_proto().fingerprint != fingerprint {
             return Err(Status::aborted(
                 "the plan has changed since it was shown; nothing was changed",
             ));
         }
         let run = PlanRun::new(plan, region, self.audit.clone(), operator);
-        Ok(Response::new(declared::apply_steps(run).boxed()))
+        Ok(Response::new(declared_state::apply_steps(run).boxed()))
     }
 
     async fn explain(
@@ -336,8 +338,9 @@ impl Admin for AdminService {
         let operator = self.audit_call(&request, "WithdrawKey")?;
         let proto::WithdrawKeyRequest { region, key } = request.into_inner();
         let (region, view) = self.region_after_barrier(&region).await?;
-        let record =
-            |account, aliases| self.audit_change(&operator, "WithdrawKey", account, aliases);
+        let record = |account, aliases| {
+            self.audit_intended_change(&operator, "WithdrawKey", account, aliases)
+        };
         withdraw::withdraw_key(&region, &view, &key, record).await.map(Response::new)
     }
 }

@@ -59,7 +59,7 @@ impl PeerExchange {
             Inquiry { key_id: key.bytes().to_vec(), receiver: receiver.public_keys().to_vec() };
         let letter = encrypt_message(&welcome.receiver, &aad, &inquiry.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
-        let between = Some(self.addressing(view, peer)?);
+        let between = Some(self.addressing_to(view, peer)?);
         let question = Question { between, session: welcome.session, letter };
         let question = self.sign(view, &question)?;
         let answer = transport.ask_about_replica(peer, question.clone()).await?;
@@ -78,7 +78,7 @@ impl PeerExchange {
     }
 
     /// Answers a peer's query about a key that both Regions have.
-    pub async fn answer_question(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
+    pub async fn answer_replica_query(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, question) = self.verify_message::<Question>(&view, signed)?;
         let session = self.sessions.take(&question.session, &peer.region);
@@ -93,15 +93,19 @@ impl PeerExchange {
         });
         let key = key.ok_or(ExchangeError::Rejected(Reason::ReplicaNotFound))?;
         let standing = wire::ReplicaStanding {
-            state: key.as_of(self.region.node().majority_time()).state.code().into(),
-            policy: policy_text::policy_with_current_names(&view, &key.policy),
+            state: key
+                .without_expired_material(self.region.node().majority_time())
+                .state
+                .code()
+                .into(),
+            policy: policy_text::policy_with_current_arns(&view, &key.policy),
             tags: key.tags.clone().into_iter().collect(),
             aliases: view.aliases_of_key(id).map(AliasName::to_string).collect(),
         };
         let letter =
             encrypt_message(&inquiry.receiver, &signed.statement, &standing.encode_to_vec());
         let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
-        self.sign(&view, &Answer { between: Some(self.addressing(&view, &peer)?), letter })
+        self.sign(&view, &Answer { between: Some(self.addressing_to(&view, &peer)?), letter })
     }
 }
 

@@ -21,11 +21,16 @@ use tokio_util::sync::CancellationToken;
 use crate::admin_listeners::AdminListeners;
 use crate::serve::{self, RunningRegions};
 use crate::setup::{load_operator_tls, load_tls, open_audit};
-use crate::signals::{Signals, reopen_on_sighup};
+use crate::signals::{ShutdownSignals, reopen_on_sighup};
 use crate::start::{StartedNode, StartingNode};
 
 /// Runs a node until it stops. Returns whether it stopped because an operator sealed it.
-pub async fn run(config: &Config, file: &Path, signals: Signals, hangups: Signal) -> Result<bool> {
+pub async fn run(
+    config: &Config,
+    file: &Path,
+    signals: ShutdownSignals,
+    hangups: Signal,
+) -> Result<bool> {
     for doubt in config.warnings() {
         tracing::warn!(%doubt, "the configuration may have a mistake");
     }
@@ -47,7 +52,7 @@ pub async fn run(config: &Config, file: &Path, signals: Signals, hangups: Signal
 /// Runs a node until it receives a signal or fails.
 async fn run_node(
     (config, config_file): (&Config, &Path),
-    mut signals: Signals,
+    mut signals: ShutdownSignals,
     (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
     exporters: Option<&Exporters>,
 ) -> Result<()> {
@@ -114,7 +119,7 @@ async fn serve_all(
     config: &Config,
     running: RunningRegions,
     (clients, admin, regions): (Listener, AdminListeners, Option<RegionListener>),
-    signals: Signals,
+    signals: ShutdownSignals,
 ) -> Result<()> {
     let front = running.front.clone();
     let (_, running) = watch::channel(Arc::new(running));

@@ -12,7 +12,7 @@ use super::seed::{KeySeed, Seed};
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
-struct File {
+struct LocalKmsSeedFile {
     /// The keys, nested by kind (such as `Symmetric`, then `Aes`). We ignore the kind, because the
     /// key material implies it.
     keys: BTreeMap<String, BTreeMap<String, Vec<Key>>>,
@@ -51,7 +51,7 @@ pub fn is_yaml(path: &Path) -> bool {
 
 pub fn parse(text: &str) -> Result<Seed> {
     // The error omits the surrounding lines, because they contain key material.
-    let file: File =
+    let file: LocalKmsSeedFile =
         serde_saphyr::from_str(text).map_err(|error| anyhow!("{}", error.without_snippet()))?;
     let mut aliases = BTreeMap::<_, Vec<_>>::new();
     for alias in file.aliases {

@@ -3,7 +3,7 @@
 use keystead_types::UnixMillis;
 
 use super::{OpResult, done};
-use crate::forwarded::ForwardedCall;
+use crate::forward_access_calls::ForwardedCall;
 use crate::limits::{FORWARDED_CALL_RETENTION_MS, MAX_FORWARDED_CALLS};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;

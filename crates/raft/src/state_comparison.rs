@@ -19,7 +19,7 @@ use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
-use crate::blocking::run_blocking;
+use crate::blocking::run_maybe_blocking;
 use crate::divergence::{Comparison, DivergenceMark, Verdict};
 use crate::node_core::Core;
 use crate::traits::ConnectionPurpose;
@@ -136,7 +136,7 @@ impl Core {
         let present = DivergenceMark { index: view.applied_index(), digest: view.digest() };
         let DivergenceMark { index, digest } = self.divergence.mark().unwrap_or(present);
         let name = format!("{index}-{:.8}", digest.to_string());
-        run_blocking(true, move || archive.save(&name, &view, term).map(Some)).await
+        run_maybe_blocking(true, move || archive.save(&name, &view, term).map(Some)).await
     }
 
     /// Returns the names of these members, separated by commas.
