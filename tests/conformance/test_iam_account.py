@@ -236,6 +236,13 @@ class TestFederationToken:
         )["KeyMetadata"]["KeyId"]
         assert self.client(node, user).describe_key(KeyId=key)
 
+    def test_tags_need_their_own_permission(self, node):
+        tags = [{"Key": "team", "Value": "payments"}]
+        with refused("AccessDenied", status=403):
+            self.client(node, new_user(node, allow("sts:GetFederationToken")), Tags=tags)
+        user = new_user(node, allow(["sts:GetFederationToken", "sts:TagSession"]))
+        assert self.client(node, user, "sts", Tags=tags).get_caller_identity()
+
     def test_who_may_not_ask(self, node):
         with refused("AccessDenied", status=403):
             new_user(node, deny("sts:*")).client("sts").get_federation_token(Name="bob")

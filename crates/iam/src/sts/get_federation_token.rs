@@ -4,7 +4,7 @@
 use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_access::role_session::{
-    inline_policy, managed_policies, packed_policy_percent, session_tags,
+    TAG_SESSION_ACTION, inline_policy, managed_policies, packed_policy_percent, session_tags,
 };
 use keystead_access::sessions::{Session, SessionHolder};
 use keystead_api::query::{Fault, messages};
@@ -16,6 +16,7 @@ use super::{Operation, begin_session, issue_credentials, without_secrets};
 use crate::iam::authorise;
 use crate::query_call::QueryCall;
 
+const ACTION: &str = "sts:GetFederationToken";
 const DEFAULT_DURATION_SECONDS: u64 = 43_200;
 
 impl Operation for sts::GetFederationTokenRequest {
@@ -41,21 +42,23 @@ impl Operation for sts::GetFederationTokenRequest {
             id: id.clone(),
         };
         let arn = principal.to_string();
-        let mut condition_values = ConditionValues::default();
-        condition_values.set_tags(self.tags.iter().map(|tag| (tag.key(), tag.value())));
-        let resource = Resource {
-            action: "",
-            condition_values,
-            authorising_grant: None,
-            days_without_key_usage: None,
-            requested_name: RequestedName::IamEntity(arn.clone()),
-            owner: Some(*account),
-            resolved_target: ResolvedTarget::IamEntity(IamEntity {
-                arn: arn.clone(),
-                condition_values: Vec::new(),
-            }),
+        let resource = |action| {
+            let mut condition_values = ConditionValues::default();
+            condition_values.set_tags(self.tags.iter().map(|tag| (tag.key(), tag.value())));
+            let entity = IamEntity { arn: arn.clone(), condition_values: Vec::new() };
+            Resource {
+                action,
+                condition_values,
+                authorising_grant: None,
+                days_without_key_usage: None,
+                requested_name: RequestedName::IamEntity(arn.clone()),
+                owner: Some(*account),
+                resolved_target: ResolvedTarget::IamEntity(entity),
+            }
         };
-        authorise(call, &mut [resource], "sts:GetFederationToken", event)?;
+        let mut resources = vec![resource(ACTION)];
+        resources.extend((!self.tags.is_empty()).then(|| resource(TAG_SESSION_ACTION)));
+        authorise(call, &mut resources, ACTION, event)?;
 
         // Reuses the helpers of AssumeRole, which has the same session parameters.
         let asked = sts::AssumeRoleRequest {
