@@ -302,6 +302,15 @@ def test_the_shares_of_an_init_that_failed_count():
         assert node.client().list_keys()["Keys"] == []
 
 
+def test_a_second_init_does_not_advise_to_remove_the_data():
+    with unformed(size=1) as cluster:
+        [node] = cluster.nodes
+        initialise(node)
+        again = node.run("cluster", "init", "--account", ACCOUNT, "--shares", "2/3")
+        assert again.returncode == 1 and "keystead seal add" in again.stderr
+        assert "remove" not in again.stderr and not shares_in(again.stdout)
+
+
 @pytest.fixture(scope="class")
 def sealed(cluster):
     """The member that led until it was sealed."""

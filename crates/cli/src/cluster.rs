@@ -186,8 +186,9 @@ async fn init(
     }
     if (passphrase || shares.is_some()) && boot::read_metadata(&place)?.is_some() {
         bail!(
-            "an earlier `cluster init` was interrupted: run it again without --shares and \
-            --passphrase, or remove {}",
+            "{} already has a root key and its seals; nothing was changed. If `cluster init` was \
+            interrupted, run it again without --shares and --passphrase. To add a seal to a \
+            cluster, use `keystead seal add`",
             config.data_dir.display()
         );
     }
@@ -284,7 +285,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
             file.context("no join secret: use --secret-file or set cluster.join_secret")?,
         )?;
         if !ticket.secret.is_token() {
-            config.seals.open_any(&[]).context("open the seal of the cluster")?;
+            config.seals.open_available(&[]).context("open the seal of the cluster")?;
         }
         let seeds =
             if arguments.seeds.is_empty() { &config.cluster.seeds } else { &arguments.seeds };
