@@ -19,7 +19,7 @@ const ROUNDS: usize = 4;
 /// The backoff after all nodes have failed once. It doubles after each further round.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The header that makes the retries of a call idempotent.
-const REQUEST_ID: &str = "keystead-request-id";
+const REQUEST_ID_HEADER: &str = "keystead-request-id";
 
 /// The nodes of a Region, each with a connection of its own.
 #[derive(Debug, Clone)]
@@ -37,11 +37,12 @@ impl Nodes {
     async fn send(self, request: Request<Body>) -> Result<Response<Body>, Status> {
         let (mut parts, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
-        if !parts.headers.contains_key(REQUEST_ID) {
+        if !parts.headers.contains_key(REQUEST_ID_HEADER) {
             let id = format!("{:032x}", fastrand::u128(..));
-            parts
-                .headers
-                .insert(REQUEST_ID, HeaderValue::try_from(id).expect("invariant: hexadecimal"));
+            parts.headers.insert(
+                REQUEST_ID_HEADER,
+                HeaderValue::try_from(id).expect("invariant: hexadecimal"),
+            );
         }
         let mut last = Err(Status::unavailable("there is no node to call"));
         for round in 0..ROUNDS {
@@ -53,9 +54,9 @@ impl Nodes {
                 let body = Body::new(Full::new(body.clone()));
                 let attempt = Request::from_parts(parts.clone(), body);
                 last = call(self.channels[turn].clone(), attempt).await;
-                if !last.as_ref().map_or_else(is_elsewhere, |response| {
+                if !last.as_ref().map_or_else(is_retryable, |response| {
                     Status::from_header_map(response.headers())
-                        .is_some_and(|status| is_elsewhere(&status))
+                        .is_some_and(|status| is_retryable(&status))
                 }) {
                     return last;
                 }
@@ -72,7 +73,7 @@ async fn call(mut node: Channel, request: Request<Body>) -> Result<Response<Body
 }
 
 /// Whether a call that failed with this status can be retried, on another node or later.
-fn is_elsewhere(status: &Status) -> bool {
+fn is_retryable(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
 }
 

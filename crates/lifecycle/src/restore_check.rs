@@ -82,7 +82,7 @@ pub fn restore_and_verify<'a>(
         let Samples { samples } = Samples::decode(&stored[..]).map_err(io::Error::other)?;
         let backup = Backup::open(File::open(backup)?)?;
         let region = backup.info().region.clone();
-        let seals = seals.open_any(&backup.info().wrapped_root_keys)?;
+        let seals = seals.open_available(&backup.info().wrapped_root_keys)?;
         let remains = RecoverySource::from_backup(backup, &seals)?;
         remains.recover_into(scratch, Member::default(), &seals)?;
         let place = DataLocation::Folder(scratch.to_owned());

@@ -77,7 +77,7 @@ impl<'a> StartingNode<'a> {
             );
         };
         if !ticket.secret.is_token() {
-            let seals = config.seals.open_any(&[]);
+            let seals = config.seals.open_available(&[]);
             seals.context(
                 "open the seal of the cluster; copy it from another member, or join with a token \
                 (`keystead cluster join`)",

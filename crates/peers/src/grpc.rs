@@ -102,7 +102,7 @@ impl GrpcRegionTransport {
         Ok(PeerConnection { peer: peer.clone(), endpoint_index, client })
     }
 
-    fn reply_or_switch_endpoint(
+    fn handle_response(
         &self,
         peer: &RegionPeer,
         answer: Result<Response<Signed>, Status>,
@@ -134,12 +134,12 @@ async fn connect(
 impl RegionTransport for GrpcRegionTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         let answer = self.client(peer)?.greet(greeting).await;
-        self.reply_or_switch_endpoint(peer, answer)
+        self.handle_response(peer, answer)
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         let answer = self.client(peer)?.deliver(delivery).await;
-        self.reply_or_switch_endpoint(peer, answer)
+        self.handle_response(peer, answer)
     }
 
     async fn ask_about_replica(
@@ -149,7 +149,7 @@ impl RegionTransport for GrpcRegionTransport {
     ) -> Result<Signed, ExchangeError> {
         match self.client(peer)?.ask(question).await {
             Err(status) if status.code() == Code::Unimplemented => Err(ExchangeError::PeerTooOld),
-            answer => self.reply_or_switch_endpoint(peer, answer),
+            answer => self.handle_response(peer, answer),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Finds statements that may rely on [`Rules::Version8`], because their meaning has since changed.
+//! Finds statements that may rely on [`RulesVersion::Version8`], because their meaning has since changed.
 
 use keystead_types::AccountId;
 

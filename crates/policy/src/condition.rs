@@ -166,7 +166,7 @@ impl Condition {
     }
 
     /// Evaluates the condition. If a policy value uses a variable that has no value, it matches
-    /// nothing, so a negated operator holds. [`Rules::Version8`] differs; see `fails_under_version8`.
+    /// nothing, so a negated operator holds. [`RulesVersion::Version8`] differs; see `fails_under_version8`.
     pub(crate) fn holds(&self, context: &Context, rules: RulesVersion) -> bool {
         let entry = context.entry(&self.lowercase_key);
         let (negated, values) = match &self.predicate {
@@ -228,7 +228,7 @@ impl Condition {
     }
 
     /// Whether the condition may hold in the context `known` under the current rules, but fails
-    /// under [`Rules::Version8`] because a variable has no value.
+    /// under [`RulesVersion::Version8`] because a variable has no value.
     pub(crate) fn differs_from_version8(&self, known: &Context) -> bool {
         match &self.predicate {
             Predicate::Null(_) => false,
@@ -293,7 +293,7 @@ impl PolicyValues {
         })
     }
 
-    /// Whether the condition fails under [`Rules::Version8`] because of unresolved variables. A
+    /// Whether the condition fails under [`RulesVersion::Version8`] because of unresolved variables. A
     /// plain operator fails if all values use such a variable, a negated operator if any does.
     fn fails_under_version8(&self, negated: bool, context: &Context) -> bool {
         let (mut any, mut missing) = (false, false);

@@ -52,7 +52,7 @@ impl PatternElement {
     }
 
     /// Whether the element covers `text`. If a pattern's variable has no value, the pattern matches
-    /// nothing. Under [`Rules::Version8`], such a pattern also makes `NotResource` cover nothing.
+    /// nothing. Under [`RulesVersion::Version8`], such a pattern also makes `NotResource` cover nothing.
     pub(crate) fn applies_to(&self, text: &str, context: &Context, rules: RulesVersion) -> bool {
         let mut patterns = self.patterns.iter();
         if !self.negated {

@@ -24,7 +24,7 @@ const TRUST_ACTIONS: [&str; 6] = [
     "sts:SetContext",
 ];
 
-/// [`Rules::Version8`] accepts only this many actions from the start of [`TRUST_ACTIONS`].
+/// [`RulesVersion::Version8`] accepts only this many actions from the start of [`TRUST_ACTIONS`].
 const VERSION8_ACTION_COUNT: usize = 4;
 
 /// Rejects `NotAction`, `Resource` and `NotResource`, which a trust policy may not have.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use support::json_cases::{parse_case, to_list, to_static_str};
 use support::{CompiledCase, naive};
 
-/// Cases with their verdicts under `Rules::Version8` and `Rules::Current`. The stored state of
+/// Cases with their verdicts under `RulesVersion::Version8` and `RulesVersion::Current`. The stored state of
 /// version 8 clusters depends on the former, so no line of the file may ever change.
 const VERDICTS: &str = include_str!("data/verdicts.txt");
 

@@ -21,7 +21,7 @@ use crate::types::{Proposal, TypeConfig};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// The signature of `ReplicatedTime::next_time` and `ReplicatedTime::majority_time`.
+/// The signature of `TimeProposer::next_time` and `TimeProposer::majority_time`.
 type TimeQuery = fn(
     &TimeProposer,
     (NodeId, UnixMillis),

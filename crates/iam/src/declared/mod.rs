@@ -6,7 +6,7 @@
 //!
 //! Each step is one IAM request or the creation of an account. A dry run first applies the steps
 //! to a copy of the View. If the state machine rejects a step there, nothing is changed.
-//! Each kind of entity has a planning function in `entities` or `providers`. `requests` builds the
+//! Each kind of entity has a planning function in `entities` or `oidc_providers`. `requests` builds the
 //! requests, and `prune` finds the undeclared entities.
 
 mod checks;

@@ -60,7 +60,7 @@ impl Change for iam::CreateRoleRequest {
             path: names::parse_path(self.path.as_deref())?.to_string(),
             name: names::validate_name::<RoleName>(self.role_name(), "roleName")?,
             description: self.description().to_owned(),
-            max_session_seconds: session_seconds(self.max_session_duration)
+            max_session_seconds: max_session_seconds(self.max_session_duration)
                 .unwrap_or(*ROLE_SESSION_SECONDS.start()),
             trust_policy: documents::validate_trust_policy(self.assume_role_policy_document())?,
             tags: tags::validated_tag_map(&self.tags, tags::CaseSensitivity::Insensitive)?,
@@ -118,7 +118,7 @@ impl Change for iam::UpdateRoleRequest {
             account: role.account,
             role: role.name,
             description: self.description.clone(),
-            max_session_seconds: session_seconds(self.max_session_duration),
+            max_session_seconds: max_session_seconds(self.max_session_duration),
         }
         .into())
     }
@@ -172,6 +172,6 @@ impl Change for iam::DeleteRolePermissionsBoundaryRequest {
 }
 
 /// Converts a session duration to `u32`. Request validation has already checked its range.
-fn session_seconds(given: Option<i32>) -> Option<u32> {
+fn max_session_seconds(given: Option<i32>) -> Option<u32> {
     given.and_then(|seconds| u32::try_from(seconds).ok())
 }

@@ -70,7 +70,7 @@ impl AutomaticSeals {
     ///
     /// # Errors
     /// At least one seal failed, and none opened.
-    pub fn open_any(&self, roots: &[WrappedRootKey]) -> Result<Vec<Seal>, SealError> {
+    pub fn open_available(&self, roots: &[WrappedRootKey]) -> Result<Vec<Seal>, SealError> {
         let (seals, failures) = self.open_with_errors(roots);
         match failures.into_iter().next() {
             Some(failure) if seals.is_empty() => Err(failure),
