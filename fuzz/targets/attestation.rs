@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair};
-use document::Document;
+use document::UnverifiedDocument;
 use keystead_nitro::{Rejection, TrustedCas};
 use keystead_types::UnixMillis;
 use libfuzzer_sys::fuzz_target;
@@ -34,7 +34,7 @@ fuzz_target!(|data: &[u8]| {
     assert!(TrustedCas(Vec::new()).verify(payload, now).is_err(), "no CA is trusted");
 
     let unsigned = sign1(payload, &[1; 96]);
-    let Ok(document) = Document::parse(&unsigned) else { return };
+    let Ok(document) = UnverifiedDocument::parse(&unsigned) else { return };
     let root = CertificateDer::from(document.cabundle[0]);
     let Ok(root) = webpki::anchor_from_trusted_cert(&root) else { return };
     let roots = TrustedCas(vec![root.to_owned()]);
@@ -50,7 +50,7 @@ fuzz_target!(|data: &[u8]| {
     assert!(document.timestamp_ms.abs_diff(now.0) <= 5 * 60 * 1000);
     assert!(!attested.module_id.is_empty() && !attested.pcrs.is_empty());
     assert!(attested.pcrs.iter().all(|(index, value)| *index < 32 && value.len() >= 32));
-    for (name, _) in &attested.conditions {
+    for (name, _) in &attested.condition_keys {
         assert_eq!(name.contains("NitroTPM"), attested.is_tpm, "{name}");
     }
     attested.recipient_key.encrypt(b"a data key").expect("an accepted key encrypts");

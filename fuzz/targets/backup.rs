@@ -18,7 +18,7 @@ use format::{Backup, proto};
 use keystead_crypto::chunked::{DecryptingReader, EncryptingWriter, StreamContext};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
-use keystead_crypto::seal::{Kind, Seal};
+use keystead_crypto::seal::{Seal, SealKind};
 use keystead_state::View;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
@@ -34,7 +34,7 @@ struct Keys {
 
 static KEYS: LazyLock<Keys> = LazyLock::new(|| {
     let root = RootKey::decode(&[1; 32]).unwrap();
-    let seal = Seal::from_key(Kind::File, Vec::new(), &[2; 32]).unwrap();
+    let seal = Seal::from_key(SealKind::File, Vec::new(), &[2; 32]).unwrap();
     Keys { seal, keyring: Keyring::new(&root).unwrap(), root }
 });
 

@@ -22,7 +22,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPai
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jwks::KeySet;
-use jwt::{Claims, Token};
+use jwt::{Claims, UnverifiedToken};
 use keystead_types::UnixMillis;
 use libfuzzer_sys::fuzz_target;
 use serde_json::Value;
@@ -41,7 +41,7 @@ fuzz_target!(|data: &[u8]| {
     assert!(verify(&String::from_utf8_lossy(data), &keys).is_none(), "it has no valid signature");
 
     let signed = [header, payload].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
-    if Token::parse(&format!("{signed}.")).is_err() {
+    if UnverifiedToken::parse(&format!("{signed}.")).is_err() {
         return;
     }
     let signature = KEY.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
@@ -72,7 +72,7 @@ fn key_set(text: &[u8]) -> KeySet {
 
 fn verify(token: &str, keys: &KeySet) -> Option<Claims> {
     let now = UnixMillis(u64::from(NOW) * 1000);
-    Token::parse(token).ok()?.verify(keys, now, now).ok()
+    UnverifiedToken::parse(token).ok()?.verify(keys, now, now).ok()
 }
 
 fn check_claims(claims: &Claims, payload: &Value) {

@@ -6,8 +6,8 @@
 #![no_main]
 
 use keystead_policy::{
-    Caller, Context, Document, Kind, NamedDocument, Policies, PolicyError, Query, Rules, Verdict,
-    can_put_key_policy, decide, explain,
+    Caller, Context, Document, Kind, NamedDocument, Policies, PolicyError, Query, RulesVersion,
+    Verdict, can_put_key_policy, decide, explain,
 };
 use keystead_types::AccountId;
 use libfuzzer_sys::fuzz_target;
@@ -116,7 +116,7 @@ fn evaluated(document: &Document, caller: &Caller, context: &Context) {
             owner: account(),
             context,
             encryption_context: &[],
-            rules: Rules::Current,
+            rules: RulesVersion::Current,
         };
         let verdict = decide(&query, &policies);
         assert_eq!(explain(&query, &policies).0, verdict);

@@ -81,7 +81,7 @@ fuzz_target!(|data: &[u8]| {
 fn bounded(rejection: &Rejection) {
     let text = rejection.to_string();
     assert!(text.len() < 2048, "{text}");
-    assert!(!rejection.codes().json.is_empty());
+    assert!(!rejection.protocol_codes().json.is_empty());
 }
 
 fn one_meaning(authorization: &Authorization<'_>) {
