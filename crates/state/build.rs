@@ -6,7 +6,7 @@ const SECRET_MESSAGES: [&str; 4] =
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let include = "../../proto";
-    let files = ["records", "iam", "regions", "key_stores", "commands"]
+    let files = ["records", "iam", "regions", "key_stores", "audit", "commands"]
         .map(|name| format!("keystead/state/v1/{name}.proto"));
     println!("cargo:rerun-if-changed={include}/keystead/state");
     let descriptors = protox::compile(files, [include])?;

@@ -6,9 +6,12 @@ use keystead_audit::identity::{
     SessionAttributes, SessionContext, SessionIssuer, UserIdentity, WebIdFederationData,
 };
 use keystead_audit::{AsText, Event};
-use keystead_types::{OidcProviderArn, Principal};
+use keystead_state::View;
+use keystead_types::{AccessKeyId, OidcProviderArn, Principal};
 
 use crate::caller::Caller;
+use crate::context::RequestContext;
+use crate::credentials::Credentials;
 use crate::sessions::Session;
 
 pub fn set_caller(event: &mut Event, caller: &Caller) {
@@ -30,6 +33,24 @@ pub fn set_caller(event: &mut Event, caller: &Caller) {
     }
 }
 
+/// Notes the access key that a rejected request names. If the key exists, its account gets the event.
+pub fn set_claimed_key(event: &mut Event, request: &RequestContext, view: &View) {
+    let claimed: Option<AccessKeyId> = match &request.credentials {
+        Credentials::Signature(signed) => keystead_sigv4::parse(&signed.as_request())
+            .ok()
+            .and_then(|authorization| authorization.access_key_id.parse().ok()),
+        Credentials::AccessKey { id, .. } => id.parse().ok(),
+        _ => None,
+    };
+    let known = claimed.as_ref().and_then(|id| view.access_key(id));
+    event.recipient_account_id = known.map(|key| AsText(key.account));
+    // A client may have its secret in the place of the id. Real ids are short and in upper case.
+    let looks_like_id =
+        |id: &AccessKeyId| id.as_str().len() == 20 && !id.as_str().contains(char::is_lowercase);
+    event.user_identity.access_key_id =
+        claimed.filter(|id| known.is_some() || looks_like_id(id)).map(AsText);
+}
+
 /// Describes a caller that an OIDC provider authenticated.
 pub fn set_web_identity(
     event: &mut Event,
@@ -48,6 +69,15 @@ pub fn set_web_identity(
 
 fn session_context(principal: &Principal, session: &Session) -> SessionContext {
     let issuer = || {
+        if let Principal::Federated { account, user, id, .. } = principal {
+            return Some(SessionIssuer {
+                r#type: "IAMUser",
+                principal_id: id.to_string(),
+                arn: principal.author_arn(),
+                account_id: AsText(*account),
+                user_name: user.rsplit('/').next().unwrap_or_default().to_owned(),
+            });
+        }
         Some(SessionIssuer {
             r#type: "Role",
             principal_id: principal.role_id()?.to_owned(),

@@ -60,6 +60,7 @@ impl Author<'_> {
             authorised_at: self.view.applied_index(),
             version: required_version(&operation.0),
             quotas: None,
+            audit: None,
             role_id: principal.role_id().unwrap_or_default().to_owned(),
             via_access_key_id: via.map(|via| via.access_key.id.to_string()).unwrap_or_default(),
             session_issued_ms: session

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use keystead_api::{Error, messages};
-use keystead_audit::{AsText, Event, Parameters, SourceAddress, TlsDetails};
+use keystead_audit::{AsText, Event, Parameters, SourceAddress, TlsDetails, event_id};
 use keystead_crypto::{digest, random};
 use keystead_region::clock;
 use keystead_region::throttle::Connection;
@@ -64,12 +64,12 @@ impl RequestContext {
         trace: RequestTrace,
     ) -> Result<Self, Error> {
         // Draw both ids in one call, because the random generator has a high cost per call.
-        let drawn = random::bytes::<32>().map_err(|_| messages::internal())?;
-        let id = |start: usize| RequestId::from_random(std::array::from_fn(|at| drawn[start + at]));
+        let drawn = random::bytes::<24>().map_err(|_| messages::internal())?;
+        let now = clock::now();
         Ok(Self {
-            request_id: id(0),
-            event_id: id(16),
-            arrived_at: clock::now(),
+            request_id: RequestId::from_random(std::array::from_fn(|at| drawn[at])),
+            event_id: event_id(now, std::array::from_fn(|at| drawn[16 + at])),
+            arrived_at: now,
             started: Instant::now(),
             credentials: Credentials::Invalid(Rejection::MissingAuthentication.into()),
             client,

@@ -9,12 +9,13 @@
 //! Each attempt passes the read barrier and uses exactly one View. If the state machine rejects a
 //! command as stale, the request passes the read barrier again and is authorised again.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_api::query::{Fault, FaultCode};
 use keystead_api::{Error, ErrorCode, messages};
-use keystead_audit::{AuditTrail, Event};
+use keystead_audit::{AuditTrail, Commit, Event};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use keystead_region::security::UnsafeUse;
@@ -92,7 +93,7 @@ pub trait ServiceError: From<Error> + Send + Sync {
     fn is_denial(&self) -> bool;
 
     /// Returns the `errorCode` and `errorMessage` of the audit event.
-    fn audit_fields(&self) -> (&'static str, Option<&str>);
+    fn audit_fields(&self) -> (Cow<'static, str>, Option<&str>);
 
     /// Returns the error for a request whose audit record could not be written.
     fn audit_write_error() -> Self;
@@ -107,8 +108,8 @@ impl ServiceError for Error {
         self.code() == ErrorCode::AccessDeniedException
     }
 
-    fn audit_fields(&self) -> (&'static str, Option<&str>) {
-        (if self.is_denial() { "AccessDenied" } else { self.code_name() }, self.message())
+    fn audit_fields(&self) -> (Cow<'static, str>, Option<&str>) {
+        (if self.is_denial() { "AccessDenied" } else { self.code_name() }.into(), self.message())
     }
 
     fn audit_write_error() -> Self {
@@ -125,8 +126,8 @@ impl ServiceError for Fault {
         self.code() == FaultCode::AccessDenied
     }
 
-    fn audit_fields(&self) -> (&'static str, Option<&str>) {
-        (self.code_name(), Some(self.message()))
+    fn audit_fields(&self) -> (Cow<'static, str>, Option<&str>) {
+        (self.code().cloudtrail_name(), Some(self.message()))
     }
 
     fn audit_write_error() -> Self {
@@ -135,7 +136,7 @@ impl ServiceError for Fault {
 }
 
 /// Runs a request and writes its audit event. The future must be polled to its end, because
-/// otherwise a change could be committed without its event.
+/// otherwise a key could be used without an event.
 pub async fn run<H: RequestHandler>(
     handler: &H,
     region: &RegionServer,
@@ -143,9 +144,17 @@ pub async fn run<H: RequestHandler>(
     request: &RequestContext,
     mut event: Event,
 ) -> Reply<H::Response, H::Fault> {
-    let result = run_attempts(handler, region, request, &mut event).await;
+    // A node that cannot record must not change anything.
+    let result = match audit.check_after_failure().await {
+        Ok(()) => run_attempts(handler, region, request, &mut event).await,
+        Err(_) => Err(H::Fault::audit_write_error()),
+    };
     let index = event.additional_event_data.as_ref().and_then(|data| data.keystead_index);
     let leader = region.node().leader().map(|(_, member)| member.name);
+    if event.read_only == Some(false) {
+        // If this fails, the record of the change is still safe in the replicated state.
+        let _ = audit.record_changes(region.node().id(), region.view()).await;
+    }
     let audited = audit_and_finish(audit, request, event, result.as_ref().err()).await;
     Reply { result: audited.and(result), log_index: index, leader }
 }
@@ -201,7 +210,8 @@ async fn run_attempt<H: RequestHandler>(
     let view = region.barrier(deadline).await.map_err(H::Fault::from)?;
     drop(step);
     event.set_log_index(view.applied_index());
-    let caller = handler.authenticate(&view)?;
+    let caller = handler.authenticate(&view);
+    let caller = caller.inspect_err(|_| audit_identity::set_claimed_key(event, request, &view))?;
     if let Some(caller) = &caller {
         audit_identity::set_caller(event, caller);
         record_identity_use(caller, region, request, event.service_name());
@@ -247,24 +257,28 @@ async fn audit_and_finish<F: ServiceError>(
     mut event: Event,
     error: Option<&F>,
 ) -> Result<(), F> {
+    let (service, operation) = (event.service_name(), event.event_name);
+    let is_recorded = event.commit == Commit::Recorded && error.is_none();
     if let Some((code, message)) = error.map(F::audit_fields) {
-        (event.error_code, event.error_message) = (Some(code), message.map(str::to_owned));
+        event.set_error(code, message);
     }
-    let written = audit.append(&event).map_err(|error| {
-        tracing::error!(
-            %error,
-            "cannot write the audit trail; all requests fail until it can be written"
-        );
-        F::audit_write_error()
-    });
+    match event.commit {
+        Commit::Recorded | Commit::Proposed => event.renew_id(),
+        Commit::Repeated => event.additional_data_mut().keystead_retry = true,
+        Commit::None | Commit::Unreplicated => {}
+    }
+    let written = match is_recorded {
+        true => Ok(()),
+        false => audit.record(event).await.map_err(|_| F::audit_write_error()),
+    };
     let error = written.as_ref().err().or(error);
     if error.is_some_and(F::is_denial) {
         delay_denial(request.started).await;
     }
     // Report after the delay, so that metrics and traces do not reveal the real duration.
     let code = error.map(F::code_name);
-    metrics::record_request(event.event_name, code, request.started.elapsed());
-    request.trace.end(event.service_name(), event.event_name, request.request_id, code);
+    metrics::record_request(operation, code, request.started.elapsed());
+    request.trace.end(service, operation, request.request_id, code);
     written
 }
 

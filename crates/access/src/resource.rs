@@ -28,6 +28,20 @@ pub struct Resource<'a> {
 }
 
 impl Resource<'_> {
+    /// Returns the resource `*`, for an action that concerns the caller's whole account.
+    pub fn whole_account(action: &'static str, account: AccountId) -> Self {
+        let entity = IamEntity { arn: "*".to_owned(), condition_values: Vec::new() };
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            authorising_grant: None,
+            requested_name: RequestedName::IamEntity(entity.arn.clone()),
+            owner: Some(account),
+            resolved_target: ResolvedTarget::IamEntity(entity),
+            days_without_key_usage: None,
+        }
+    }
+
     /// Returns the key, including an AWS managed key that is yet to be created.
     pub fn key(&self) -> Option<&Arc<Key>> {
         match &self.resolved_target {

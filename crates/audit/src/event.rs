@@ -1,15 +1,17 @@
 //! The audit event: one type for API requests, admin calls and the service's own work.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::io;
+use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use keystead_crypto::random;
-use keystead_types::{AccountId, KeyArn, KmsArn, Region, RequestId, UnixMillis};
+use keystead_types::{AccountId, KeyArn, Region, RequestId, UnixMillis};
 use serde::Serialize;
 
 use crate::identity::UserIdentity;
+use crate::ids::{owner_event_id, random_event_id};
+use crate::text::{push_line, truncate};
 use crate::{AsText, Parameters};
 
 /// The `eventSource` of KMS.
@@ -18,11 +20,21 @@ pub const KMS_SOURCE: &str = "kms.amazonaws.com";
 /// CloudTrail's name for the caller of an event that the service itself started.
 const INTERNAL_CALLER: &str = "AWS Internal";
 
-/// An event's parameters are truncated to this size. No valid request is that large.
+/// The `eventSource` of operators' calls, and of what a node does on its own.
+pub(crate) const ADMIN_SOURCE: &str = "admin.keystead";
+
+/// Larger parameters lose the white space in their policies. Unless they took effect, they are
+/// then truncated to this size.
 const MAX_PARAMETER_BYTES: usize = 128 * 1024;
+/// For a caller that is not authenticated: the size of the parameters, and of each other text.
+const MAX_STRANGER_PARAMETER_BYTES: usize = 512;
+const MAX_STRANGER_TEXT_BYTES: usize = 256;
+
+/// The initial capacity of a line buffer, enough for most lines.
+const LINE_CAPACITY: usize = 1536;
 
 /// One line of the audit trail, in CloudTrail's event format 1.11.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Event {
     pub event_version: &'static str,
@@ -33,11 +45,11 @@ pub struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aws_region: Option<AsText<Region>>,
     #[serde(rename = "sourceIPAddress")]
-    pub source_ip_address: SourceAddress,
+    pub source_ip_address: AsText<SourceAddress>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_agent: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error_code: Option<&'static str>,
+    pub error_code: Option<Cow<'static, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_message: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,9 +73,31 @@ pub struct Event {
     pub management_event: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recipient_account_id: Option<AsText<AccountId>>,
+    #[serde(rename = "sharedEventID", skip_serializing_if = "Option::is_none")]
+    pub shared_event_id: Option<AsText<RequestId>>,
     pub event_category: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_details: Option<TlsDetails>,
+    /// Whether the caller may use the resources. Only then do their owners get a copy of the event.
+    #[serde(skip)]
+    pub is_authorised: bool,
+    #[serde(skip)]
+    pub commit: Commit,
+}
+
+/// What became of the change that a request asked for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Commit {
+    #[default]
+    None,
+    /// A command carried the event, but it is not known to have taken effect.
+    Proposed,
+    /// The change and its event are in the replicated state.
+    Recorded,
+    /// The change took effect, but its event is not replicated.
+    Unreplicated,
+    /// An earlier attempt of the same request made the change, and has its record.
+    Repeated,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -74,24 +108,40 @@ pub enum EventType {
     KeysteadAdminCall,
 }
 
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy)]
 pub enum SourceAddress {
     /// The admin socket.
-    #[serde(rename = "local")]
     Local,
-    #[serde(rename = "AWS Internal")]
     Internal,
-    #[serde(untagged)]
     Ip(IpAddr),
 }
 
+impl fmt::Display for SourceAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Local => f.write_str("local"),
+            Self::Internal => f.write_str(INTERNAL_CALLER),
+            Self::Ip(address) => address.fmt(f),
+        }
+    }
+}
+
 /// `additionalEventData`, which includes Keystead's own fields.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AdditionalData {
     /// The log index at which the request was evaluated or took effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_index: Option<u64>,
+    /// The id of the replicated change that this event records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keystead_change: Option<String>,
+    /// Whether the request is a retry that got the result of an earlier attempt.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keystead_retry: bool,
+    /// Whether an operator's call has only begun. A later event has its result.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keystead_started: bool,
     /// The reason for a denial. Only the audit trail shows this reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_decision: Option<String>,
@@ -104,19 +154,27 @@ pub struct AdditionalData {
     pub custom_key_store_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub xks_key_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_material_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_key_material_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination_key_material_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grant_id: Option<String>,
     /// Fields of the verified attestation document in the request's `Recipient` parameter.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub recipient: BTreeMap<String, String>,
 }
 
-/// An item of an event's `resources`: a key or an alias. Both have the type `AWS::KMS::Key`.
-#[derive(Debug, Serialize)]
+/// An item of an event's `resources`: a role, a key or an alias. The last two have one type.
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Resource {
     account_id: AsText<AccountId>,
     r#type: &'static str,
     #[serde(rename = "ARN")]
-    arn: AsText<KmsArn>,
+    arn: String,
 }
 
 /// The IANA names of the TLS version and cipher suite of a connection.
@@ -143,7 +201,7 @@ impl Event {
             event_source: source,
             event_name: name,
             aws_region: None,
-            source_ip_address: address,
+            source_ip_address: AsText(address),
             user_agent: None,
             error_code: None,
             error_message: None,
@@ -158,13 +216,21 @@ impl Event {
             service_event_details: None,
             management_event: true,
             recipient_account_id: None,
+            shared_event_id: None,
             event_category: "Management",
             tls_details: None,
+            is_authorised: false,
+            commit: Commit::None,
         }
     }
 
     /// Creates an `AwsServiceEvent`, for a key change that no client of this Region requested.
-    pub fn service_event(name: &'static str, key: KeyArn, time: UnixMillis) -> io::Result<Self> {
+    pub(crate) fn service_event(
+        name: &'static str,
+        key: KeyArn,
+        id: RequestId,
+        time: UnixMillis,
+    ) -> Self {
         let (account, invoked_by) = (Some(AsText(key.account)), Some(INTERNAL_CALLER.to_owned()));
         let mut event = Self {
             user_identity: UserIdentity {
@@ -179,10 +245,28 @@ impl Event {
             read_only: Some(false),
             event_type: EventType::AwsServiceEvent,
             recipient_account_id: account,
-            ..Self::new(KMS_SOURCE, name, random_id()?, time, SourceAddress::Internal)
+            ..Self::new(KMS_SOURCE, name, id, time, SourceAddress::Internal)
         };
-        event.add_resource(key.account, KmsArn::Key(key));
-        Ok(event)
+        event.add_resource(key.account, &key);
+        event
+    }
+
+    /// Creates the event of something that a node does on its own, and that concerns no account.
+    pub fn of_node(
+        name: &'static str,
+        region: &Region,
+        time: UnixMillis,
+        details: Parameters,
+    ) -> Self {
+        let invoked_by = Some(INTERNAL_CALLER.to_owned());
+        Self {
+            user_identity: UserIdentity { invoked_by, ..UserIdentity::default() },
+            aws_region: Some(AsText(region.clone())),
+            read_only: Some(false),
+            event_type: EventType::AwsServiceEvent,
+            service_event_details: Some(details),
+            ..Self::new(ADMIN_SOURCE, name, random_event_id(time), time, SourceAddress::Internal)
+        }
     }
 
     /// Returns the name of the service, such as `kms`.
@@ -191,7 +275,11 @@ impl Event {
     }
 
     pub fn set_parameters(&mut self, parameters: Parameters) {
-        self.request_parameters = Some(parameters.truncate_to(MAX_PARAMETER_BYTES));
+        self.request_parameters = Some(parameters);
+    }
+
+    pub fn set_error(&mut self, code: impl Into<Cow<'static, str>>, message: Option<&str>) {
+        (self.error_code, self.error_message) = (Some(code.into()), message.map(str::to_owned));
     }
 
     pub fn set_response(&mut self, elements: Parameters) {
@@ -212,13 +300,102 @@ impl Event {
         *warning = Some(earlier.map_or_else(|| text.to_owned(), |first| format!("{first} {text}")));
     }
 
-    pub fn add_resource(&mut self, account: AccountId, arn: KmsArn) {
-        let resource =
-            Resource { account_id: AsText(account), r#type: "AWS::KMS::Key", arn: AsText(arn) };
-        self.resources.get_or_insert_default().push(resource);
+    /// Adds a key or an alias.
+    pub fn add_resource(&mut self, account: AccountId, arn: &impl fmt::Display) {
+        self.add_typed_resource(account, "AWS::KMS::Key", arn.to_string());
     }
-}
 
-pub(crate) fn random_id() -> io::Result<RequestId> {
-    random::bytes().map(RequestId::from_random).map_err(io::Error::other)
+    pub fn add_role(&mut self, account: AccountId, arn: &impl fmt::Display) {
+        self.add_typed_resource(account, "AWS::IAM::Role", arn.to_string());
+    }
+
+    fn add_typed_resource(&mut self, account: AccountId, r#type: &'static str, arn: String) {
+        let resources = self.resources.get_or_insert_default();
+        resources.push(Resource { account_id: AsText(account), r#type, arn });
+    }
+
+    /// Gives the event another id, because a command has carried the present one.
+    pub fn renew_id(&mut self) {
+        self.event_id = AsText(random_event_id(self.event_time.0));
+    }
+
+    pub(crate) fn is_unauthenticated(&self) -> bool {
+        self.user_identity.r#type == Some("Unknown")
+    }
+
+    pub(crate) fn is_local_change(&self) -> bool {
+        self.commit == Commit::Unreplicated
+    }
+
+    /// Returns the event and its copies as lines of JSON. This applies the limits on their size.
+    pub(crate) fn into_lines(mut self) -> Vec<u8> {
+        let mut lines = Vec::with_capacity(LINE_CAPACITY);
+        if self.is_unauthenticated() {
+            let texts = [&mut self.user_agent, &mut self.error_message].into_iter().flatten();
+            texts.for_each(|text| truncate(text, MAX_STRANGER_TEXT_BYTES));
+            self.limit_parameters(|all| all.truncate_to(MAX_STRANGER_PARAMETER_BYTES));
+        }
+        let copies = self.owner_copies();
+        push_line(&mut lines, &self);
+        if lines.len() > MAX_PARAMETER_BYTES {
+            lines.clear();
+            self.limit_parameters(Parameters::without_white_space);
+            if self.commit != Commit::Unreplicated {
+                self.limit_parameters(|all| all.truncate_to(MAX_PARAMETER_BYTES));
+            }
+            push_line(&mut lines, &self);
+        }
+        for copy in copies {
+            push_line(
+                &mut lines,
+                &Self { request_parameters: self.request_parameters.clone(), ..copy },
+            );
+        }
+        lines
+    }
+
+    /// Returns the event and its copies, one in each item, for a command to carry.
+    pub fn into_change_records(mut self) -> Vec<Vec<u8>> {
+        self.commit = Commit::Unreplicated;
+        // A member adds the log index, and sets the fields of the response that `apply` decides.
+        self.additional_data_mut();
+        self.response_elements.get_or_insert_default();
+        self.into_lines().split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
+    }
+
+    fn limit_parameters(&mut self, limit: impl FnOnce(Parameters) -> Parameters) {
+        self.request_parameters = self.request_parameters.take().map(limit);
+    }
+
+    /// Returns an event for each other account that owns a resource. As in CloudTrail, it names the
+    /// caller only by its account and its unique id.
+    fn owner_copies(&mut self) -> Vec<Self> {
+        let Some(AsText(caller)) = self.recipient_account_id.clone().filter(|_| self.is_authorised)
+        else {
+            return Vec::new();
+        };
+        let owners = self.resources.iter().flatten().map(|resource| resource.account_id.0);
+        let mut owners: Vec<_> = owners.filter(|owner| *owner != caller).collect();
+        owners.dedup();
+        self.shared_event_id = (!owners.is_empty()).then(|| self.event_id.clone());
+        let copy_for = |owner| {
+            let UserIdentity { r#type, principal_id, account_id, invoked_by, .. } =
+                self.user_identity.clone();
+            let r#type = r#type.filter(|kind| *kind == "AWSService").or(Some("AWSAccount"));
+            let user_identity = UserIdentity {
+                r#type,
+                principal_id,
+                account_id,
+                invoked_by,
+                ..UserIdentity::default()
+            };
+            let mut copy =
+                Self { user_identity, recipient_account_id: Some(AsText(owner)), ..self.clone() };
+            copy.event_id = AsText(owner_event_id(self.event_id.0, owner));
+            copy.resources.iter_mut().for_each(|all| all.retain(|one| one.account_id.0 == owner));
+            copy.additional_data_mut().keystead_certificate_uri = None;
+            copy
+        };
+        owners.into_iter().map(copy_for).collect()
+    }
 }

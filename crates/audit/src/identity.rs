@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::AsText;
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserIdentity {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,7 +41,7 @@ impl UserIdentity {
 }
 
 /// The issuer and creation time of temporary credentials.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionContext {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,8 +53,8 @@ pub struct SessionContext {
     pub source_identity: Option<String>,
 }
 
-/// The role that a session has assumed.
-#[derive(Debug, Serialize)]
+/// The role that a session has assumed, or the user that created a federated user.
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionIssuer {
     pub r#type: &'static str,
@@ -65,7 +65,7 @@ pub struct SessionIssuer {
 }
 
 /// The OIDC provider that authenticated a session.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WebIdFederationData {
     pub federated_provider: AsText<OidcProviderArn>,
@@ -73,7 +73,7 @@ pub struct WebIdFederationData {
     pub attributes: BTreeMap<String, String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionAttributes {
     pub creation_date: AsText<UnixMillis>,

@@ -1,13 +1,13 @@
 //! Operators, and the audit events of their admin API calls.
 
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use keystead_types::{AccountId, UnixMillis};
 
-use crate::event::random_id;
+use crate::event::ADMIN_SOURCE;
 use crate::identity::UserIdentity;
+use crate::ids::random_event_id;
 use crate::{AsText, Event, EventType, Parameters, SourceAddress};
 
 /// An authenticated operator.
@@ -44,21 +44,24 @@ impl Operator {
 
     /// Creates the audit event for an admin API call by this operator. CloudTrail has no such
     /// event, but the fields use CloudTrail's names where they mean the same.
-    pub fn admin_call_event(&self, operation: &'static str, time: UnixMillis) -> io::Result<Event> {
+    pub fn admin_call_event(&self, operation: &'static str, time: UnixMillis) -> Event {
         let (process_id, address) = match self {
             Self::Local { pid: process, .. } => (*process, SourceAddress::Local),
             Self::Remote { address, .. } => (None, SourceAddress::Ip(address.to_canonical())),
         };
         let principal_id = Some(self.principal_id());
-        Ok(Event {
+        let id = random_event_id(time);
+        Event {
             user_identity: UserIdentity {
                 principal_id,
                 process_id,
                 ..UserIdentity::of_type("Operator")
             },
             event_type: EventType::KeysteadAdminCall,
-            ..Event::new("admin.keystead", operation, random_id()?, time, address)
-        })
+            request_id: Some(AsText(id)),
+            read_only: Some(false),
+            ..Event::new(ADMIN_SOURCE, operation, id, time, address)
+        }
     }
 
     /// Creates the event of a change that this operator makes in `account`.
@@ -68,11 +71,11 @@ impl Operator {
         time: UnixMillis,
         account: AccountId,
         parameters: Parameters,
-    ) -> io::Result<Event> {
-        Ok(Event {
+    ) -> Event {
+        Event {
             recipient_account_id: Some(AsText(account)),
             request_parameters: Some(parameters),
-            ..self.admin_call_event(operation, time)?
-        })
+            ..self.admin_call_event(operation, time)
+        }
     }
 }

@@ -49,6 +49,15 @@ impl Parameters {
         self.with_json(name, value.map(Value::from))
     }
 
+    pub fn count(self, name: &'static str, value: u64) -> Self {
+        self.with_json(name, Some(value.into()))
+    }
+
+    /// Adds a text, unless it is empty.
+    pub fn text_if_any(self, name: &'static str, value: &str) -> Self {
+        self.text(name, &(!value.is_empty()).then(|| value.to_owned()))
+    }
+
     pub fn flag(self, name: &'static str, value: Option<bool>) -> Self {
         self.with_json(name, value.map(Value::Bool))
     }
@@ -74,7 +83,10 @@ impl Parameters {
 
     /// Adds a timestamp in CloudTrail's format: `Apr 12, 2021, 6:58:30 PM`.
     pub fn time(self, name: &'static str, value: Option<Timestamp>) -> Self {
-        self.with_json(name, value.and_then(|time| cloudtrail_date(&time)).map(Value::String))
+        self.with_json(
+            name,
+            value.and_then(|time| cloudtrail_date(time.seconds)).map(Value::String),
+        )
     }
 
     /// Adds a whole message, with field names in lower camel case and dates in CloudTrail's format.
@@ -97,16 +109,40 @@ impl Parameters {
 impl Parameters {
     /// Limits the values to about `room` bytes of JSON in total. A value that does not fit in the
     /// remaining room is replaced by its prefix, its length and its hash.
-    pub fn truncate_to(mut self, mut room: usize) -> Self {
+    pub(crate) fn truncate_to(mut self, mut room: usize) -> Self {
+        let (prefix_chars, kept_whole) =
+            (PREFIX_CHARS.min(room / 32), MAX_TRUNCATED_BYTES.min(room / 4));
         for (_, item) in &mut self.0 {
             let length = item.json_len();
-            if length > room.max(MAX_TRUNCATED_BYTES) {
-                *item = FieldValue::Text(item.truncated().into());
+            if length > room.max(kept_whole) {
+                *item = FieldValue::Text(item.truncated(prefix_chars).into());
             }
             room = room.saturating_sub(length.min(room));
         }
         self
     }
+
+    /// Removes the white space between the tokens of each policy, which does not change its meaning.
+    pub(crate) fn without_white_space(mut self) -> Self {
+        for (name, item) in &mut self.0 {
+            let is_policy = name == "policy" || name.ends_with("Document");
+            match item {
+                FieldValue::Text(text) if is_policy => strip_white_space(text.to_mut()),
+                FieldValue::Json(Value::String(text)) if is_policy => strip_white_space(text),
+                _ => {}
+            }
+        }
+        self
+    }
+}
+
+fn strip_white_space(json: &mut String) {
+    let (mut in_string, mut is_escaped) = (false, false);
+    json.retain(|character| {
+        in_string ^= character == '"' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
+        in_string || !character.is_ascii_whitespace()
+    });
 }
 
 /// The number of leading characters to keep when a value is truncated.
@@ -125,12 +161,12 @@ impl FieldValue {
         written.map_or(0, |()| counted.0)
     }
 
-    fn truncated(&self) -> String {
+    fn truncated(&self, prefix_chars: usize) -> String {
         let text = match self {
             Self::Text(text) => text.to_string(),
             Self::Json(value) => value.to_string(),
         };
-        let start: String = text.chars().take(PREFIX_CHARS).collect();
+        let start: String = text.chars().take(prefix_chars).collect();
         let hash = keystead_types::lower_hex(&digest::sha256(text.as_bytes()));
         format!("{start}... ({} bytes, SHA-256 {hash})", text.len())
     }
@@ -165,11 +201,11 @@ impl Serialize for Parameters {
     }
 }
 
-fn cloudtrail_date(time: &Timestamp) -> Option<String> {
+pub(crate) fn cloudtrail_date(seconds: i64) -> Option<String> {
     let format = time::macros::format_description!(
         "[month repr:short] [day padding:none], [year], [hour repr:12 padding:none]:[minute]:[second] [period]"
     );
-    time::OffsetDateTime::from_unix_timestamp(time.seconds).ok()?.format(&format).ok()
+    time::OffsetDateTime::from_unix_timestamp(seconds).ok()?.format(&format).ok()
 }
 
 fn to_cloudtrail_json(value: Value) -> Value {
@@ -178,9 +214,11 @@ fn to_cloudtrail_json(value: Value) -> Value {
             members
                 .into_iter()
                 .map(|(name, value)| {
-                    let date = name.ends_with("Date") || name == "ValidTo";
+                    let date = name.ends_with("Date") || name == "ValidTo" || name == "Expiration";
                     let value = match value.as_f64().filter(|_| date) {
                         Some(seconds) => format_unix_seconds(seconds).map_or(value, Value::String),
+                        // The keys of an encryption context are the caller's text.
+                        None if name.starts_with("EncryptionContext") => value,
                         None => to_cloudtrail_json(value),
                     };
                     (lower_first(&name), value)
@@ -194,7 +232,7 @@ fn to_cloudtrail_json(value: Value) -> Value {
 
 #[allow(clippy::cast_possible_truncation)] // Dates are whole seconds far below 2^53.
 fn format_unix_seconds(seconds: f64) -> Option<String> {
-    cloudtrail_date(&Timestamp { seconds: seconds as i64, nanos: 0 })
+    cloudtrail_date(seconds as i64)
 }
 
 fn lower_first(name: &str) -> String {
@@ -210,15 +248,14 @@ mod tests {
 
     #[test]
     fn dates_use_the_cloudtrail_format() {
-        let time = Timestamp { seconds: 1_618_253_910, nanos: 0 };
-        assert_eq!(cloudtrail_date(&time).unwrap(), "Apr 12, 2021, 6:58:30 PM");
+        assert_eq!(cloudtrail_date(1_618_253_910).unwrap(), "Apr 12, 2021, 6:58:30 PM");
     }
 
     #[test]
     fn long_values_are_truncated_to_prefix_length_and_hash() {
         let (short, long) = ("x".repeat(500), "\n".repeat(5000));
         let all = Parameters::new().text("keyId", &Some(short.clone())).text("policy", &Some(long));
-        let told = serde_json::to_value(all.clone().truncate_to(4096)).unwrap();
+        let told = serde_json::to_value(all.clone().truncate_to(8192)).unwrap();
         assert_eq!(told["keyId"], short);
         let policy = told["policy"].as_str().unwrap();
         assert!(policy.starts_with("\n\n") && policy.len() < 400, "{policy}");

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use keystead_audit_store::split_lines;
+
 use crate::sink::Sink;
 
 /// The maximum total size of the kept records. About 30,000 records fit.
@@ -14,18 +16,22 @@ pub struct RecentEvents(Mutex<RecentLines>);
 
 #[derive(Debug, Default, Clone)]
 pub struct RecentLines {
-    /// The records as JSON, oldest first.
+    /// The records as JSON without line feeds, oldest first.
     pub lines: VecDeque<Arc<[u8]>>,
     /// The number of older records that were evicted.
     pub evicted_count: u64,
+    /// The number of records so far, also of those that were evicted or cleared.
+    pub end: u64,
     total_bytes: usize,
 }
 
 impl Sink for RecentEvents {
-    fn append(&self, line: &[u8]) -> io::Result<()> {
+    fn append(&self, lines: &[u8]) -> io::Result<()> {
         let mut kept = self.lock();
-        kept.total_bytes += line.len();
-        kept.lines.push_back(line.into());
+        for line in split_lines(lines) {
+            (kept.total_bytes, kept.end) = (kept.total_bytes + line.len(), kept.end + 1);
+            kept.lines.push_back(line.into());
+        }
         while kept.total_bytes > MAX_BYTES
             && let Some(oldest) = kept.lines.pop_front()
         {
@@ -42,7 +48,8 @@ impl RecentEvents {
     }
 
     pub fn clear(&self) {
-        *self.lock() = RecentLines::default();
+        let mut kept = self.lock();
+        *kept = RecentLines { end: kept.end, ..RecentLines::default() };
     }
 
     fn lock(&self) -> MutexGuard<'_, RecentLines> {

@@ -1,25 +1,52 @@
-//! A destination of audit events.
+//! Further destinations of audit records, besides the files.
 
+use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::os::fd::AsFd;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
 
-/// Receives each event as one line of JSON.
+/// How long a request waits for a reader of standard error.
+const STDERR_TIMEOUT: Duration = Duration::from_millis(200);
+
 pub trait Sink: Send + Sync {
-    /// Writes `line`, which includes its newline, in one write, so that lines never interleave.
-    fn append(&self, line: &[u8]) -> io::Result<()>;
+    /// Writes whole lines of JSON.
+    fn append(&self, lines: &[u8]) -> io::Result<()>;
+}
 
-    fn dir(&self) -> Option<&Path> {
-        None
-    }
+/// Standard error, for development nodes. While nothing reads it, lines are dropped.
+pub struct LossyStderr(Mutex<Handover>);
 
-    /// Reopens the sink's file by its path. If that fails, the previous file stays in use.
-    fn reopen(&self) -> io::Result<()> {
-        Ok(())
+struct Handover {
+    lines: Sender<Vec<u8>>,
+    written: Receiver<()>,
+    is_blocked: bool,
+}
+
+impl LossyStderr {
+    pub fn new() -> io::Result<Self> {
+        // Do not use `io::stderr`: a blocked write would keep its lock from all other threads.
+        let mut stderr = File::from(io::stderr().as_fd().try_clone_to_owned()?);
+        let ((lines, to_write), (report, written)) = (mpsc::channel::<Vec<u8>>(), mpsc::channel());
+        thread::Builder::new().name("audit-stderr".into()).spawn(move || {
+            for lines in to_write {
+                let _ = stderr.write_all(&lines);
+                let _ = report.send(());
+            }
+        })?;
+        Ok(Self(Mutex::new(Handover { lines, written, is_blocked: false })))
     }
 }
 
-impl Sink for io::Stderr {
-    fn append(&self, line: &[u8]) -> io::Result<()> {
-        self.lock().write_all(line)
+impl Sink for LossyStderr {
+    fn append(&self, lines: &[u8]) -> io::Result<()> {
+        let mut handover = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !handover.is_blocked || handover.written.try_recv().is_ok() {
+            handover.lines.send(lines.to_vec()).map_err(io::Error::other)?;
+            handover.is_blocked = handover.written.recv_timeout(STDERR_TIMEOUT).is_err();
+        }
+        Ok(())
     }
 }

@@ -1,57 +1,244 @@
-//! Writes audit events to their sinks.
+//! The audit trail, as the rest of a node uses it.
 
 use std::io;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use keystead_audit_store::{Retention, Store};
+use keystead_state::View;
+use keystead_state::proto::ChangeRecord;
+use keystead_types::{NodeId, Region, UnixMillis};
+
+use crate::change::{change_id, changes_after};
 use crate::event::Event;
-use crate::file::LineFile;
+use crate::io_error::at;
+use crate::outputs::Outputs;
+use crate::plain_file::{PlainFile, Rotation};
+use crate::queue::{Batch, Queue};
+use crate::reserve::Reserve;
 use crate::sink::Sink;
+use crate::strangers::Strangers;
+use crate::writer::{self, Shared, lock};
+use crate::{AsText, Parameters, RecentEvents};
 
-/// The initial capacity of a line buffer, enough for most lines.
-const LINE_CAPACITY: usize = 1536;
+const RESERVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct TrailOptions {
+    pub region: Region,
+    /// The time of the events that the trail writes about itself.
+    pub clock: fn() -> UnixMillis,
+    pub store: Option<(PathBuf, Retention)>,
+    pub plain_file: Option<PathBuf>,
+    pub rotation: Option<Rotation>,
+    /// What searches read if there is no store.
+    pub recent: Option<Arc<RecentEvents>>,
+    pub sinks: Vec<Arc<dyn Sink>>,
+    pub syncs_before_reply: bool,
+}
+
+impl TrailOptions {
+    /// Returns the options of a trail that writes nowhere.
+    pub fn new(region: Region, clock: fn() -> UnixMillis) -> Self {
+        Self {
+            region,
+            clock,
+            store: None,
+            plain_file: None,
+            rotation: None,
+            recent: None,
+            sinks: Vec::new(),
+            syncs_before_reply: false,
+        }
+    }
+}
+
+/// A record was not written. The request that it belongs to must not be answered.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("the audit trail cannot be written: {0}")]
+pub struct NotRecorded(Arc<str>);
 
 pub struct AuditTrail {
-    sinks: Vec<Arc<dyn Sink>>,
+    shared: Arc<Shared>,
+    recent: Option<Arc<RecentEvents>>,
 }
 
 impl AuditTrail {
-    /// Creates a trail that writes each event to all of `sinks`, in their order.
-    pub fn new(sinks: Vec<Arc<dyn Sink>>) -> Self {
-        Self { sinks }
+    pub fn open(options: TrailOptions) -> io::Result<Self> {
+        let TrailOptions { region, clock, plain_file: path, recent, mut sinks, .. } = options;
+        let plain_file = path.as_deref().map(|path| PlainFile::open(path, options.rotation, clock));
+        let plain_file = plain_file.transpose()?;
+        let open = |(dir, retention): (PathBuf, _)| {
+            Store::open(&dir, retention, path.as_deref()).map_err(at(&dir))
+        };
+        let store = options.store.map(open).transpose()?;
+        let reserve =
+            store.as_ref().map(|store| Reserve::open(store.dir(), store.retention().max_bytes));
+        sinks.splice(..0, recent.iter().map(|recent| recent.clone() as Arc<dyn Sink>));
+        let shared = Arc::new(Shared {
+            region,
+            clock,
+            syncs_before_reply: options.syncs_before_reply,
+            queue: Queue::default(),
+            outputs: Outputs { plain_file, sinks, store },
+            strangers: Mutex::new(Strangers::new()),
+            // A disk without room for one more file must not keep the node from voting.
+            reserve: reserve.and_then(Result::ok).map(Mutex::new),
+            last_change: Mutex::new(None),
+            sync_error: Mutex::new(None),
+        });
+        writer::start(&shared)?;
+        Ok(Self { shared, recent })
     }
 
-    /// Creates a trail that appends to a file. A missing file is created with mode 0600.
-    pub fn open_file(path: &Path) -> io::Result<Self> {
-        Ok(Self::new(vec![Arc::new(LineFile::open(path)?)]))
+    pub fn store(&self) -> Option<&Store> {
+        self.shared.outputs.store.as_ref()
     }
 
-    pub fn to_stderr() -> Self {
-        Self::new(vec![Arc::new(io::stderr())])
+    pub fn recent(&self) -> Option<&RecentEvents> {
+        self.recent.as_deref()
     }
 
-    /// Writes one event. If this fails, the caller must not answer the audited request.
-    pub fn append(&self, event: &Event) -> io::Result<()> {
-        let mut line = Vec::with_capacity(LINE_CAPACITY);
-        serde_json::to_writer(&mut line, event)?;
-        line.push(b'\n');
-        self.sinks.iter().try_for_each(|sink| sink.append(&line))
-    }
-
-    /// Returns the directory of the audit file, if there is one.
+    /// Returns the directory whose disk the trail needs.
     pub fn dir(&self) -> Option<&Path> {
-        self.sinks.iter().find_map(|sink| sink.dir())
+        self.store().map(Store::dir).or_else(|| self.shared.outputs.plain_file.as_ref()?.dir())
     }
 
-    /// Returns whether there is disk space for more events.
-    pub fn has_free_space(&self) -> bool {
-        // If `statvfs` fails, assume free space: the next write will report any problem.
-        let stat = self.dir().and_then(|folder| rustix::fs::statvfs(folder).ok());
-        stat.is_none_or(|stat| stat.f_bavail > 0)
+    async fn submit(&self, fill: impl FnOnce(&mut Batch)) -> Result<(), NotRecorded> {
+        self.shared.queue.submit(fill).await.map_err(NotRecorded)
     }
 
-    /// Reopens the audit file by its path. If that fails, the previous file stays in use.
-    pub fn reopen(&self) -> io::Result<()> {
-        self.sinks.iter().try_for_each(|sink| sink.reopen())
+    /// Writes an event, and its copies for other accounts.
+    pub async fn record(&self, event: Event) -> Result<(), NotRecorded> {
+        if event.is_unauthenticated() && !lock(&self.shared.strangers).admit(&event) {
+            return Ok(());
+        }
+        let is_change = event.is_local_change();
+        let lines = event.into_lines();
+        self.submit(|batch| add_lines(batch, &lines, is_change)).await
+    }
+
+    /// Writes an event without waiting for the result.
+    pub fn record_later(&self, event: Event) {
+        let is_change = event.is_local_change();
+        let lines = event.into_lines();
+        self.shared.queue.push(|batch| add_lines(batch, &lines, is_change));
+    }
+
+    /// Returns an event that the node causes. It has no account.
+    pub fn node_event(&self, name: &'static str, details: Parameters) -> Event {
+        Event::of_node(name, &self.shared.region, (self.shared.clock)(), details)
+    }
+
+    /// Writes the event of an operator's call. If the trail cannot be written, uses the reserve.
+    pub async fn record_operator(&self, mut event: Event) -> Result<(), NotRecorded> {
+        event.aws_region.get_or_insert_with(|| AsText(self.shared.region.clone()));
+        let (is_read_only, is_change) = (event.read_only == Some(true), event.is_local_change());
+        let lines = event.into_lines();
+        let written = self.submit(|batch| {
+            add_lines(batch, &lines, is_change);
+            batch.syncs |= is_change;
+        });
+        let Err(failure) = written.await else { return Ok(()) };
+        let shared = self.shared.clone();
+        let reserving = tokio::task::spawn_blocking(move || {
+            shared
+                .reserve
+                .as_ref()
+                .is_some_and(|reserve| lock(reserve).add(&lines, is_read_only).is_ok())
+        });
+        match tokio::time::timeout(RESERVE_TIMEOUT, reserving).await {
+            Ok(Ok(true)) => Ok(()),
+            _ => Err(failure),
+        }
+    }
+
+    /// Checks that an operator's change can be recorded, if only in the reserve.
+    pub async fn check_for_operator(&self) -> Result<(), NotRecorded> {
+        let reserve = self.shared.reserve.as_ref().and_then(|reserve| reserve.try_lock().ok());
+        if reserve.map(|reserve| reserve.has_room_for_change()) == Some(true) {
+            return Ok(());
+        }
+        self.check().await
+    }
+
+    /// Checks that the files can be written now.
+    pub async fn check(&self) -> Result<(), NotRecorded> {
+        self.submit(|batch| batch.checks = true).await
+    }
+
+    /// Checks the files only if the last write failed.
+    pub async fn check_after_failure(&self) -> Result<(), NotRecorded> {
+        if self.has_failed() { self.check().await } else { Ok(()) }
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.shared.queue.has_failed.load(Ordering::Relaxed)
+    }
+
+    /// Writes the replicated records of changes that are new in `view`. `node` is this node.
+    pub async fn record_changes(&self, node: NodeId, view: Arc<View>) -> Result<(), NotRecorded> {
+        if self.unwritten_changes(&view).next().is_none() {
+            return Ok(());
+        }
+        self.submit(|batch| {
+            if batch.view.as_ref().is_none_or(|(_, old)| old.applied_index() < view.applied_index())
+            {
+                batch.view = Some((node, view));
+            }
+        })
+        .await
+    }
+
+    pub fn unwritten_changes<'v>(
+        &self,
+        view: &'v View,
+    ) -> impl Iterator<Item = &'v ChangeRecord> + use<'v> {
+        changes_after(view, *lock(&self.shared.last_change))
+    }
+
+    /// Returns the number of the last replicated change that is written.
+    pub fn written_through(&self, view: &View) -> u64 {
+        let last =
+            lock(&self.shared.last_change).filter(|last| last.stream == change_id(view, 0).stream);
+        last.map_or(0, |last| last.number)
+    }
+
+    /// Writes the lines of changes that another member made but has not written.
+    pub async fn adopt(&self, lines: Vec<u8>) -> Result<(), NotRecorded> {
+        self.submit(|batch| {
+            batch.lines.extend(lines);
+            batch.syncs = true;
+        })
+        .await
+    }
+
+    /// Waits until all records so far are on disk.
+    pub async fn sync(&self) -> Result<(), NotRecorded> {
+        self.submit(|batch| batch.syncs = true).await
+    }
+
+    /// Opens the plain file again by its path. If that fails, the previous file stays in use.
+    pub fn reopen(&self) {
+        self.shared.queue.push(|batch| batch.reopens = true);
+    }
+
+    /// Writes what waits, and takes no further records.
+    pub async fn close(&self) -> Result<(), NotRecorded> {
+        self.submit(|batch| (batch.syncs, batch.is_last) = (true, true)).await
+    }
+}
+
+impl Drop for AuditTrail {
+    fn drop(&mut self) {
+        self.shared.queue.push(|batch| batch.is_last = true);
+    }
+}
+
+fn add_lines(batch: &mut Batch, lines: &[u8], is_change: bool) {
+    batch.lines.extend_from_slice(lines);
+    if is_change {
+        batch.local_changes.extend_from_slice(lines);
     }
 }

@@ -44,7 +44,12 @@ impl Client {
 
     /// Calls a KMS operation on a new connection.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
-        let request = self.kms_request(operation, serde_json::to_vec(input)?)?;
+        self.call_service("kms", &format!("TrentService.{operation}"), input).await
+    }
+
+    /// Calls a service that speaks AWS JSON. `target` is the whole `x-amz-target`.
+    pub async fn call_service(&self, service: &str, target: &str, input: &Value) -> Result<Value> {
+        let request = self.json_request(service, target, serde_json::to_vec(input)?)?;
         let response = send(&self.endpoint, request).await?;
         self.parse_response((response.status().as_u16(), response.into_body()))
     }
@@ -56,7 +61,11 @@ impl Client {
         operation: &str,
         input: &Value,
     ) -> Result<Value> {
-        let mut request = self.kms_request(operation, serde_json::to_vec(input)?)?;
+        let mut request = self.json_request(
+            "kms",
+            &format!("TrentService.{operation}"),
+            serde_json::to_vec(input)?,
+        )?;
         let mut url = self.endpoint.clone().into_parts();
         url.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = url.try_into().context("the endpoint needs https:// or http://")?;
@@ -102,10 +111,14 @@ impl Client {
         sts::call_sts(&self.endpoint, request).await
     }
 
-    fn kms_request(&self, operation: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {
-        let target = format!("TrentService.{operation}");
-        let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &target)];
-        self.signed_request("kms", &headers, body)
+    fn json_request(
+        &self,
+        service: &str,
+        target: &str,
+        body: Vec<u8>,
+    ) -> Result<Request<Full<Bytes>>> {
+        let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", target)];
+        self.signed_request(service, &headers, body)
     }
 
     fn signed_request(

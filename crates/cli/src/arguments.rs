@@ -91,6 +91,18 @@ impl RegionArguments {
         self.node.connect().await
     }
 
+    /// Returns whether no option names a node.
+    pub fn is_default_node(&self) -> bool {
+        let NodeArguments { data_dir, config, address, .. } = &self.node;
+        data_dir.is_none() && config.is_none() && address.is_none()
+    }
+
+    /// Returns the value of `--key` if there is no `--address` for which it could be a file.
+    pub fn key_without_address(&self) -> Option<String> {
+        let key = self.node.key.as_ref().filter(|_| self.node.address.is_none());
+        key.map(|key| key.display().to_string())
+    }
+
     /// Returns the Region's name. An empty name means the node's only Region.
     pub fn region_name(&self) -> String {
         self.region.as_ref().map(ToString::to_string).unwrap_or_default()

@@ -10,15 +10,18 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::{AdminClient, IntoMessage, ResponseStream};
 use keystead_admin_api::proto;
+use keystead_audit::{AsText, Commit, Event, Operator, Parameters};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, WrappedRootKey};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{RecoveredNode, RecoverySource};
 use keystead_lifecycle::restore_check;
+use keystead_node::audit::open_audit;
 use keystead_node::setup::{ensure_join_secret, local_member};
 use keystead_server::admin::DataDirectoryLock;
 use keystead_server::reinterpreted_statements;
+use keystead_state::AUDIT_VERSION;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
@@ -334,7 +337,7 @@ async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
     );
     confirm(yes, "Restore it?")?;
-    recover_into_data_dir(&config, source)
+    recover_into_data_dir(&config, source, "RestoreBackup").await
 }
 
 /// Runs `keystead cluster recover`.
@@ -359,7 +362,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     );
     eprint_line("again only with empty data directories.");
     confirm(*yes, "Make this node the only member of the cluster?")?;
-    recover_into_data_dir(&config, source)
+    recover_into_data_dir(&config, source, "RecoverCluster").await
 }
 
 async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Result<()> {
@@ -422,12 +425,29 @@ fn usable_seals(config: &Config, roots: &[WrappedRootKey]) -> Result<Vec<Seal>> 
     Ok(seals)
 }
 
-fn recover_into_data_dir(config: &Config, source: RecoverySource) -> Result<()> {
+async fn recover_into_data_dir(
+    config: &Config,
+    source: RecoverySource,
+    operation: &'static str,
+) -> Result<()> {
     let clock: UnixMillis = source.view().clock();
     let seals = usable_seals(config, source.view().wrapped_root_keys())?;
     ensure_join_secret(config)?;
-    let RecoveredNode { node, incarnation, old_data_dir } =
-        source.recover_into(&config.data_dir, local_member(config, None), &seals)?;
+    let mut event =
+        Operator::this_process().admin_call_event(operation, keystead_region::clock::now());
+    let parameters = Parameters::new().text_if_any("stateTime", &clock.to_string());
+    event.set_parameters(parameters.count("stateIndex", source.view().applied_index()));
+    (event.aws_region, event.commit) = (Some(AsText(config.region.clone())), Commit::Unreplicated);
+    let is_replicated = source.view().cluster_version() >= AUDIT_VERSION;
+    let RecoveredNode { node, incarnation, old_data_dir } = source.recover_into(
+        &config.data_dir,
+        local_member(config, None),
+        &seals,
+        Some(event.clone()),
+    )?;
+    if !is_replicated && let Err(error) = record_locally(config, event).await {
+        eprint_line(&format!("This is not in the audit trail: {error:#}"));
+    }
     print_line(&format!("{} continues from {clock} as node {node},", config.region))?;
     print_line(&format!(
         "in incarnation {incarnation}. Start it with `keystead server`; let new nodes join it."
@@ -436,4 +456,10 @@ fn recover_into_data_dir(config: &Config, source: RecoverySource) -> Result<()> 
         Some(folder) => print_line(&format!("Delete {} when everything works.", folder.display())),
         None => Ok(()),
     }
+}
+
+async fn record_locally(config: &Config, event: Event) -> Result<()> {
+    let trail = open_audit(config)?;
+    trail.record_operator(event).await?;
+    Ok(trail.close().await?)
 }

@@ -10,17 +10,18 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
+use keystead_audit::{Operator, Parameters};
 use keystead_config::{Config, parse_duration};
 use keystead_crypto::seal::{WrappedRootKey, passphrase, shares};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::cluster;
-use keystead_node::setup::{
-    build_node_setup, ensure_join_secret, open_audit, read_join_credential,
-};
+use keystead_node::audit::open_audit;
+use keystead_node::setup::{build_node_setup, ensure_join_secret, read_join_credential};
 use keystead_node::{declared, serve};
 use keystead_raft::peer::join::Admission;
 use keystead_raft::peer::{ClusterIdentity, GrpcTransport};
 use keystead_region::accounts::{self, NewAccount};
+use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
 use serde_json::{Value, json};
@@ -221,12 +222,23 @@ async fn init(
     let server = Arc::new(server);
     let founding = async {
         bootstrap_cluster(&config, &server, account).await?;
+        // The record waits in the replicated state until the node starts.
+        let mut event = Operator::this_process().admin_call_event("InitCluster", clock::now());
+        let ids: Vec<_> = seals.iter().map(|seal| seal.id().to_owned()).collect();
+        event.set_parameters(
+            Parameters::new().text_if_any("account", &account.to_string()).text_list("seals", &ids),
+        );
+        server.replicate(event).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
         print_root_access_keys(&declared::apply(&server, audit, state, path).await?)?;
         print_line(&format!("Applied {}.", path.display()))
     };
     let outcome = founding.await;
-    outcome.and(serve::stop_region(&server).await)
+    if let Some((_, _, audit)) = &declared {
+        // If this fails, the records of the steps are still in the replicated state.
+        let _ = audit.close().await;
+    }
+    outcome.and(serve::stop_node(&server).await)
 }
 
 /// Fails if a seed node belongs to a cluster, because this node should then join that cluster.

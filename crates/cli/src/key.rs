@@ -11,6 +11,7 @@ use keystead_aws_client::{Client, json_string_field};
 use serde_json::{Value, json};
 
 use crate::arguments::AdminKeyArguments;
+use crate::audit::usage;
 use crate::output::{self, OutputFormat};
 use crate::{deletion, erasure, import, withdraw};
 
@@ -53,6 +54,8 @@ enum KeyCommand {
         /// Key id, ARN or alias.
         key: String,
     },
+    /// Show who used a key, how often, when last and through which service, by the audit trail.
+    Usage(usage::UsageArguments),
     /// Import key material from a file; it is wrapped before it is sent.
     Import(import::ImportArguments),
     /// Rotate the key material of a key now; existing ciphertexts still decrypt.
@@ -110,6 +113,7 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
             let answer = client().await?.call("DescribeKey", &json!({ "KeyId": key })).await?;
             output::print_object(json, &answer["KeyMetadata"])
         }
+        KeyCommand::Usage(arguments) => usage::run(client().await?, json, arguments).await,
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
         KeyCommand::Rotate { key_id } => {
             let input = json!({ "KeyId": key_id });

@@ -3,6 +3,7 @@
 mod account;
 mod apply;
 mod arguments;
+mod audit;
 mod backup;
 mod break_glass;
 mod cluster;
@@ -110,6 +111,9 @@ enum Command {
     WhoCan(explain::WhoCanArguments),
     /// List publicly accessible and published keys, old and root access keys, and unsafe settings.
     Report(explain::ReportArguments),
+    /// Search, export and verify the audit trail.
+    #[command(subcommand)]
+    Audit(Box<audit::AuditCommand>),
     /// Create, list, describe and use keys.
     Key(key::KeyArguments),
     /// Print temporary credentials for an OIDC token, in the format of `credential_process`.
@@ -184,6 +188,7 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Status(arguments) => status::run(arguments).await,
             Command::WhoCan(arguments) => explain::who_can(arguments).await,
             Command::Report(arguments) => explain::report(arguments).await,
+            Command::Audit(command) => Box::pin(audit::run(*command)).await,
             Command::Key(arguments) => key::run(arguments).await,
             Command::Credentials(arguments) => credentials::run(arguments).await,
             Command::Token(arguments) => token::run(arguments).await,

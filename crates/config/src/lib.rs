@@ -4,6 +4,7 @@
 //! is rejected, and the error suggests the nearest valid name. Durations and sizes need units.
 #![forbid(unsafe_code)]
 
+mod audit;
 mod client_ca;
 pub mod declared;
 mod external;
@@ -38,6 +39,7 @@ use keystead_types::{AccountId, Region};
 use read::{SettingsReader, env_var, expand_home, misspelt_env_vars, parse_size};
 use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
+pub use audit::AuditConfig;
 pub use external::ExternalConfig;
 pub use read::{is_plausible_path, parse_duration};
 pub use redacted_config::RedactedConfig;
@@ -83,7 +85,7 @@ pub struct Config {
     /// The seals that the node opens automatically; empty if operators must unseal it.
     pub seals: AutomaticSeals,
     pub backups: Option<BackupConfig>,
-    pub audit_file: PathBuf,
+    pub audit: AuditConfig,
     /// How often the node writes to the replicated state when each key was last used.
     pub usage_report_interval: Duration,
     /// The time within which deleted key material is erased from the disk.
@@ -209,7 +211,7 @@ impl Config {
             client_cas: client_authorities,
             seals: seals::read_seals(&read)?,
             backups: read_backups(&read)?,
-            audit_file: expand_home(&read.required_text("audit", "path")?)?,
+            audit: audit::read_audit(&read)?,
             usage_report_interval: read_duration_in_keys_section(
                 &read,
                 "use_interval",

@@ -306,7 +306,7 @@ fn edit_distance(a: &str, b: &str) -> usize {
 }
 
 pub fn parse_duration(text: &str) -> Result<Duration> {
-    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
+    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
     parse_with_unit(text, &units).map(Duration::from_millis)
 }
 

@@ -9,7 +9,9 @@ use keystead_access::conditions::{ConditionInputs, KeyProperties, RequestSource}
 use keystead_access::context::RequestContext;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
+use keystead_audit::{Event, owner_event_id};
 use keystead_nitro::Attestation;
+use keystead_region::change_record::ChangeRecord;
 use keystead_region::paging::Paginator;
 use keystead_region::region::RegionServer;
 use keystead_state::{Grant, Key, KeyUse, View, proto};
@@ -32,6 +34,8 @@ pub struct Call<'a> {
     pub recipient: Option<&'a Attestation>,
     /// The log index of the View that the request read, or of the change that it made.
     pub log_index: AtomicU64,
+    /// The audit record that the request's command carries. `None` for a read-only operation.
+    pub record: Option<Box<ChangeRecord>>,
 }
 
 impl Call<'_> {
@@ -167,8 +171,23 @@ impl Call<'_> {
         let RequestContext { request_id, event_id, arrived_at, .. } = *self.request;
         // Use the replicated clock if the node's clock is behind it.
         let at = arrived_at.max(self.view.clock());
-        for key in self.keys().map(|key| key.id) {
-            self.region.key_uses.record(KeyUse { key, at, operation, request_id, event_id });
+        for key in self.keys() {
+            let is_own = key.account == self.account();
+            let event_id = if is_own { event_id } else { owner_event_id(event_id, key.account) };
+            self.region.key_uses.record(KeyUse {
+                key: key.id,
+                at,
+                operation,
+                request_id,
+                event_id,
+            });
+        }
+    }
+
+    /// Adds the expected response to the audit record, before the command that carries it is proposed.
+    pub fn describe_change(&self, describe: impl FnOnce(&mut Event)) {
+        if let Some(record) = &self.record {
+            describe(&mut record.event());
         }
     }
 

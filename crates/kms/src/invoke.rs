@@ -8,7 +8,7 @@ use keystead_access::caller::Caller;
 use keystead_access::context::RequestContext;
 use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_api::{Error, Message, Wire};
-use keystead_audit::{Event, KMS_SOURCE};
+use keystead_audit::{Commit, Event, KMS_SOURCE};
 use keystead_state::View;
 
 use crate::call::Call;
@@ -40,7 +40,7 @@ impl<M: Message> Input<M> {
 
 impl Kms {
     /// Authenticates, throttles, validates, authorises, executes and audits one call of `O`. The
-    /// future must be polled to its end, because otherwise a change could lack its audit event.
+    /// future must be polled to its end, because otherwise a use of a key could lack its audit event.
     pub async fn invoke<O: Operation>(
         &self,
         request: &RequestContext,
@@ -96,6 +96,7 @@ where
         event.set_parameters(operation.audit_parameters(input));
         request_steps::check_via_service(&call, &O::RULES)?;
         if O::EMPTY_REPLY && request_steps::already_succeeded(&call)? {
+            event.commit = Commit::Repeated;
             return Ok(O::Output::default());
         }
 
@@ -110,13 +111,21 @@ where
         )
         .await?;
         let output = match replay_response::<O>(&call, input)? {
-            Some(output) => output,
+            Some(output) => {
+                event.commit = Commit::Repeated;
+                output
+            }
             None => {
                 operation.check(&call, input)?;
                 request_steps::check_keys(&call, &O::RULES).await?;
                 operation.check_key_supports(&call, input)?;
                 request_steps::stop_if_dry_run(dry_run && !executes_in_dry_run)?;
-                let output = operation.execute(&call, input).await?;
+                if !O::READ_ONLY {
+                    request_steps::prepare_change_record(&mut call, unsafe_use, event);
+                }
+                let output = operation.execute(&call, input).await;
+                call.record.iter().for_each(|record| record.report_to(event));
+                let output = output?;
                 request_steps::stop_if_dry_run(dry_run)?;
                 call.record_key_usage();
                 output

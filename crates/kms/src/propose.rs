@@ -3,6 +3,7 @@
 use keystead_access::author::{Author, StateChange};
 use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_state::Command;
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{AliasArn, KeyState, Origin};
@@ -28,11 +29,20 @@ pub async fn submit_allowing_rejection(
     call: &Call<'_>,
     operation: impl Into<StateChange>,
 ) -> Result<outcome::Result, Failure> {
+    submit_command(call, command(call, operation.into())?).await
+}
+
+pub fn command(call: &Call<'_>, operation: StateChange) -> Result<Command, Error> {
     let author = Author { caller: &call.caller, view: &call.view };
     let mut command = author.command(call.idempotency_key()?, operation);
     call.region.settings.quotas.resources.add_to_command(&mut command);
+    Ok(command)
+}
+
+/// Like [`submit_allowing_rejection`], for the result of [`command`].
+pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome::Result, Failure> {
     let _step = call.request.trace.child_span("commit");
-    let applied = call.region.propose(command).await?;
+    let applied = call.region.propose_recorded(command, call.record.as_deref()).await?;
     call.record_log_index(applied.index);
     match applied.outcome.result {
         Some(outcome::Result::Stale(_)) => Err(Failure::Stale),

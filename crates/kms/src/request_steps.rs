@@ -12,6 +12,7 @@ use keystead_access::resource::{RequestedName, ResolvedTarget};
 use keystead_api::{Error, messages};
 use keystead_audit::Event;
 use keystead_nitro::Attestation;
+use keystead_region::change_record::ChangeRecord;
 use keystead_region::security::UnsafeUse;
 use keystead_region::throttle::{Admitted, Class};
 use keystead_types::KmsArn;
@@ -46,6 +47,7 @@ pub(crate) fn begin_call<'a>(
         operation,
         resources,
         recipient: None,
+        record: None,
     };
     Ok((call, !is_first || class.is_some()))
 }
@@ -120,6 +122,7 @@ pub(crate) async fn authorise<'a>(
             event,
         )?
     };
+    event.is_authorised = true;
     create_missing_managed_keys(call, plan.dry_run, event).await?;
     Ok((admitted, unsafe_use))
 }
@@ -129,7 +132,10 @@ fn audit_resources(call: &Call<'_>, event: &mut Event) {
     for resource in &call.resources {
         match (&resource.resolved_target, &resource.requested_name) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
-                event.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
+                event.add_resource(key.account, &call.key_arn(key));
+                if let ResolvedTarget::Grant { grant, .. } = &resource.resolved_target {
+                    event.additional_data_mut().grant_id = Some(grant.id.to_string());
+                }
                 if let Some(stored) = &key.backing_key {
                     let data = event.additional_data_mut();
                     data.custom_key_store_id = Some(stored.store_id.to_string());
@@ -137,7 +143,7 @@ fn audit_resources(call: &Call<'_>, event: &mut Event) {
                 }
             }
             (ResolvedTarget::Alias(_), RequestedName::Arn(KmsArn::Alias(arn))) => {
-                event.add_resource(arn.account, KmsArn::Alias(arn.clone()));
+                event.add_resource(arn.account, arn);
             }
             _ => {}
         }
@@ -159,7 +165,7 @@ async fn create_missing_managed_keys(
             false => managed_keys::create(call, pending).await?,
         };
         let arn = call.key_arn(&key);
-        event.add_resource(arn.account, KmsArn::Key(arn));
+        event.add_resource(arn.account, &arn);
         call.resources[at].resolved_target = ResolvedTarget::Key(key);
     }
     Ok(())
@@ -205,6 +211,17 @@ async fn wait_for_peer_sync(call: &Call<'_>, rules: &Rules) -> Result<(), Failur
 /// If `ends_here`, fails with `DryRunOperationException`, which means the request would succeed.
 pub(crate) fn stop_if_dry_run(ends_here: bool) -> Result<(), Error> {
     if ends_here { Err(messages::dry_run_would_succeed()) } else { Ok(()) }
+}
+
+/// Prepares the audit record that the command of a request will carry.
+pub(crate) fn prepare_change_record(
+    call: &mut Call<'_>,
+    unsafe_use: Option<UnsafeUse>,
+    event: &Event,
+) {
+    let mut event = event.clone();
+    unsafe_use.iter().for_each(|kind| event.add_warning(kind.audit_warning()));
+    call.record = Some(Box::new(ChangeRecord::new(event)));
 }
 
 /// Completes the audit record of a successful request.

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
+use keystead_audit::Event;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_crypto::{CryptoError, random};
@@ -24,6 +25,7 @@ use keystead_raft::traits::Store;
 use keystead_raft::{
     Member, NodeMetadata, NodeMetadataError, OpenError, RocksStore, SnapshotStore, offline,
 };
+use keystead_region::change_record::ChangeRecord;
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_state::proto::{self, Command, command, outcome};
@@ -158,7 +160,8 @@ impl RecoverySource {
     }
 
     /// Formats a data directory for the only node of the recovered cluster, and adds `seals` to the
-    /// cluster's seals. The cluster's earlier data in that directory is moved aside.
+    /// cluster's seals. The cluster's earlier data in that directory is moved aside. From cluster
+    /// version 10 on, `event` becomes the audit record of the recovery.
     ///
     /// # Errors
     /// See [`RecoveryError`]. An error before the stores are swapped leaves `folder` unchanged.
@@ -167,14 +170,17 @@ impl RecoverySource {
         folder: &Path,
         member: Member,
         seals: &[Seal],
+        event: Option<Event>,
     ) -> Result<RecoveredNode, RecoveryError> {
         let incarnation = Incarnation(u64::from_be_bytes(random::bytes()?).max(1));
-        self.begin_incarnation(incarnation, seals)?;
+        let node_id = NodeId(u64::from_be_bytes(random::bytes()?));
+        let audit = event.map(|event| ChangeRecord::new(event).to_command_audit(node_id));
+        self.begin_incarnation(incarnation, seals, audit)?;
         let Self { view, term, keyring, .. } = self;
         let initialised = "invariant: only an initialised state is left";
         let format = NodeMetadata {
             cluster_id: view.cluster_id().expect(initialised),
-            node_id: NodeId(u64::from_be_bytes(random::bytes()?)),
+            node_id,
             region: Region::clone(view.region().expect(initialised)),
             wrapped_root_keys: view.wrapped_root_keys().to_vec(),
             incarnation,
@@ -203,6 +209,7 @@ impl RecoverySource {
         &mut self,
         incarnation: Incarnation,
         seals: &[Seal],
+        audit: Option<proto::CommandAudit>,
     ) -> Result<(), RecoveryError> {
         let cluster = self.view.cluster_id().ok_or(RecoveryError::NoState)?;
         let known =
@@ -218,6 +225,7 @@ impl RecoverySource {
         let command = Command {
             principal: "system".into(),
             time_ms,
+            audit,
             authorised_at: u64::MAX,
             version: required_version(&operation),
             operation: Some(operation),

@@ -84,7 +84,7 @@ pub fn restore_and_verify<'a>(
         let region = backup.info().region.clone();
         let seals = seals.open_available(&backup.info().wrapped_root_keys)?;
         let remains = RecoverySource::from_backup(backup, &seals)?;
-        remains.recover_into(scratch, Member::default(), &seals)?;
+        remains.recover_into(scratch, Member::default(), &seals, None)?;
         let place = DataLocation::Folder(scratch.to_owned());
         let server = NodeSetup::single_node(&region, &place, &seals).open().await?;
         let opened = samples.iter().try_for_each(|sample| verify_sample(&server, sample));

@@ -1,11 +1,9 @@
 //! Automatic rotation of KMS keys.
 
 use keystead_api::Error;
-use keystead_audit::{AuditTrail, Event, Parameters};
-use keystead_region::clock;
 use keystead_region::region::RegionServer;
-use keystead_state::proto::{self, command, outcome};
-use keystead_state::{Key, Outcome, View};
+use keystead_state::proto::{self, command};
+use keystead_state::{Key, View};
 use keystead_types::UnixMillis;
 
 const MAX_ROTATIONS_PER_COMMAND: usize = 100;
@@ -29,22 +27,4 @@ pub async fn due_rotations_command(
     }
     let due = proto::RotateDueKeys { rotations };
     Ok((!due.rotations.is_empty()).then_some(command::Operation::RotateDueKeys(due)))
-}
-
-/// Writes key rotations to the audit trail. A write failure is only logged, because no client is
-/// waiting to receive the error.
-pub fn audit_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Outcome) {
-    let Some(outcome::Result::KeysRotated(rotated)) = &outcome.result else { return };
-    let view = server.view();
-    let ids = rotated.keys.iter().filter_map(proto::KeyRef::key_id);
-    for key in ids.filter_map(|id| view.key(&id)) {
-        let details = Parameters::new().text("keyId", &Some(key.id.to_string()));
-        let service_event_details = Some(details.enum_name("rotationType", "AUTOMATIC"));
-        let event = Event::service_event("RotateKey", server.key_arn(key), clock::now());
-        let written =
-            event.and_then(|event| audit.append(&Event { service_event_details, ..event }));
-        if let Err(error) = written {
-            tracing::error!(%error, key = %key.id, "cannot write a key rotation to the audit trail");
-        }
-    }
 }

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use keystead_api::Error;
-use keystead_audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_state::limits::MAX_KEY_USE_SKEW_MS;
 use keystead_state::proto::{self, command};
@@ -27,7 +26,7 @@ const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs forever. On the leader, it deletes keys whose waiting period has ended, deletes expired
 /// imported material, rotates keys, and advances the replicated clock while the cluster is idle.
-pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
+pub async fn run_due_work(server: &RegionServer) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut last_tick = Instant::now();
@@ -46,11 +45,8 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
         }
         for operation in work {
             last_tick = Instant::now();
-            match server.propose_system(operation).await {
-                Ok(applied) => rotation::audit_rotations(server, audit, &applied.outcome),
-                Err(error) => {
-                    tracing::warn!(%error, region = %server.name(), "scheduled work failed");
-                }
+            if let Err(error) = server.propose_system(operation).await {
+                tracing::warn!(%error, region = %server.name(), "scheduled work failed");
             }
         }
     }

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod admin_listeners;
+pub mod audit;
 pub mod declared;
 pub mod dev;
 pub mod production;

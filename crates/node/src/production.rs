@@ -19,8 +19,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin_listeners::AdminListeners;
+use crate::audit::open_audit;
 use crate::serve::{self, RunningRegions};
-use crate::setup::{load_operator_tls, load_tls, open_audit};
+use crate::setup::{load_operator_tls, load_tls};
 use crate::signals::{ShutdownSignals, reopen_on_sighup};
 use crate::start::{StartedNode, StartingNode};
 
@@ -42,7 +43,9 @@ pub async fn run(
     let exporters =
         config.otlp.as_ref().map(|otlp| otlp.start(&config.name, config.region.as_str()));
     let (exporters, signals) = (exporters.transpose()?, signals.with_stop_request(closing.clone()));
-    let ran = run_node((config, file), signals, (gate, audit), exporters.as_ref()).await;
+    let ran = run_node((config, file), signals, (gate, audit.clone()), exporters.as_ref()).await;
+    // A node that served has closed the trail already.
+    let _ = audit.close().await;
     if let Some(exporters) = exporters {
         exporters.stop().await;
     }

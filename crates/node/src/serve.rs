@@ -46,19 +46,18 @@ pub async fn start_monitoring_listener(
     Ok(address)
 }
 
-/// Stops the Raft nodes of these Regions, even if `outcome`, the result of serving, is an error.
-/// A database that is still open at exit may abort the process.
+/// Closes the audit trails of these Regions, reports their key usage, and stops their Raft nodes,
+/// even if `outcome`, the result of serving, is an error. A database that is still open at exit may abort the process.
 pub async fn shut_down(regions: &[Arc<ServedRegion>], outcome: Result<()>) -> Result<()> {
     let mut stopped = Ok(());
     for region in regions {
-        stopped = stopped.and(stop_region(&region.server).await);
+        tokio::join!(region.cloudtrail.stop(), report_uses_at_shutdown(&region.server));
+        stopped = stopped.and(stop_node(&region.server).await);
     }
     outcome.and(stopped)
 }
 
-/// Records the key usage that this node has not reported yet, and stops the Region's Raft node.
-pub async fn stop_region(region: &RegionServer) -> Result<()> {
-    report_uses_at_shutdown(region).await;
+pub async fn stop_node(region: &RegionServer) -> Result<()> {
     region.node().shutdown().await.with_context(|| format!("stop {}", region.name()))
 }
 

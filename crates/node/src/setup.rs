@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use keystead_audit::AuditTrail;
+use keystead_cloudtrail::DeliveryOptions;
 use keystead_config::{BackupConfig, Config, ExternalConfig};
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
@@ -27,13 +27,6 @@ use keystead_region::region::RequestSettings;
 use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
 use keystead_types::Region;
-
-pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
-    let opened = AuditTrail::open_file(&config.audit_file);
-    let opened =
-        opened.with_context(|| format!("open the audit trail {}", config.audit_file.display()));
-    opened.map(Arc::new)
-}
 
 /// Loads the TLS configuration of the admin listener for remote operators, if there is one.
 pub fn load_operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
@@ -111,7 +104,15 @@ pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptio
         backups: backup_schedule(config, file),
     };
     let kms = kms_options(&config.external, &config.region)?;
-    Ok(RegionOptions { kms, maintenance, enrolment: Enrolment::new(config.cluster.learner) })
+    let delivery = config.audit.delivery.clone();
+    let audit_delivery =
+        delivery.map(|(location, interval)| DeliveryOptions { location, interval });
+    Ok(RegionOptions {
+        kms,
+        maintenance,
+        enrolment: Enrolment::new(config.cluster.learner),
+        audit_delivery,
+    })
 }
 
 pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<KmsOptions> {

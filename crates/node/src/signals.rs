@@ -40,10 +40,7 @@ impl ShutdownSignals {
 /// Reopens the audit file on every SIGHUP.
 pub async fn reopen_on_sighup(mut hangup: Signal, audit: Arc<AuditTrail>) {
     while hangup.recv().await.is_some() {
-        match audit.reopen() {
-            Ok(()) => tracing::info!("SIGHUP: the audit file was opened again"),
-            Err(error) => tracing::error!(%error, "SIGHUP: the audit file cannot be opened"),
-        }
+        audit.reopen();
     }
 }
 

@@ -23,7 +23,6 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use keystead_api::Error;
-use keystead_audit::AuditTrail;
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::region::{RegionIdentity, RegionPublicKeys};
 use keystead_region::error::RegionError;
@@ -148,16 +147,15 @@ pub fn add_peer(
 /// This node's side of the protocol between Regions. It sends to and receives from all peers.
 pub struct PeerExchange {
     region: Arc<RegionServer>,
-    audit: Arc<AuditTrail>,
     transport: OnceLock<Arc<dyn RegionTransport>>,
     identity: OnceLock<Arc<RegionIdentity>>,
     sessions: Sessions,
 }
 
 impl PeerExchange {
-    pub fn new(region: Arc<RegionServer>, audit: Arc<AuditTrail>) -> Arc<Self> {
+    pub fn new(region: Arc<RegionServer>) -> Arc<Self> {
         let (transport, identity) = (OnceLock::new(), OnceLock::new());
-        Arc::new(Self { region, audit, transport, identity, sessions: Sessions::default() })
+        Arc::new(Self { region, transport, identity, sessions: Sessions::default() })
     }
 
     pub fn region(&self) -> &Arc<RegionServer> {

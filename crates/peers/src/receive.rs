@@ -2,12 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use keystead_api::messages;
-use keystead_audit::{Event, EventType};
 use keystead_crypto::random;
 use keystead_crypto::region::ReceiverKeys;
-use keystead_region::clock;
-use keystead_state::Key;
 use keystead_state::proto::{self, command, outcome};
 use prost::Message;
 
@@ -59,7 +55,7 @@ impl PeerExchange {
             self.region.propose_system(command::Operation::ReceiveMessages(receive)).await?;
         let through = match applied.outcome.result {
             Some(outcome::Result::MessagesReceived(received)) => {
-                self.audit_received_changes(&received);
+                warn_of_discarded_changes(&received);
                 received.through
             }
             Some(outcome::Result::Rejected(rejected)) => {
@@ -72,50 +68,12 @@ impl PeerExchange {
     }
 }
 
-impl PeerExchange {
-    /// Writes an audit event for each change that a peer made to a key. A write failure is only
-    /// logged, because the peer must still get its `Receipt`.
-    fn audit_received_changes(&self, received: &proto::MessagesReceived) {
-        let view = self.region.view();
-        for (keys, operation) in [
-            (&received.created, "CreateKey"),
-            (&received.primaries, "UpdatePrimaryRegion"),
-            (&received.synchronised, "SynchronizeMultiRegionKey"),
-        ] {
-            let ids = keys.iter().filter_map(proto::KeyRef::key_id);
-            for key in ids.filter_map(|id| view.key(&id)) {
-                self.audit_change(operation, key, |event| event.event_type = EventType::AwsApiCall);
-            }
-        }
-        for key in received.given_up.iter().filter_map(proto::KeyRef::key_id) {
-            tracing::warn!(
-                %key,
-                "another Region had failed over from this one; `keystead region report` lists the \
-                 discarded changes"
-            );
-        }
-        let refused = received.refused.iter().filter_map(|refused| refused.key.as_ref()?.key_id());
-        for key in refused.filter_map(|id| view.key(&id)) {
-            let offers = key.multi_region.iter().flat_map(|own| own.refused_offers.last());
-            for offer in offers {
-                let error = messages::replica_refused(&offer.region, offer.reason);
-                self.audit_change("ReplicateKey", key, |event| {
-                    event.error_code = Some(error.code().as_str());
-                    event.error_message = error.message().map(str::to_owned);
-                });
-            }
-        }
-    }
-
-    /// Writes an audit event for a change to `key`. `complete` can add fields to the event first.
-    fn audit_change(&self, name: &'static str, key: &Key, complete: impl FnOnce(&mut Event)) {
-        let event = Event::service_event(name, self.region.key_arn(key), clock::now());
-        let written = event.and_then(|mut event| {
-            complete(&mut event);
-            self.audit.append(&event)
-        });
-        if let Err(error) = written {
-            tracing::error!(%error, key = %key.id, "an event is not in the audit trail");
-        }
+fn warn_of_discarded_changes(received: &proto::MessagesReceived) {
+    for key in received.given_up.iter().filter_map(proto::KeyRef::key_id) {
+        tracing::warn!(
+            %key,
+            "another Region had failed over from this one; `keystead region report` lists the \
+             discarded changes"
+        );
     }
 }

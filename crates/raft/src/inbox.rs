@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use keystead_crypto::seal::WrappedRootKey;
@@ -199,6 +200,11 @@ impl Inbox {
     /// `next` is not encrypted for the keys from the latest call of `new_receiver_keys`.
     pub fn add_pending_root_key(&self, next: NextRootKey) -> Answer<Vec<WrappedRootKey>> {
         self.0.add_pending_root_key(next)
+    }
+
+    pub async fn call(&self, request: Bytes) -> Answer<Bytes> {
+        let service = self.0.member_service.get();
+        service.ok_or_else(|| NoAnswer("it is still starting".to_owned()))?(request).await
     }
 
     /// On the leader, proposes a command that another member forwarded.

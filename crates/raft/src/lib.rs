@@ -27,6 +27,7 @@ mod log;
 mod machine;
 mod member;
 mod member_info;
+mod member_service;
 mod membership;
 mod network;
 mod node;

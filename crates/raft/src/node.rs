@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
@@ -146,6 +146,7 @@ impl Node {
                 rollback_guard: RollbackGuard::default(),
                 log: log.clone(),
                 root_key_receiver: Mutex::default(),
+                member_service: OnceLock::new(),
             });
             let (tasks, reads) =
                 (background::spawn(&core, &options.timings), options.read_consistency);

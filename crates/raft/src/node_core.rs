@@ -1,7 +1,7 @@
 //! The state that all parts of a running node share.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use keystead_crypto::region::ReceiverKeys;
@@ -27,7 +27,7 @@ use crate::requests::Unavailable;
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
 use crate::time::TimeProposer;
-use crate::traits::{Archive, Clock, Entropy};
+use crate::traits::{Archive, Clock, Entropy, MemberService};
 use crate::types::{StoredMembership, TypeConfig};
 
 pub(crate) struct Core {
@@ -64,6 +64,7 @@ pub(crate) struct Core {
     pub(crate) log: LogStore,
     /// The one-time keys for decrypting the message that carries the next root key.
     pub(crate) root_key_receiver: Mutex<Option<ReceiverKeys>>,
+    pub(crate) member_service: OnceLock<MemberService>,
 }
 
 impl Core {

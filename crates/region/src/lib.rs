@@ -3,16 +3,20 @@
 
 pub mod access_key;
 pub mod accounts;
+pub mod change_record;
 pub mod clock;
+mod command_details;
 pub mod convert;
 pub mod error;
 pub mod faults;
 pub mod materials;
 pub mod metrics;
+pub mod operator_call;
 pub mod paging;
 pub mod peer_queries;
 pub mod peer_status;
 pub mod policy_text;
+mod propose;
 pub mod quotas;
 pub mod region;
 pub mod security;

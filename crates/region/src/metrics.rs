@@ -16,6 +16,43 @@ pub fn describe_all() {
     describe_node();
     describe_activity();
     describe_unsafe_uses();
+    describe_audit();
+}
+
+fn describe_audit() {
+    describe_gauge!("keystead_audit_failing", "1 while the audit trail cannot be written, else 0.");
+    describe_gauge!("keystead_audit_bytes", Unit::Bytes, "Size of the audit trail's directory.");
+    describe_gauge!("keystead_audit_max_bytes", Unit::Bytes, "Its limit, `audit.max_size`.");
+    describe_gauge!(
+        "keystead_audit_waiting_changes",
+        "Records of changes that stay in the replicated state until all members have stored them."
+    );
+    describe_gauge!(
+        "keystead_audit_delivery_failing",
+        "1 if the last delivery of audit records to S3 failed, else 0."
+    );
+    describe_counter!(
+        "keystead_audit_dropped_total",
+        "Audit records that retention has dropped, by reason (`age`, `size`)."
+    );
+    describe_counter!(
+        "keystead_audit_counted_total",
+        "Requests of unauthenticated callers that were counted, but got no audit record."
+    );
+    describe_counter!(
+        "keystead_audit_delivery_gaps_total",
+        "Deliveries to S3 that skipped records, because those were gone."
+    );
+    describe_counter!(
+        "keystead_audit_trees_restarted_total",
+        "Logs of the audit trail whose files did not continue their anchor when the node started."
+    );
+    // Prometheus sees the first increase only if the counter already exists.
+    counter!("keystead_audit_dropped_total", "reason" => "age").increment(0);
+    counter!("keystead_audit_dropped_total", "reason" => "size").increment(0);
+    counter!("keystead_audit_counted_total").increment(0);
+    counter!("keystead_audit_delivery_gaps_total").increment(0);
+    counter!("keystead_audit_trees_restarted_total").increment(0);
 }
 
 fn describe_unsafe_uses() {

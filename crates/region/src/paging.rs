@@ -140,7 +140,7 @@ impl<'a> Paginator<'a> {
         id().map(Some).ok_or_else(messages::invalid_marker)
     }
 
-    fn encode_marker(&self, id: &str) -> Result<String, Error> {
+    pub fn encode_marker(&self, id: &str) -> Result<String, Error> {
         let sealed = self.keyring.encrypt_value(Purpose::Token, &self.aad, id.as_bytes());
         Ok(URL_SAFE_NO_PAD.encode(sealed.map_err(|_| messages::internal())?))
     }

@@ -1,24 +1,21 @@
 //! One Region: its Raft node, keyring, caches and settings. A process may serve several Regions,
 //! which share nothing.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_audit::Event;
 use keystead_crypto::cache::MaterialCache;
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::random;
 use keystead_net::workloads::WorkloadMapping;
 use keystead_oidc::Issuers;
-use keystead_raft::{Node, ProposeError, Unavailable};
-use keystead_state::proto::{command, outcome};
-use keystead_state::{
-    AccessKey, Command, IdentityUse, Key, KeyUse, Outcome, View, required_version,
-};
+use keystead_raft::{Node, Unavailable};
+use keystead_state::{AccessKey, IdentityUse, Key, KeyUse, Outcome, View};
 use keystead_types::{KeyArn, KeyId, Region};
 use zeroize::Zeroizing;
 
-use crate::error::RegionError;
 use crate::faults::Faults;
 use crate::peer_status::PeerTracker;
 use crate::quotas::Quotas;
@@ -45,6 +42,8 @@ pub struct RegionServer {
     pub throttle: Throttle,
     pub peer_tracker: PeerTracker,
     pub settings: RequestSettings,
+    /// Audit events that no command could carry, because the cluster version is too old.
+    pub(crate) unreplicated_events: Mutex<Vec<Event>>,
 }
 
 /// The settings of this node that decide which requests it accepts.
@@ -80,6 +79,7 @@ impl RegionServer {
             throttle: Throttle::new(RequestQuotas::default()),
             peer_tracker: PeerTracker::new(),
             settings: RequestSettings::default(),
+            unreplicated_events: Mutex::default(),
         }
     }
 
@@ -112,68 +112,6 @@ impl RegionServer {
     /// Read barrier: waits for a View that includes all writes acknowledged before this call.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Error> {
         self.node.barrier(deadline.into()).await.map_err(|error| unavailable_error(&error))
-    }
-
-    /// Proposes a command through the leader, and waits until it is applied.
-    ///
-    /// # Errors
-    /// The cluster version is too old for the command, or the command was not acknowledged.
-    pub async fn propose(&self, command: Command) -> Result<AppliedCommand, Error> {
-        let view = self.view();
-        if view.is_initialised() && !is_supported(&command, view.cluster_version()) {
-            return Err(messages::cluster_version_too_old());
-        }
-        match self.node.propose(command).await {
-            Ok((outcome, index)) => Ok(AppliedCommand { outcome, index }),
-            Err(ProposeError::Diverged) => Err(unavailable_error(&Unavailable::Diverged)),
-            Err(ProposeError::DiskFull) => {
-                let text = "This node is short of disk space and takes no changes.";
-                Err(Error::new(ErrorCode::KMSInternalException, text))
-            }
-            Err(error) => {
-                tracing::warn!(%error, region = %self.name, "a command was not acknowledged");
-                let text = if error.may_take_effect() {
-                    "The change was not acknowledged in time. It may have been made: check before you \
-                     repeat it."
-                        .to_owned()
-                } else {
-                    format!("Nothing was changed: {error}.")
-                };
-                Err(Error::new(ErrorCode::KMSInternalException, text))
-            }
-        }
-    }
-
-    /// Proposes a command on behalf of the system, not of a client.
-    pub async fn propose_system(
-        &self,
-        operation: command::Operation,
-    ) -> Result<AppliedCommand, Error> {
-        self.propose(Command {
-            // The id makes retries safe during a leader election.
-            request_id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
-            principal: "system".into(),
-            authorised_at: u64::MAX,
-            version: match operation {
-                // All members of a new cluster support this node's version, so start with that.
-                command::Operation::Initialise(_) => self.node.max_cluster_version(),
-                _ => required_version(&operation),
-            },
-            operation: Some(operation),
-            ..Command::default()
-        })
-        .await
-    }
-
-    /// Proposes a system command, waits until it is applied, and turns a rejection into an error.
-    pub async fn propose_system_checked(
-        &self,
-        operation: command::Operation,
-    ) -> Result<(), RegionError> {
-        match self.propose_system(operation).await?.outcome.result {
-            Some(outcome::Result::Rejected(no)) => Err(RegionError::Rejected(no.reason())),
-            _ => Ok(()),
-        }
     }
 
     pub fn decrypt_access_key_secret(
@@ -218,19 +156,12 @@ impl RegionServer {
     }
 }
 
-fn unavailable_error(error: &Unavailable) -> Error {
+pub(crate) fn unavailable_error(error: &Unavailable) -> Error {
     let text = format!("The request was not carried out: {error}.");
     match error {
         Unavailable::Diverged => Error::new(ErrorCode::ServiceUnavailableException, text),
         _ => Error::new(ErrorCode::KMSInternalException, text),
     }
-}
-
-/// Returns whether all members of a cluster of this version understand the command. `RaiseVersion`
-/// always passes, because all members have already reported that they support the new version.
-fn is_supported(command: &Command, cluster_version: u32) -> bool {
-    let raises = matches!(command.operation, Some(command::Operation::RaiseVersion(_)));
-    raises || command.version <= cluster_version
 }
 
 /// Logs that `what` cannot be decrypted, and returns an internal error that does not say why.

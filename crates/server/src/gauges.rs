@@ -21,6 +21,8 @@ pub(crate) fn refresh(readiness: &Readiness) {
     if let Some(folder) = readiness.audit().and_then(|audit| audit.dir()) {
         set_disk_gauges("audit", folder);
     }
+    gauge!("keystead_audit_failing")
+        .set(u8::from(readiness.audit().is_some_and(|audit| audit.has_failed())));
     match readiness.regions() {
         Some(regions) => regions.iter().for_each(|region| set_region_gauges(region)),
         // Readiness checks normally set this gauge, but they do not run until the node has started.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::Stream;
 use futures::stream::unfold;
 use keystead_api::Error;
-use keystead_audit::AuditTrail;
+use keystead_audit::{AuditTrail, NotRecorded};
 use keystead_lifecycle::seals::UnsealGate;
 use keystead_types::Region;
 use tokio::sync::watch;
@@ -51,8 +51,8 @@ pub(crate) enum NotReady {
     #[error(transparent)]
     BarrierFailed(#[from] Error),
     /// Requests would fail, because they cannot be audited.
-    #[error("the disk of the audit trail is full")]
-    AuditDiskFull,
+    #[error(transparent)]
+    AuditFailed(#[from] NotRecorded),
     #[error("{0} is not initialised")]
     NotInitialised(Region),
 }
@@ -77,7 +77,7 @@ impl Readiness {
         Self { unseal_gate: Some(unsealer), ..self }
     }
 
-    /// Sets the audit trail. The process is not ready while the trail's disk is full.
+    /// Sets the audit trail. The process is not ready while that cannot be written.
     #[must_use]
     pub fn with_audit_trail(self, audit: Arc<AuditTrail>) -> Self {
         Self { audit: Some(audit), ..self }
@@ -126,8 +126,8 @@ impl Readiness {
         if *self.draining.borrow() {
             return Err(NotReady::Draining);
         }
-        if self.audit.as_ref().is_some_and(|audit| !audit.has_free_space()) {
-            return Err(NotReady::AuditDiskFull);
+        if let Some(audit) = &self.audit {
+            audit.check().await?;
         }
         for served in self.regions().ok_or_else(|| self.not_started_reason())? {
             let ServedRegion { server: region, enrolment, .. } = &**served;
@@ -200,7 +200,9 @@ impl Readiness {
 #[cfg(test)]
 mod tests {
     use futures::StreamExt;
+    use keystead_audit::TrailOptions;
     use keystead_crypto::seal::Seal;
+    use keystead_region::clock;
 
     use super::*;
     use keystead_lifecycle::boot::{DataLocation, NodeSetup};
@@ -209,7 +211,8 @@ mod tests {
         let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
         let opened =
             NodeSetup::single_node(&name, &DataLocation::Memory, &seals).open_or_initialise();
-        let audit = Arc::new(AuditTrail::to_stderr());
+        let audit =
+            Arc::new(AuditTrail::open(TrailOptions::new(name.clone(), clock::now)).unwrap());
         ServedRegion::new(opened.await.unwrap(), audit, Default::default())
     }
 

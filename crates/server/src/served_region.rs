@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use keystead_audit::AuditTrail;
+use keystead_cloudtrail::{CloudTrail, DeliveryOptions};
 use keystead_kms::{Kms, KmsOptions};
 use keystead_lifecycle::cluster::Enrolment;
 use keystead_lifecycle::issuer_keys::FileJwksStore;
@@ -18,12 +19,14 @@ pub struct RegionOptions {
     pub kms: KmsOptions,
     pub maintenance: MaintenanceSettings,
     pub enrolment: Enrolment,
+    pub audit_delivery: Option<DeliveryOptions>,
 }
 
 /// Owns all components that serve one Region. Each component is given only the others that it uses.
 pub struct ServedRegion {
     pub server: Arc<RegionServer>,
     pub audit: Arc<AuditTrail>,
+    pub cloudtrail: Arc<CloudTrail>,
     pub kms: Kms,
     pub peer_exchange: Arc<PeerExchange>,
     pub enrolment: Enrolment,
@@ -33,11 +36,12 @@ pub struct ServedRegion {
 
 impl ServedRegion {
     pub fn new(server: RegionServer, audit: Arc<AuditTrail>, options: RegionOptions) -> Arc<Self> {
-        let RegionOptions { kms, maintenance, enrolment } = options;
+        let RegionOptions { kms, maintenance, enrolment, audit_delivery } = options;
         let (server, prepared) = (Arc::new(server), PreparedChanges::default());
-        let exchange = PeerExchange::new(server.clone(), audit.clone());
+        let exchange = PeerExchange::new(server.clone());
         let kms = Kms::new(server.clone(), audit.clone(), exchange.clone(), kms);
         Arc::new(Self {
+            cloudtrail: CloudTrail::new(server.clone(), audit.clone(), audit_delivery),
             server,
             audit,
             kms,
@@ -59,7 +63,8 @@ impl ServedRegion {
             tokio::join!(scheduled_backups::run_backups(server, schedule), copies);
         };
         tokio::join!(
-            scheduler::run_due_work(server, &self.audit),
+            scheduler::run_due_work(server),
+            self.cloudtrail.clone().run(),
             scheduler::run_usage_reports(server, maintenance.usage_report_interval),
             erasure::run_erasures(server, maintenance.erase_within),
             server.settings.issuers.run(server.name(), || server.view(), &issuer_keys),

@@ -12,10 +12,12 @@
 #![forbid(unsafe_code)]
 
 mod apply;
+mod audit;
 mod differences;
 mod digest;
 mod erasures;
 mod forward_access_calls;
+mod key_events;
 mod key_ref;
 mod key_stores;
 mod model;
@@ -35,11 +37,14 @@ pub mod proto {
 }
 
 pub use apply::{
-    AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, UnknownCommand, apply, required_version,
+    AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, UnknownCommand, apply,
+    required_version,
 };
+pub use audit::Audit;
 pub use differences::Difference;
 pub use digest::StateDigest;
 pub use erasures::{Erasures, MaterialDeletion};
+pub use key_events::{key_events, may_cause_key_events};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
     AccessKey, Account, Alias, DiscardedChanges, DomainKey, Grant, GrantConstraints,

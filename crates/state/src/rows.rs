@@ -46,6 +46,9 @@ pub(crate) const OUTGOING_MESSAGE: u8 = 0x2C;
 pub(crate) const FORWARDED_CALL: u8 = 0x2D;
 pub(crate) const IDENTITY_USE: u8 = 0x2E;
 pub(crate) const KEY_STORE: u8 = 0x2F;
+pub(crate) const AUDIT: u8 = 0x30;
+pub(crate) const CHANGE_RECORD: u8 = 0x31;
+pub(crate) const ANCHOR: u8 = 0x32;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]
@@ -151,6 +154,18 @@ pub(crate) fn region_stream(region: &Region) -> Vec<u8> {
 
 pub(crate) fn outgoing_message(region: &Region, sequence: u64) -> Vec<u8> {
     row_key(OUTGOING_MESSAGE, &[&name_hash(region.as_str()), &sequence.to_be_bytes()])
+}
+
+pub(crate) fn audit() -> Vec<u8> {
+    vec![AUDIT]
+}
+
+pub(crate) fn change_record(number: u64) -> Vec<u8> {
+    row_key(CHANGE_RECORD, &[&number.to_be_bytes()])
+}
+
+pub(crate) fn anchor(origin: &str) -> Vec<u8> {
+    row_key(ANCHOR, &[&name_hash(origin)])
 }
 
 /// Returns the first 16 bytes of a name's SHA-256. The hash shows only whether two names are equal.

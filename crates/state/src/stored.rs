@@ -30,7 +30,7 @@ struct RecordKind {
 }
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
-const KINDS: [RecordKind; 25] = [
+const KINDS: [RecordKind; 28] = [
     RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -374,6 +374,31 @@ const KINDS: [RecordKind; 25] = [
             into.put_key_store(KeyStore::from_record(decode(value)?)?);
             Some(())
         },
+    },
+    RecordKind {
+        tag: rows::AUDIT,
+        name: "audit",
+        rows: |view| {
+            to_rows(view.audit.record.as_deref(), |_| rows::audit(), Message::encode_to_vec)
+        },
+        load: |into, _, value| decode(value).map(|record| into.put_audit(record)),
+    },
+    RecordKind {
+        tag: rows::CHANGE_RECORD,
+        name: "audit record",
+        rows: |view| {
+            let all = view.audit.changes_after(0);
+            to_rows(all, |change| rows::change_record(change.number), Message::encode_to_vec)
+        },
+        load: |into, _, value| decode(value).map(|change| into.put_change_record(change)),
+    },
+    RecordKind {
+        tag: rows::ANCHOR,
+        name: "anchor",
+        rows: |view| {
+            to_rows(view.audit.anchors(), |one| rows::anchor(&one.origin), Message::encode_to_vec)
+        },
+        load: |into, _, value| decode(value).map(|anchor| into.put_anchor(anchor)),
     },
 ];
 

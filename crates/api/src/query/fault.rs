@@ -76,6 +76,25 @@ macro_rules! fault_codes {
     };
 }
 
+impl FaultCode {
+    /// Returns the `errorCode` in CloudTrail. For an error of the service model, that is the name of
+    /// its shape; for errors of any action, it is the code.
+    pub fn cloudtrail_name(self) -> Cow<'static, str> {
+        let is_of_model = Self::ALL
+            .iter()
+            .take_while(|code| **code != Self::AccessDenied)
+            .any(|code| *code == self);
+        match self.as_str() {
+            "ValidationError" => "ValidationException".into(),
+            "Throttling" => "ThrottlingException".into(),
+            code if is_of_model && !code.ends_with("Exception") => {
+                format!("{code}Exception").into()
+            }
+            code => code.into(),
+        }
+    }
+}
+
 fault_codes! {
     // Errors in AWS's service model of IAM.
     ConcurrentModification = 409, "Another request changes the same entity.";

@@ -33,7 +33,8 @@ pub fn system_info() -> Value {
 
 /// Describes the configured files and the contents of the data and backup directories, a line each.
 pub fn describe_files(config: &Config) -> Vec<String> {
-    let mut paths = vec![config.audit_file.clone()];
+    let mut paths = Vec::from_iter(config.audit.plain_file.clone());
+    paths.extend(config.audit.directories(&config.data_dir).into_iter().take(1));
     paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret_file).cloned());
     paths.extend(config.tls.iter().flat_map(|(chain, key)| [chain.clone(), key.clone()]));
     let backups = config.backups.iter().map(|backups| &backups.dir);

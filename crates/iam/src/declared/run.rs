@@ -7,6 +7,7 @@ use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::random;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::clock;
+use keystead_region::operator_call::OperatorCall;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::outcome;
 use keystead_types::AccountId;
@@ -62,13 +63,14 @@ impl PlanRun {
 
     pub async fn apply_next_step(&mut self) -> Result<Option<AppliedStep>, StepError> {
         let Some(step) = self.plan.steps.get(self.next_step) else { return Ok(None) };
-        self.audit_step(step)?;
-        let (created, index) = match &step.action {
-            StepAction::CreateAccount => (Some(self.create_account(step).await?), None),
-            StepAction::Request(request) => {
-                (None, Some(self.propose_request(step, &**request).await?))
-            }
-        };
+        let call = self.begin_record(step).await?;
+        let result = call.record.scope(self.execute(step)).await;
+        let message = result.as_ref().err().map(ToString::to_string);
+        let error = message.as_deref().map(|message| ("FailedPrecondition".to_owned(), message));
+        if let Err(error) = call.finish(error).await {
+            tracing::error!(%error, operation = step.operation_name(), "a step could not be audited");
+        }
+        let (created, index) = result?;
         if let Some(index) = index {
             let entities = std::iter::once(&step.entity).chain(&step.dependency);
             let changed_at = entities.map(|entity| ((step.account, entity.clone()), index));
@@ -79,19 +81,26 @@ impl PlanRun {
         Ok(Some(AppliedStep { number, created_account: created }))
     }
 
-    /// Writes the step's audit record. As for all operator calls, this precedes the change.
-    fn audit_step(&self, step: &Step) -> Result<(), StepError> {
-        let (account, parameters) = (step.account, step.audit_parameters());
-        let event = self.operator.account_change_event(
-            step.operation_name(),
-            clock::now(),
-            account,
-            parameters,
-        );
-        event.and_then(|event| self.audit.append(&event)).map_err(|error| {
-            tracing::error!(%error, operation = step.operation_name(), "a step could not be audited");
-            StepError::AuditFailed(step.to_string())
+    /// Returns the account that the step created, or the log index of its request.
+    async fn execute(&self, step: &Step) -> Result<(Option<NewAccount>, Option<u64>), StepError> {
+        Ok(match &step.action {
+            StepAction::CreateAccount => (Some(self.create_account(step).await?), None),
+            StepAction::Request(request) => {
+                (None, Some(self.propose_request(step, &**request).await?))
+            }
         })
+    }
+
+    async fn begin_record(&self, step: &Step) -> Result<OperatorCall, StepError> {
+        let (name, parameters) = (step.operation_name(), step.audit_parameters());
+        let event =
+            self.operator.account_change_event(name, clock::now(), step.account, parameters);
+        // The reserve is for urgent calls, and a plan could use it up.
+        let failed = |_| StepError::AuditFailed(step.to_string());
+        self.audit.check_after_failure().await.map_err(failed)?;
+        OperatorCall::begin(self.audit.clone(), Some(self.region.clone()), event)
+            .await
+            .map_err(failed)
     }
 
     async fn create_account(&self, step: &Step) -> Result<NewAccount, StepError> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keystead_audit::{AuditTrail, Operator};
+use keystead_audit::{AuditTrail, Operator, TrailOptions};
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::region::RegionServer;
@@ -45,7 +45,10 @@ impl Fixture {
         let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
         let region = Arc::new(setup.open_or_initialise().await.unwrap());
         let folder = tempfile::tempdir().unwrap();
-        let audit = Arc::new(AuditTrail::open_file(&folder.path().join("audit.json")).unwrap());
+        let audit = Arc::new(
+            AuditTrail::open(TrailOptions::new(region.name().clone(), keystead_region::clock::now))
+                .unwrap(),
+        );
         let created =
             apply_at_start(&region, &audit, &declared_state("kms:Encrypt")).await.unwrap();
         assert_eq!(created.len(), 1);

@@ -287,7 +287,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn wildcard_resource(&self) -> Resource<'a> {
-        self.resource("*".to_owned(), None, Vec::new())
+        Resource::whole_account("", self.account())
     }
 
     /// Returns a policy's ARN as stored, for condition keys. The request's ARN may differ in case.

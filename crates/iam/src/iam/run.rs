@@ -9,6 +9,8 @@ use keystead_access::resource::Resource;
 use keystead_api::query as wire;
 use keystead_api::query::{Fault, IAM_NAMESPACE, messages};
 use keystead_audit::{Event, Parameters};
+use keystead_region::change_record::ChangeRecord;
+use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::outcome;
 
@@ -42,7 +44,16 @@ pub(super) fn run_change<'a, O: Change>(
             request.request.idempotency_key(principal, O::OPERATION).map_err(Fault::from)?;
         let command = author.command(request_id, operation);
         let _step = request.request.trace.child_span("commit");
-        let applied = request.region.propose(command).await.map_err(Fault::from)?;
+        let record = ChangeRecord::new(event.clone());
+        if size_of::<O::Output>() > 0
+            && let Some((view, outcome)) = RegionServer::preview(&request.view, &command)
+            && let Ok(expected) = input.respond(new_call(request, &view), &outcome)
+        {
+            record.event().set_response(O::audit_response(&expected));
+        }
+        let applied = request.region.propose_recorded(command, Some(&record)).await;
+        record.report_to(event);
+        let applied = applied.map_err(Fault::from)?;
         event.set_log_index(applied.index);
         match applied.outcome.result {
             Some(outcome::Result::Stale(_)) => Err(Failure::Stale),

@@ -55,6 +55,8 @@ impl Operation for sts::AssumeRoleRequest {
             source_identity: source_identity(self, call)?,
         };
         let role = asked.authorise(&arn, event)?;
+        event.add_role(role.account, &arn);
+        event.is_authorised = true;
         let (session, principal) = asked.create_session(&role)?;
         let packed_policy_size = packed_policy_percent(&session)?;
         let issued = issue_credentials(call.region, &session, self.minimum_session_token_size)?;

@@ -59,6 +59,7 @@ fn respond(
     let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
         event.additional_data_mut().keystead_decision = Some(why.to_string())
     })?;
+    event.add_role(arn.account, &arn);
     let packed_policy_size = packed_policy_percent(&session)?;
     let issued = issue_credentials(call.region, &session, input.minimum_session_token_size)?;
     let output = sts::AssumeRoleWithWebIdentityResponse {

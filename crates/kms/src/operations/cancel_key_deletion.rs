@@ -22,12 +22,14 @@ impl Operation for CancelKeyDeletion {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
+        let output = kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) };
+        call.describe_change(|event| Self::audit_response(call, &output, event));
         propose::submit_ignoring_outcome(
             call,
             proto::CancelKeyDeletion { key: Some(key.id.into()) },
         )
         .await?;
-        Ok(kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) })
+        Ok(output)
     }
 
     fn replay_response(call: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {

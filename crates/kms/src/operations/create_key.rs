@@ -5,6 +5,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::materials::KeyAttributes;
+use keystead_region::region::RegionServer;
 use keystead_state::proto;
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
@@ -121,7 +122,17 @@ impl Operation for CreateKey {
             family,
             stored: stored.clone(),
         };
-        let result = propose::submit_allowing_rejection(call, command).await;
+        let command = propose::command(call, command.into())?;
+        call.describe_change(|event| {
+            let view = RegionServer::preview(&call.view, &command).map(|(view, _)| view);
+            let expected = view.and_then(|view| {
+                Some(metadata::key_metadata(view.key(&id)?, call.region.name(), &view))
+            });
+            let arn = KeyArn { region: call.region.name().clone(), account, id };
+            event.set_response(Parameters::new().message("keyMetadata", expected.as_ref()));
+            event.add_resource(account, &arn);
+        });
+        let result = propose::submit_command(call, command).await;
         if let Some(stored) = stored.filter(|_| is_certainly_not_created(&result, id)) {
             Box::pin(custom_store_key::try_destroy_backing_key(call, &stored)).await;
         }
@@ -150,6 +161,7 @@ impl Operation for CreateKey {
             .text("description", &input.description)
             .enum_name("keyUsage", self.usage)
             .enum_name("keySpec", self.spec)
+            .enum_name("customerMasterKeySpec", self.spec)
             .enum_name("origin", self.origin.as_str())
             .flag("multiRegion", Some(input.multi_region()))
             .flag("bypassPolicyLockoutSafetyCheck", Some(bypass))
@@ -162,7 +174,7 @@ impl Operation for CreateKey {
         let metadata = output.key_metadata.as_ref();
         event.set_response(Parameters::new().message("keyMetadata", metadata));
         if let Some(arn) = metadata.and_then(|metadata| metadata.arn().parse::<KeyArn>().ok()) {
-            event.add_resource(arn.account, arn.into());
+            event.add_resource(arn.account, &arn);
         }
     }
 }

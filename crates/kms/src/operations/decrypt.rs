@@ -4,7 +4,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_types::{EncryptionAlgorithm, KeyUsage};
 
 use super::cipher::EncryptionScheme;
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::{Call, Event, Failure, Operation, Parameters, Plan, Rules, Target};
 use crate::recipient;
 
 pub struct Decrypt {
@@ -71,6 +71,10 @@ impl Operation for Decrypt {
             .map("encryptionContext", &input.encryption_context)
             .enum_name("encryptionAlgorithm", self.cipher.algorithm.as_str())
             .flag("dryRun", input.dry_run)
+    }
+
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.additional_data_mut().key_material_id.clone_from(&output.key_material_id);
     }
 }
 

@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 use super::cipher::EncryptionScheme;
 use super::symmetric::Ciphertext;
 use super::{
-    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
+    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
 };
 use crate::recipient;
 
@@ -62,6 +62,10 @@ impl Operation for GenerateDataKey {
             .number("numberOfBytes", input.number_of_bytes)
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)
+    }
+
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.additional_data_mut().key_material_id.clone_from(&output.key_material_id);
     }
 }
 

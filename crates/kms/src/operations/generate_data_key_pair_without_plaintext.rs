@@ -6,8 +6,8 @@ use keystead_types::{KeySpec, KeyUsage};
 use super::cipher::EncryptionScheme;
 use super::generate_data_key_pair::{generate_encrypted_key_pair, parse_pair_spec};
 use super::{
-    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key,
-    require_valid,
+    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Target,
+    custom_store_key, require_valid,
 };
 
 pub struct GenerateDataKeyPairWithoutPlaintext {
@@ -62,5 +62,9 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
             .enum_name("keyPairSpec", input.key_pair_spec().as_text())
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)
+    }
+
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.additional_data_mut().key_material_id.clone_from(&output.key_material_id);
     }
 }

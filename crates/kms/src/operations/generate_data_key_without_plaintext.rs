@@ -6,7 +6,7 @@ use keystead_types::KeyUsage;
 use super::cipher::EncryptionScheme;
 use super::generate_data_key::{data_key_length, new_data_key};
 use super::{
-    Call, DeferredResult, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
+    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Target, require_valid,
 };
 
 pub struct GenerateDataKeyWithoutPlaintext {
@@ -56,5 +56,9 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
             .number("numberOfBytes", input.number_of_bytes)
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)
+    }
+
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.additional_data_mut().key_material_id.clone_from(&output.key_material_id);
     }
 }

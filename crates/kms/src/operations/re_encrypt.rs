@@ -6,7 +6,7 @@ use keystead_types::KeyUsage;
 
 use super::cipher::EncryptionScheme;
 use super::decrypt::ciphertext_for_key_lookup;
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::{Call, Event, Failure, Operation, Parameters, Plan, Rules, Target};
 
 pub struct ReEncrypt {
     source: EncryptionScheme,
@@ -84,6 +84,12 @@ impl Operation for ReEncrypt {
             .text("sourceKeyId", &input.source_key_id)
             .text("destinationKeyId", &input.destination_key_id)
             .flag("dryRun", input.dry_run)
+    }
+
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        let data = event.additional_data_mut();
+        data.source_key_material_id.clone_from(&output.source_key_material_id);
+        data.destination_key_material_id.clone_from(&output.destination_key_material_id);
     }
 }
 

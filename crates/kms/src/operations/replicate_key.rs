@@ -77,6 +77,8 @@ impl Operation for ReplicateKey {
             lockout_check: checked
                 .then(|| call.lockout_check(&KeyProperties::from(&**key), key.account)),
         };
+        let expected = build_response(call, input).unwrap_or_default();
+        call.describe_change(|event| Self::audit_response(call, &expected, event));
         propose::submit_ignoring_outcome(call, command).await?;
         wait_for_replica(call, input).await?;
         Ok(build_response(call, input)?)

@@ -44,6 +44,11 @@ impl Operation for ScheduleKeyDeletion {
         let key = call.key(0)?;
         let window_days = u32::try_from(window_days(input)).map_err(|_| messages::internal())?;
         let command = proto::ScheduleKeyDeletion { key: Some(key.id.into()), window_days };
+        // If `apply` sets a deletion date, that replaces the state in this response.
+        let expected = Self::replay_response(call, input, &Outcome::Done(proto::Done {}));
+        call.describe_change(|event| {
+            Self::audit_response(call, &expected.unwrap_or_default(), event)
+        });
         let result = propose::submit(call, command).await?;
         Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }

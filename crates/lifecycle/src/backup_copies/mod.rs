@@ -4,8 +4,6 @@
 //! so a destination that hangs does not delay the others.
 
 mod folder;
-#[cfg_attr(not(feature = "s3"), path = "no_s3.rs")]
-mod s3;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,6 +17,7 @@ use tokio::time::sleep;
 
 use crate::backup_folder::newest_verified_backup;
 use crate::backup_owner::{self, BackupOwner, WrittenBy};
+use crate::s3;
 
 /// How often to check for a new backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_audit::{AuditTrail, Event, Operator, Parameters};
+use keystead_audit::{AuditTrail, Commit, Event, Operator, Parameters};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::peer::join::{
     Admission, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
@@ -76,6 +76,12 @@ impl JoinHandler for MemberJoinHandler {
             // Require a quorum: a member that is cut off must not admit a node to a dead cluster.
             let led = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
             led.map_err(|error| error.to_string())?;
+            let details = Parameters::new().text_if_any("nodeId", &node_id.to_string());
+            let event = Event::of_node("UseJoinSecret", region.name(), clock::now(), details);
+            // A member that is short of space takes no commands, but the new node may be the remedy.
+            if let Err(error) = region.replicate(event).await {
+                tracing::error!(%error, "an event is not in the audit trail");
+            }
             return issue_admission(region, node_id, &public_key);
         };
         let used =
@@ -120,8 +126,8 @@ impl JoinHandler for MemberJoinHandler {
         self.consume_token(used).await?;
         let request_parameters = Some(Parameters::new().text("nodeId", &Some(node.to_string())));
         let event = Operator::this_process().admin_call_event("UnsealMember", clock::now());
-        let written = event.and_then(|event| audit.append(&Event { request_parameters, ..event }));
-        written.map_err(|error| error.to_string())?;
+        let event = Event { request_parameters, commit: Commit::Unreplicated, ..event };
+        audit.record_operator(event).await.map_err(|error| error.to_string())?;
         tracing::warn!(%node, "unsealed another member");
         self.encrypt_root_key(node, keys)
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_admin_api::proto::DeclaredState;
-use keystead_audit::{AuditTrail, RecentEvents, Sink};
+use keystead_audit::{AuditTrail, LossyStderr, RecentEvents};
 use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
 use keystead_lifecycle::boot::{self, DataLocation, NodeSetup, PredefinedKey};
@@ -19,6 +19,7 @@ use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
 use super::directory::SEAL_FILE;
+use crate::audit::open_development_audit;
 use crate::declared;
 use crate::serve::{self, RunningRegions};
 use crate::setup::kms_options;
@@ -92,11 +93,7 @@ impl DevConfig {
 
     async fn start_regions(&self, regions: &mut Vec<Arc<ServedRegion>>) -> Result<ResettableState> {
         let (calls, faults) = (Arc::<RecentEvents>::default(), Arc::<Faults>::default());
-        let mut sinks: Vec<Arc<dyn Sink>> = vec![Arc::new(std::io::stderr())];
-        if self.data_dir.is_none() {
-            sinks.insert(0, calls.clone());
-        }
-        let audit = Arc::new(AuditTrail::new(sinks));
+        let stderr = Arc::new(LossyStderr::new()?);
         for name in &self.regions {
             let options = RegionOptions {
                 kms: kms_options(&self.external_config, name)?,
@@ -105,14 +102,20 @@ impl DevConfig {
             let settings =
                 RequestSettings { dev_faults: Some(faults.clone()), ..Default::default() };
             let region = self.open_region(name).await.with_context(|| format!("start {name}"))?;
-            regions.push(ServedRegion::new(region.with_settings(settings), audit.clone(), options));
+            match open_development_audit(name, self.data_dir.as_deref(), (&calls, &stderr)) {
+                Ok(audit) => {
+                    regions.push(ServedRegion::new(region.with_settings(settings), audit, options))
+                }
+                Err(error) => return serve::stop_node(&region).await.and(Err(error)),
+            }
         }
         let exchanges: Vec<_> = regions.iter().map(|region| region.peer_exchange.clone()).collect();
         LocalRegionTransport::connect(&exchanges).await?;
         for region in regions.iter() {
-            self.seed_region(&region.server, &audit).await?;
+            self.seed_region(&region.server, &region.audit).await?;
+            region.cloudtrail.write_changes().await;
         }
-        // Forget the audit events of `--apply`, so that a test sees only its own calls.
+        // Forget the audit events of the start, so that a test sees only its own calls.
         calls.clear();
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);
@@ -121,7 +124,7 @@ impl DevConfig {
         let front = Frontend::new(regions.clone(), readiness.clone(), options);
         Ok(ResettableState {
             running: RunningRegions::start(front, readiness),
-            audit,
+            audit: regions.first().context("no Region")?.audit.clone(),
             recent_events: calls,
             faults,
         })

@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use keystead_audit::AuditTrail;
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
@@ -92,10 +91,6 @@ impl RegionTransport for RecordingTransport {
     }
 }
 
-pub(super) fn null_audit_trail() -> Arc<AuditTrail> {
-    Arc::new(AuditTrail::open_file("/dev/null".as_ref()).unwrap())
-}
-
 pub(super) async fn start_region(name: &str) -> Arc<RegionServer> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
@@ -117,8 +112,7 @@ impl TwoRegions {
         transport: impl Fn(LocalRegionTransport) -> Arc<dyn RegionTransport>,
     ) -> Self {
         let (a, b) = (start_region(REGION_A).await, start_region(REGION_B).await);
-        let exchanges =
-            [&a, &b].map(|region| PeerExchange::new(Arc::clone(region), null_audit_trail()));
+        let exchanges = [&a, &b].map(|region| PeerExchange::new(Arc::clone(region)));
         for exchange in &exchanges {
             // Set the transport before `connect`, which would otherwise set a plain one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));

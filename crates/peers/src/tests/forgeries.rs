@@ -11,7 +11,6 @@ use super::fixture::{
     MessageKind, REGION_B, RecordingTransport, Transcript, TwoRegions, create_replicated_key,
     peer_record, rotate_key, start_region,
 };
-use crate::tests::fixture::null_audit_trail;
 use crate::transport::RegionTransport;
 use crate::wire::{Between, Delivery, Greeting, Receipt, Signed, Welcome};
 use crate::{ExchangeError, PeerExchange, ensure_region_identity};
@@ -194,7 +193,7 @@ async fn messages_from_a_non_peer_region_are_rejected() {
     let world = TwoRegions::new(|inner| Arc::new(inner)).await;
     let stranger = start_region("ap-south-1").await;
     ensure_region_identity(&stranger).await.unwrap();
-    let exchange = PeerExchange::new(Arc::clone(&stranger), null_audit_trail());
+    let exchange = PeerExchange::new(Arc::clone(&stranger));
     let view = stranger.view();
     let to = world.b.view().cluster_id().unwrap().bytes().to_vec();
     let own = view.cluster_id().unwrap().bytes().to_vec();

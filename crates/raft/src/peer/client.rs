@@ -8,8 +8,9 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use arc_swap::ArcSwapOption;
+use bytes::Bytes;
 use futures::future::{self, Either};
-use futures::{FutureExt, Stream, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt, stream};
 use hyper_util::rt::TokioIo;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
@@ -423,6 +424,16 @@ impl Peer for GrpcPeer {
     ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer> {
         let message = convert::encode_change_request(change);
         Ok(convert::decode_change_response(call!(self, change, message, limit)?)?)
+    }
+
+    async fn call(&self, body: Bytes, limit: Duration) -> Result<Bytes, NoAnswer> {
+        let request = self.addressed_request(proto::CallMessage { body });
+        let (mut client, too_old) = (self.client()?, "its version does not have this call");
+        let called = client.call(request).map_err(|status| match status.code() {
+            Code::Unimplemented => Status::unimplemented(too_old),
+            _ => status,
+        });
+        Ok(await_response(limit, called).await?.body)
     }
 }
 

@@ -298,6 +298,15 @@ impl proto::peer_server::Peer for PeerService {
         let answer = self.inbox.change_membership(change, is_member).await;
         Ok(Response::new(convert::encode_change_response(answer)))
     }
+
+    async fn call(
+        &self,
+        request: Request<proto::CallMessage>,
+    ) -> Result<Response<proto::CallMessage>, Status> {
+        self.require_member(self.authorise_caller(&request)?)?;
+        let body = self.inbox.call(request.into_inner().body).await.map_err(unavailable)?;
+        Ok(Response::new(proto::CallMessage { body }))
+    }
 }
 
 fn duration_from_millis(millis: u32) -> Duration {

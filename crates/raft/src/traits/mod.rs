@@ -15,7 +15,7 @@ pub use store::{Batch, BatchOperation, Column, KeyRange, Order, Row, Store, Sync
 pub use transport::{
     AppendRequest, AppendRequests, AppendResponse, AppendResponses, CancelSignal,
     ConnectionPurpose, LeaderTransferRequest, LeaderTransferResponse, LeadershipConfirmation,
-    NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed, RpcError,
-    SnapshotResponse, StreamAppendResponse, StreamingError, Transport, Vote, VoteRequest,
+    MemberService, NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed,
+    RpcError, SnapshotResponse, StreamAppendResponse, StreamingError, Transport, Vote, VoteRequest,
     VoteResponse,
 };

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
@@ -64,6 +67,10 @@ pub trait Transport: Send + Sync + fmt::Debug + 'static {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NoAnswer(pub String);
+
+/// Answers the request of another member.
+pub type MemberService =
+    Arc<dyn Fn(Bytes) -> BoxFuture<'static, Result<Bytes, NoAnswer>> + Send + Sync>;
 
 /// A voter's response to [`Peer::confirm_leadership`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -180,6 +187,11 @@ pub trait Peer: Send + Sync + 'static {
         change: MembershipChange,
         limit: Duration,
     ) -> Result<Result<MembershipStatus, MembershipChangeError>, NoAnswer>;
+
+    /// Passes a request to the member's `MemberService`.
+    async fn call(&self, _request: Bytes, _limit: Duration) -> Result<Bytes, NoAnswer> {
+        Err(NoAnswer("this transport carries only the requests of Raft".to_owned()))
+    }
 }
 
 /// Pipelined replication: sends append requests without waiting for each response.

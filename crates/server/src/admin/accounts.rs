@@ -2,12 +2,14 @@
 
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
+use keystead_audit::Parameters;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_types::AccountId;
 use tonic::Status;
 
+use super::audited::{concerns_account, describe_result};
 use super::errors::failed_precondition;
 use crate::explain::Explainer;
 
@@ -19,6 +21,7 @@ pub(super) async fn create(
     if region.view().account(account).is_some() {
         return Err(Status::already_exists(format!("account {account} exists already")));
     }
+    concerns_account(account);
     let new = NewAccount::generate(account).map_err(failed_precondition)?;
     accounts::ensure_account(region, &new).await.map_err(failed_precondition)?;
     Ok(proto::CreateAccountResponse {
@@ -42,9 +45,9 @@ pub(super) async fn set_suspended(
     account: &str,
     suspended: bool,
 ) -> Result<(), Status> {
-    accounts::set_suspended(region, parse_account_id(account)?, suspended)
-        .await
-        .map_err(failed_precondition)
+    let account = parse_account_id(account)?;
+    concerns_account(account);
+    accounts::set_suspended(region, account, suspended).await.map_err(failed_precondition)
 }
 
 pub(super) async fn revoke_sessions(
@@ -65,10 +68,12 @@ pub(super) async fn revoke_sessions(
         Some(Of::User(name)) => accounts::SessionOwner::User(name),
         Some(Of::Role(name)) => accounts::SessionOwner::Role(name),
     };
-    accounts::revoke_sessions(region, parse_account_id(&account)?, owner)
-        .await
-        .map_err(failed_precondition)?;
+    let account = parse_account_id(&account)?;
+    concerns_account(account);
+    accounts::revoke_sessions(region, account, owner).await.map_err(failed_precondition)?;
     for role in reached.iter().filter(|_| reached_too) {
+        concerns_account(role.account);
+        describe_result(Parameters::new().text_if_any("reachedRole", &role.arn().to_string()));
         let owner = accounts::SessionOwner::Role(role.name.to_string());
         accounts::revoke_sessions(region, role.account, owner)
             .await

@@ -8,7 +8,6 @@ use std::sync::{Mutex, PoisonError};
 
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
-use keystead_audit::Parameters;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
 use keystead_region::access_key;
@@ -20,6 +19,7 @@ use tonic::Status;
 use zeroize::Zeroizing;
 
 use super::accounts::parse_account_id;
+use super::audited::concerns_account;
 use super::errors::{failed_precondition, internal};
 
 /// The maximum number of passphrases or shares in one call. A seal has at most this many shares.
@@ -64,19 +64,17 @@ pub(super) async fn authorise(
     }
 }
 
-/// Calls `record` to write the audit record. Then resets the key's policy to the default, or
-/// creates a root access key for the account.
+/// Resets the key's policy to the default, or creates a root access key for the account.
 pub(super) async fn restore_access(
     region: &RegionServer,
     view: &View,
     what: &What,
-    record: impl FnOnce(AccountId, Parameters) -> Result<(), Status>,
 ) -> Result<proto::BreakGlassResponse, Status> {
     match what {
         What::KeyPolicy(key) => {
             let id = parse_key_id(key)?;
             let known = view.key(&id).ok_or_else(|| Status::not_found(format!("no key {key}")))?;
-            record(known.account, Parameters::new().text("keyPolicy", &Some(id.to_string())))?;
+            concerns_account(known.account);
             let operation = command::Operation::PutKeyPolicy(state::PutKeyPolicy {
                 key: Some(id.into()),
                 policy: keystead_policy::default_key_policy(known.account),
@@ -89,7 +87,7 @@ pub(super) async fn restore_access(
             let account = parse_account_id(account)?;
             let unknown = || Status::not_found(format!("there is no account {account}"));
             view.account(account).ok_or_else(unknown)?;
-            record(account, Parameters::new().text("accountRoot", &Some(account.to_string())))?;
+            concerns_account(account);
             issue_root_access_key(region, view, account).await
         }
     }

@@ -1,18 +1,21 @@
-//! The gRPC handlers of the admin API. Each writes an audit event, then calls another module.
+//! The gRPC handlers of the admin API. Each names its audit event, and calls another module.
 
 use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use keystead_admin_api::proto::admin_server::Admin;
+use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
+use keystead_cloudtrail::SEARCH_OPERATION;
 use keystead_iam::declared::PlanRun;
 use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
 
 use super::service::AdminService;
 use super::{
-    accounts, declared_state, fail_over, members, regions, repair, services, status, withdraw,
+    accounts, audited, declared_state, fail_over, members, regions, repair, services, status,
+    withdraw,
 };
 
 #[tonic::async_trait]
@@ -21,27 +24,32 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        self.audit_call(&request, "Status")?;
-        Ok(Response::new(status::node_status(&self.readiness).await))
+        self.call(&request, "Status", "")
+            .read(async { Ok(status::node_status(&self.readiness).await) })
+            .await
     }
 
     async fn members(
         &self,
         request: Request<proto::MembersRequest>,
     ) -> Result<Response<proto::MembersResponse>, Status> {
-        self.audit_call(&request, "Members")?;
-        let region = self.region(&request.get_ref().region)?;
-        Ok(Response::new(members::list(region)))
+        let input = request.get_ref();
+        let call = self.call(&request, "Members", &input.region);
+        call.read(async { Ok(members::list(self.region(&input.region)?)) }).await
     }
 
     async fn rotate_authority(
         &self,
         request: Request<proto::RotateAuthorityRequest>,
     ) -> Result<Response<proto::RotateAuthorityResponse>, Status> {
-        self.audit_call(&request, "RotateAuthority")?;
-        let proto::RotateAuthorityRequest { region, begin } = request.get_ref();
-        let (region, view) = self.region_after_barrier(region).await?;
-        members::rotate_ca(&region, &view, *begin).await.map(Response::new)
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "RotateAuthority", &input.region).with_flag("begin", input.begin);
+        let work = async {
+            let (region, view) = self.region_after_barrier(&input.region).await?;
+            members::rotate_ca(&region, &view, input.begin).await
+        };
+        if input.begin { call.change(work).await } else { call.read(work).await }
     }
 
     type RepairStream = repair::RepairStream;
@@ -50,49 +58,79 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::RepairRequest>,
     ) -> Result<Response<Self::RepairStream>, Status> {
-        self.audit_call(&request, "Repair")?;
-        let proto::RepairRequest { region, source } = request.get_ref();
-        let region = self.region(region)?;
-        let source = members::find_optional(region, source)?;
-        Ok(Response::new(repair::start(Arc::clone(region), source)))
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "Repair", &input.region)
+            .with("source", &input.source)
+            .announce()
+            .await?;
+        let region = self.region(&input.region);
+        match region.and_then(|region| Ok((region, members::find_optional(region, &input.source)?)))
+        {
+            Ok((region, source)) => {
+                Ok(Response::new(repair::start(Arc::clone(region), source, call)))
+            }
+            Err(status) => audited::finish(call, Err(status)).await,
+        }
     }
 
     async fn promote(
         &self,
         request: Request<proto::PromoteRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.audit_call(&request, "Promote")?;
-        let proto::PromoteRequest { region, node } = request.get_ref();
-        let region = self.region(region)?;
-        members::change_membership(region, MembershipChange::Promote(members::find(region, node)?))
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "Promote", &input.region)
+            .with("node", &input.node)
+            .announce()
+            .await?;
+        let changing = async {
+            let region = self.region(&input.region)?;
+            members::change_membership(
+                region,
+                MembershipChange::Promote(members::find(region, &input.node)?),
+            )
             .await
+        };
+        audited::finish(call, changing.await).await.map(Response::new)
     }
 
     async fn remove(
         &self,
         request: Request<proto::RemoveRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.audit_call(&request, "Remove")?;
-        let proto::RemoveRequest { region, node } = request.get_ref();
-        let region = self.region(region)?;
-        members::change_membership(region, MembershipChange::Remove(members::find(region, node)?))
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "Remove", &input.region)
+            .with("node", &input.node)
+            .announce()
+            .await?;
+        let changing = async {
+            let region = self.region(&input.region)?;
+            members::change_membership(
+                region,
+                MembershipChange::Remove(members::find(region, &input.node)?),
+            )
             .await
+        };
+        audited::finish(call, changing.await).await.map(Response::new)
     }
 
     async fn transfer_leadership(
         &self,
         request: Request<proto::TransferLeadershipRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.audit_call(&request, "TransferLeadership")?;
-        let proto::TransferLeadershipRequest { region, node } = request.get_ref();
-        let region = self.region(region)?;
-        if node.is_empty() && !region.node().is_leader() {
-            return Ok(Response::new(proto::ChangeResponse {}));
-        }
-        members::change_membership(
-            region,
-            MembershipChange::TransferLeader(members::find_optional(region, node)?),
-        )
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "TransferLeadership", &input.region).with("node", &input.node);
+        call.change(async {
+            let region = self.region(&input.region)?;
+            if input.node.is_empty() && !region.node().is_leader() {
+                return Ok(proto::ChangeResponse {});
+            }
+            let target = members::find_optional(region, &input.node)?;
+            members::change_membership(region, MembershipChange::TransferLeader(target)).await
+        })
         .await
     }
 
@@ -100,173 +138,241 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::IssueNodeCertificateRequest>,
     ) -> Result<Response<proto::IssueNodeCertificateResponse>, Status> {
-        self.audit_call(&request, "IssueNodeCertificate")?;
-        let region = self.region(&request.get_ref().region)?;
-        members::issue_node_credentials(region).map(Response::new)
+        let input = request.get_ref();
+        let call = self.call(&request, "IssueNodeCertificate", &input.region);
+        call.change(async { members::issue_node_credentials(self.region(&input.region)?) }).await
     }
 
     async fn create_join_token(
         &self,
         request: Request<proto::CreateJoinTokenRequest>,
     ) -> Result<Response<proto::CreateJoinTokenResponse>, Status> {
-        self.audit_call(&request, "CreateJoinToken")?;
-        let proto::CreateJoinTokenRequest { region, valid_ms, sealed_node } = request.get_ref();
-        let region = self.region(region)?;
-        members::create_join_token(region, *valid_ms, sealed_node).map(Response::new)
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "CreateJoinToken", &input.region)
+            .with("validMs", input.valid_ms)
+            .with("sealedNode", &input.sealed_node);
+        call.change(async {
+            members::create_join_token(
+                self.region(&input.region)?,
+                input.valid_ms,
+                &input.sealed_node,
+            )
+        })
+        .await
     }
 
     async fn create_account(
         &self,
         request: Request<proto::CreateAccountRequest>,
     ) -> Result<Response<proto::CreateAccountResponse>, Status> {
-        self.audit_call(&request, "CreateAccount")?;
-        let proto::CreateAccountRequest { region, account } = request.get_ref();
-        accounts::create(self.region(region)?, account).await.map(Response::new)
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "CreateAccount", &input.region).with("account", &input.account);
+        call.change(async { accounts::create(self.region(&input.region)?, &input.account).await })
+            .await
     }
 
     async fn list_accounts(
         &self,
         request: Request<proto::ListAccountsRequest>,
     ) -> Result<Response<proto::ListAccountsResponse>, Status> {
-        self.audit_call(&request, "ListAccounts")?;
-        let view = self.region(&request.get_ref().region)?.view();
-        Ok(Response::new(accounts::list(&view)))
+        let input = request.get_ref();
+        let call = self.call(&request, "ListAccounts", &input.region);
+        call.read(async { Ok(accounts::list(&self.region(&input.region)?.view())) }).await
     }
 
     async fn set_account_suspended(
         &self,
         request: Request<proto::SetAccountSuspendedRequest>,
     ) -> Result<Response<proto::SetAccountSuspendedResponse>, Status> {
-        let suspended = request.get_ref().suspended;
-        self.audit_call(&request, if suspended { "SuspendAccount" } else { "ResumeAccount" })?;
-        let proto::SetAccountSuspendedRequest { region, account, .. } = request.get_ref();
-        accounts::set_suspended(self.region(region)?, account, suspended).await?;
-        Ok(Response::new(proto::SetAccountSuspendedResponse {}))
+        let input = request.get_ref();
+        let name = if input.suspended { "SuspendAccount" } else { "ResumeAccount" };
+        let call = self.call(&request, name, &input.region).with("account", &input.account);
+        call.change(async {
+            accounts::set_suspended(self.region(&input.region)?, &input.account, input.suspended)
+                .await?;
+            Ok(proto::SetAccountSuspendedResponse {})
+        })
+        .await
     }
 
     async fn revoke_sessions(
         &self,
         request: Request<proto::RevokeSessionsRequest>,
     ) -> Result<Response<proto::RevokeSessionsResponse>, Status> {
-        self.audit_call(&request, "RevokeSessions")?;
-        let region = self.region(&request.get_ref().region)?;
-        accounts::revoke_sessions(region, request.into_inner()).await.map(Response::new)
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "RevokeSessions", &input.region).with("account", &input.account);
+        let call = match &input.of {
+            Some(Of::User(name)) => call.with("userName", name),
+            Some(Of::Role(name)) => call.with("roleName", name),
+            None => call,
+        };
+        let call = call.with_flag("reachedToo", input.reached_too);
+        call.change(async {
+            accounts::revoke_sessions(self.region(&input.region)?, input.clone()).await
+        })
+        .await
     }
 
     async fn show_region(
         &self,
         request: Request<proto::ShowRegionRequest>,
     ) -> Result<Response<proto::RegionCard>, Status> {
-        self.audit_call(&request, "ShowRegion")?;
-        let region = self.region(&request.get_ref().region)?;
-        regions::region_card(region).await.map(Response::new)
+        let input = request.get_ref();
+        let call = self.call(&request, "ShowRegion", &input.region);
+        call.read(async { regions::region_card(self.region(&input.region)?).await }).await
     }
 
     async fn add_region_peer(
         &self,
         request: Request<proto::AddRegionPeerRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.audit_call(&request, "AddRegionPeer")?;
-        let region = self.region(&request.get_ref().region)?;
-        regions::add_peer(region, request.get_ref()).await?;
-        Ok(Response::new(proto::ChangeResponse {}))
+        let input = request.get_ref();
+        let peer = input.peer.as_ref().map_or("", |card| &card.region);
+        let call = self
+            .call(&request, "AddRegionPeer", &input.region)
+            .with("peer", peer)
+            .with("endpoints", input.endpoints.join(","));
+        call.change(async {
+            regions::add_peer(self.region(&input.region)?, input).await?;
+            Ok(proto::ChangeResponse {})
+        })
+        .await
     }
 
     async fn remove_region_peer(
         &self,
         request: Request<proto::RemoveRegionPeerRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.audit_call(&request, "RemoveRegionPeer")?;
-        let proto::RemoveRegionPeerRequest { region, peer } = request.get_ref();
-        regions::remove_peer(self.region(region)?, peer).await?;
-        Ok(Response::new(proto::ChangeResponse {}))
+        let input = request.get_ref();
+        let call = self.call(&request, "RemoveRegionPeer", &input.region).with("peer", &input.peer);
+        call.change(async {
+            regions::remove_peer(self.region(&input.region)?, &input.peer).await?;
+            Ok(proto::ChangeResponse {})
+        })
+        .await
     }
 
     async fn list_region_peers(
         &self,
         request: Request<proto::ListRegionPeersRequest>,
     ) -> Result<Response<proto::ListRegionPeersResponse>, Status> {
-        self.audit_call(&request, "ListRegionPeers")?;
-        let region = self.region(&request.get_ref().region)?;
-        Ok(Response::new(regions::list_peers(region)))
+        let input = request.get_ref();
+        let call = self.call(&request, "ListRegionPeers", &input.region);
+        call.read(async { Ok(regions::list_peers(self.region(&input.region)?)) }).await
     }
 
     async fn fail_over(
         &self,
         request: Request<proto::FailOverRequest>,
     ) -> Result<Response<proto::FailOverResponse>, Status> {
-        let carry_out = request.get_ref().carry_out;
-        self.audit_call(&request, if carry_out { "FailOver" } else { "PlanFailOver" })?;
-        let name = &request.get_ref().region;
-        let (_, view) = self.region_after_barrier(name).await?;
-        fail_over::run(self.served_region(name)?, &view, request.get_ref()).await.map(Response::new)
+        let input = request.get_ref();
+        let name = if input.carry_out { "FailOver" } else { "PlanFailOver" };
+        let call = self
+            .call(&request, name, &input.region)
+            .with("lostRegion", &input.lost)
+            .with("keyIds", input.key_ids.join(","));
+        let work = async {
+            let (_, view) = self.region_after_barrier(&input.region).await?;
+            fail_over::run(self.served_region(&input.region)?, &view, input).await
+        };
+        if input.carry_out { call.change(work).await } else { call.read(work).await }
     }
 
     async fn report_regions(
         &self,
         request: Request<proto::ReportRegionsRequest>,
     ) -> Result<Response<proto::ReportRegionsResponse>, Status> {
-        self.audit_call(&request, "ReportRegions")?;
-        let (_, view) = self.region_after_barrier(&request.get_ref().region).await?;
-        Ok(Response::new(fail_over::report_incidents(&view)))
+        let input = request.get_ref();
+        let call = self.call(&request, "ReportRegions", &input.region);
+        call.read(async {
+            Ok(fail_over::report_incidents(&self.region_after_barrier(&input.region).await?.1))
+        })
+        .await
     }
 
     async fn add_service(
         &self,
         request: Request<proto::AddServiceRequest>,
     ) -> Result<Response<proto::ServiceKey>, Status> {
-        self.audit_call(&request, "AddService")?;
-        let proto::AddServiceRequest { region, service } = request.get_ref();
-        services::add(self.region(region)?, service).await.map(Response::new)
+        let input = request.get_ref();
+        let call = self.call(&request, "AddService", &input.region).with("service", &input.service);
+        call.change(async { services::add(self.region(&input.region)?, &input.service).await })
+            .await
     }
 
     async fn list_services(
         &self,
         request: Request<proto::ListServicesRequest>,
     ) -> Result<Response<proto::ListServicesResponse>, Status> {
-        self.audit_call(&request, "ListServices")?;
-        let region = self.region(&request.get_ref().region)?;
-        Ok(Response::new(services::list(&region.view())))
+        let input = request.get_ref();
+        let call = self.call(&request, "ListServices", &input.region);
+        call.read(async { Ok(services::list(&self.region(&input.region)?.view())) }).await
     }
 
     async fn set_service_suspended(
         &self,
         request: Request<proto::SetServiceSuspendedRequest>,
     ) -> Result<Response<proto::SetServiceSuspendedResponse>, Status> {
-        let proto::SetServiceSuspendedRequest { region, service, suspended } = request.get_ref();
-        self.audit_call(&request, if *suspended { "SuspendService" } else { "ResumeService" })?;
-        services::set_suspended(self.region(region)?, service, *suspended).await?;
-        Ok(Response::new(proto::SetServiceSuspendedResponse {}))
+        let input = request.get_ref();
+        let name = if input.suspended { "SuspendService" } else { "ResumeService" };
+        let call = self.call(&request, name, &input.region).with("service", &input.service);
+        call.change(async {
+            services::set_suspended(self.region(&input.region)?, &input.service, input.suspended)
+                .await?;
+            Ok(proto::SetServiceSuspendedResponse {})
+        })
+        .await
     }
 
     async fn create_service_key(
         &self,
         request: Request<proto::CreateServiceKeyRequest>,
     ) -> Result<Response<proto::ServiceKey>, Status> {
-        self.audit_call(&request, "CreateServiceKey")?;
-        let proto::CreateServiceKeyRequest { region, service } = request.get_ref();
-        services::create_access_key(self.region(region)?, service).await.map(Response::new)
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "CreateServiceKey", &input.region).with("service", &input.service);
+        call.change(async {
+            services::create_access_key(self.region(&input.region)?, &input.service).await
+        })
+        .await
     }
 
     async fn delete_service_key(
         &self,
         request: Request<proto::DeleteServiceKeyRequest>,
     ) -> Result<Response<proto::DeleteServiceKeyResponse>, Status> {
-        self.audit_call(&request, "DeleteServiceKey")?;
-        let proto::DeleteServiceKeyRequest { region, service, access_key_id } = request.get_ref();
-        services::delete_access_key(self.region(region)?, service, access_key_id).await?;
-        Ok(Response::new(proto::DeleteServiceKeyResponse {}))
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "DeleteServiceKey", &input.region).with("service", &input.service);
+        call.change(async {
+            services::delete_access_key(
+                self.region(&input.region)?,
+                &input.service,
+                &input.access_key_id,
+            )
+            .await?;
+            Ok(proto::DeleteServiceKeyResponse {})
+        })
+        .await
     }
 
     async fn plan_declared(
         &self,
         request: Request<proto::PlanDeclaredRequest>,
     ) -> Result<Response<proto::PlanDeclaredResponse>, Status> {
-        self.audit_call(&request, "PlanDeclared")?;
-        let proto::PlanDeclaredRequest { region, state, prune } = request.into_inner();
-        let (region, view) = self.region_after_barrier(&region).await?;
-        let plan = declared_state::plan(region, view, state, prune).await?;
-        Ok(Response::new(plan.to_proto()))
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "PlanDeclared", &input.region).with_flag("prune", input.prune);
+        call.read(async {
+            let (region, view) = self.region_after_barrier(&input.region).await?;
+            Ok(declared_state::plan(region, view, input.state.clone(), input.prune)
+                .await?
+                .to_proto())
+        })
+        .await
     }
 
     type ApplyDeclaredStream = BoxStream<'static, Result<proto::AppliedStep, Status>>;
@@ -275,49 +381,74 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ApplyDeclaredRequest>,
     ) -> Result<Response<Self::ApplyDeclaredStream>, Status> {
-        let operator = self.audit_call(&request, "ApplyDeclared")?;
-        let proto::ApplyDeclaredRequest { region, state, prune, fingerprint } =
-            request.into_inner();
-        let (region, view) = self.region_after_barrier(&region).await?;
-        let plan = declared_state::plan(region.clone(), view, state, prune).await?;
-        if plan.to_proto().fingerprint != fingerprint {
-            return Err(Status::aborted(
-                "the plan has changed since it was shown; nothing was changed",
-            ));
-        }
-        let run = PlanRun::new(plan, region, self.audit.clone(), operator);
-        Ok(Response::new(declared_state::apply_steps(run).boxed()))
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "ApplyDeclared", &input.region)
+            .with_flag("prune", input.prune)
+            .with("fingerprint", &input.fingerprint);
+        let operator = call.operator()?;
+        // Each step has a record of its own.
+        call.change(async {
+            let (region, view) = self.region_after_barrier(&input.region).await?;
+            let plan = declared_state::plan(region.clone(), view, input.state.clone(), input.prune)
+                .await?;
+            if plan.to_proto().fingerprint != input.fingerprint {
+                return Err(Status::aborted(
+                    "the plan has changed since it was shown; nothing was changed",
+                ));
+            }
+            let trail = self.served_region(&input.region)?.audit.clone();
+            Ok(declared_state::apply_steps(PlanRun::new(plan, region, trail, operator)).boxed())
+        })
+        .await
     }
 
     async fn explain(
         &self,
         request: Request<proto::ExplainRequest>,
     ) -> Result<Response<proto::ExplainResponse>, Status> {
-        self.audit_call(&request, "Explain")?;
-        let proto::ExplainRequest { region, principal, supposition } = request.into_inner();
-        let asked = supposition.unwrap_or_default();
-        self.with_explainer(&region, move |explainer| explainer.explain(&principal, &asked)).await
+        let input = request.get_ref();
+        let (principal, asked) =
+            (input.principal.clone(), input.supposition.clone().unwrap_or_default());
+        let call = self
+            .call(&request, "Explain", &input.region)
+            .with("principal", &principal)
+            .with("action", &asked.action)
+            .with("keyId", &asked.key);
+        call.read(
+            self.with_explainer(&input.region, move |explainer| {
+                explainer.explain(&principal, &asked)
+            }),
+        )
+        .await
     }
 
     async fn who_can(
         &self,
         request: Request<proto::WhoCanRequest>,
     ) -> Result<Response<proto::WhoCanResponse>, Status> {
-        self.audit_call(&request, "WhoCan")?;
-        let proto::WhoCanRequest { region, supposition } = request.into_inner();
-        let asked = supposition.unwrap_or_default();
-        self.with_explainer(&region, move |explainer| explainer.who_can(&asked)).await
+        let input = request.get_ref();
+        let asked = input.supposition.clone().unwrap_or_default();
+        let call = self
+            .call(&request, "WhoCan", &input.region)
+            .with("action", &asked.action)
+            .with("keyId", &asked.key);
+        call.read(self.with_explainer(&input.region, move |explainer| explainer.who_can(&asked)))
+            .await
     }
 
     async fn erasure_status(
         &self,
         request: Request<proto::ErasureStatusRequest>,
     ) -> Result<Response<proto::ErasureStatusResponse>, Status> {
-        self.audit_call(&request, "ErasureStatus")?;
-        let proto::ErasureStatusRequest { region, key } = request.into_inner();
-        let served = self.served_region(&region)?.clone();
-        self.with_explainer(&region, move |explainer| {
-            explainer.erasure_status(&key, &served.maintenance)
+        let input = request.get_ref();
+        let call = self.call(&request, "ErasureStatus", &input.region).with("keyId", &input.key);
+        call.read(async {
+            let (served, key) = (self.served_region(&input.region)?.clone(), input.key.clone());
+            self.with_explainer(&input.region, move |explainer| {
+                explainer.erasure_status(&key, &served.maintenance)
+            })
+            .await
         })
         .await
     }
@@ -326,21 +457,39 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ReportRequest>,
     ) -> Result<Response<proto::ReportResponse>, Status> {
-        self.audit_call(&request, "Report")?;
-        let proto::ReportRequest { region, older_than_ms } = request.into_inner();
-        self.with_explainer(&region, move |explainer| Ok(explainer.report(older_than_ms))).await
+        let proto::ReportRequest { ref region, older_than_ms } = *request.get_ref();
+        let call = self.call(&request, "Report", region);
+        call.read(self.with_explainer(region, move |explainer| Ok(explainer.report(older_than_ms))))
+            .await
     }
 
     async fn withdraw_key(
         &self,
         request: Request<proto::WithdrawKeyRequest>,
     ) -> Result<Response<proto::WithdrawKeyResponse>, Status> {
-        let operator = self.audit_call(&request, "WithdrawKey")?;
-        let proto::WithdrawKeyRequest { region, key } = request.into_inner();
-        let (region, view) = self.region_after_barrier(&region).await?;
-        let record = |account, aliases| {
-            self.audit_intended_change(&operator, "WithdrawKey", account, aliases)
-        };
-        withdraw::withdraw_key(&region, &view, &key, record).await.map(Response::new)
+        let input = request.get_ref();
+        let call = self.call(&request, "WithdrawKey", &input.region).with("keyId", &input.key);
+        call.change(async {
+            let (region, view) = self.region_after_barrier(&input.region).await?;
+            withdraw::withdraw_key(&region, &view, &input.key).await
+        })
+        .await
+    }
+
+    async fn audit(
+        &self,
+        request: Request<proto::AuditRequest>,
+    ) -> Result<Response<proto::AuditResponse>, Status> {
+        let input = request.get_ref();
+        let call = self
+            .call(&request, SEARCH_OPERATION, &input.region)
+            .with("request", String::from_utf8_lossy(&input.json));
+        call.read(async {
+            let asked = serde_json::from_slice(&input.json)
+                .map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let answer = self.served_region(&input.region)?.cloudtrail.execute(asked, None).await;
+            Ok(proto::AuditResponse { json: answer.map_err(Status::failed_precondition)? })
+        })
+        .await
     }
 }

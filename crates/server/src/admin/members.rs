@@ -8,7 +8,7 @@ use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_types::{NodeId, UnixMillis};
-use tonic::{Response, Status};
+use tonic::Status;
 
 use super::errors::{failed_precondition, internal};
 
@@ -59,9 +59,9 @@ pub(super) fn find_optional(region: &RegionServer, named: &str) -> Result<Option
 pub(super) async fn change_membership(
     region: &RegionServer,
     change: MembershipChange,
-) -> Result<Response<proto::ChangeResponse>, Status> {
+) -> Result<proto::ChangeResponse, Status> {
     match region.node().change_membership(change).await {
-        Ok(_) => Ok(Response::new(proto::ChangeResponse {})),
+        Ok(_) => Ok(proto::ChangeResponse {}),
         Err(error @ MembershipChangeError::NoLeader { .. }) => {
             Err(Status::unavailable(error.to_string()))
         }

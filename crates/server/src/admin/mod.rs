@@ -6,6 +6,7 @@
 //! only for operators.
 
 mod accounts;
+mod audited;
 mod break_glass;
 mod declared_state;
 mod errors;

@@ -7,7 +7,9 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
+use keystead_admin_api::proto::break_glass_request::What;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
+use keystead_audit::Parameters;
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::JoinCredential;
@@ -21,6 +23,7 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
+use super::audited::describe_result;
 use super::break_glass;
 use super::errors::failed_precondition;
 use super::service::AdminService;
@@ -35,65 +38,58 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::SealStatusRequest>,
     ) -> Result<Response<proto::SealStatusResponse>, Status> {
-        self.audit_call(&request, "SealStatus")?;
-        let waiting = self.unseal_gate().and_then(|unsealer| unsealer.sealed_status());
-        let seals = match &waiting {
-            Some(waiting) => self.probe_seals(&waiting.wrapped_root_keys).await?,
-            None => {
-                let region = self.region(&request.get_ref().region)?;
-                self.probe_seals(region.view().wrapped_root_keys()).await?
-            }
-        };
-        let warnings = seal_setup_warnings(&seals).into_iter().map(str::to_owned).collect();
-        let seals = seals.into_iter().map(|seal| {
-            let (needed, count) = seal.threshold_and_count.unwrap_or_default();
-            let (shares_needed, shares) = (needed.into(), count.into());
-            proto::Seal { id: seal.id, shares_needed, shares, opens: seal.opens_automatically }
-        });
-        Ok(Response::new(proto::SealStatusResponse {
-            sealed: waiting.is_some(),
-            seals: seals.collect(),
-            progress: waiting.and_then(|waiting| waiting.progress).map(progress_to_proto),
-            warnings,
-        }))
+        let input = request.get_ref();
+        let call = self.call(&request, "SealStatus", &input.region);
+        call.read(async {
+            let waiting = self.unseal_gate().and_then(|unsealer| unsealer.sealed_status());
+            let seals = match &waiting {
+                Some(waiting) => self.probe_seals(&waiting.wrapped_root_keys).await?,
+                None => {
+                    let region = self.region(&input.region)?;
+                    self.probe_seals(region.view().wrapped_root_keys()).await?
+                }
+            };
+            let warnings = seal_setup_warnings(&seals).into_iter().map(str::to_owned).collect();
+            let seals = seals.into_iter().map(|seal| {
+                let (needed, count) = seal.threshold_and_count.unwrap_or_default();
+                let (shares_needed, shares) = (needed.into(), count.into());
+                proto::Seal { id: seal.id, shares_needed, shares, opens: seal.opens_automatically }
+            });
+            Ok(proto::SealStatusResponse {
+                sealed: waiting.is_some(),
+                seals: seals.collect(),
+                progress: waiting.and_then(|waiting| waiting.progress).map(progress_to_proto),
+                warnings,
+            })
+        })
+        .await
     }
 
     async fn unseal(
         &self,
         request: Request<proto::UnsealRequest>,
     ) -> Result<Response<proto::UnsealResponse>, Status> {
-        self.audit_call(&request, "Unseal")?;
-        let unsealer = self.unseal_gate().cloned().ok_or_else(not_sealable_error)?;
-        let Some(secret) = request.into_inner().secret.map(Zeroizing::new) else {
-            unsealer
-                .resume_automatic_unsealing()
-                .await
-                .map_err(|error| unseal_error_status(&error))?;
-            return Ok(Response::new(proto::UnsealResponse { progress: None }));
-        };
-        if let Ok(ticket) = JoinCredential::parse(secret.as_bytes())
-            && ticket.secret.is_token()
-        {
-            let progress = unsealer
-                .unseal_through_members(&ticket)
-                .await
-                .map_err(|error| unseal_error_status(&error))?;
-            return Ok(Response::new(proto::UnsealResponse {
-                progress: Some(progress_to_proto(progress)),
-            }));
-        }
-        // Deriving a key from a passphrase is slow.
-        let offered = tokio::task::spawn_blocking(move || unsealer.submit_secret(&secret)).await;
-        let offered = offered.map_err(|_| Status::internal("The secret was not tried."))?;
-        let progress = offered.map_err(|error| unseal_error_status(&error))?;
-        Ok(Response::new(proto::UnsealResponse { progress: Some(progress_to_proto(progress)) }))
+        let call = self.call(&request, "Unseal", "");
+        let secret = request.into_inner().secret.map(Zeroizing::new);
+        call.change(async {
+            let progress = self.offer_secret(secret).await?.map(progress_to_proto);
+            if let Some(proto::UnsealProgress { seal_id, given, needed }) = &progress {
+                let result = Parameters::new().text_if_any("seal", seal_id);
+                describe_result(
+                    result.count("given", (*given).into()).count("needed", (*needed).into()),
+                );
+            }
+            Ok(proto::UnsealResponse { progress })
+        })
+        .await
     }
 
     async fn seal_node(
         &self,
         request: Request<proto::SealNodeRequest>,
     ) -> Result<Response<proto::SealNodeResponse>, Status> {
-        self.audit_call(&request, "SealNode")?;
+        let call = self.call(&request, "SealNode", "");
+        call.change(async {
         for region in self.readiness.regions().unwrap_or_default() {
             let view = region.server.view();
             // Refuse if no seal could unseal the node again. Look for a passphrase or shares first,
@@ -114,179 +110,230 @@ impl RootOfTrust for AdminService {
             .ok_or_else(not_sealable_error)?
             .seal_node()
             .map_err(|error| unseal_error_status(&error))?;
-        Ok(Response::new(proto::SealNodeResponse {}))
+        Ok(proto::SealNodeResponse {})
+}).await
     }
 
     async fn add_seal(
         &self,
         request: Request<proto::AddSealRequest>,
     ) -> Result<Response<proto::AddSealResponse>, Status> {
-        self.audit_call(&request, "AddSeal")?;
-        let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
-        let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
-            &**self.served_region(&region)?;
-        let prepared = prepare.then_some(prepared);
-        let made =
-            seals::add_seal(region, parse_new_seal(kind)?, self.automatic_seals(), prepared).await;
-        let made = made.map_err(failed_precondition)?;
-        Ok(Response::new(proto::AddSealResponse {
-            seal: made.id,
-            shares: made.shares.iter().map(|share| share.to_text().to_string()).collect(),
-            warnings: if made.needs_confirmation {
-                Vec::new()
-            } else {
-                self.seal_warnings(region).await?
-            },
-            waits: made.needs_confirmation,
-        }))
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "AddSeal", &input.region)
+            .with("kind", seal_kind_name(input.kind.as_ref()))
+            .with_flag("prepare", input.prepare);
+        call.change(async move {
+            let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
+            let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
+                &**self.served_region(&region)?;
+            let prepared = prepare.then_some(prepared);
+            let made =
+                seals::add_seal(region, parse_new_seal(kind)?, self.automatic_seals(), prepared)
+                    .await;
+            let made = made.map_err(failed_precondition)?;
+            Ok(proto::AddSealResponse {
+                seal: made.id,
+                shares: made.shares.iter().map(|share| share.to_text().to_string()).collect(),
+                warnings: if made.needs_confirmation {
+                    Vec::new()
+                } else {
+                    self.seal_warnings(region).await?
+                },
+                waits: made.needs_confirmation,
+            })
+        })
+        .await
     }
 
     async fn confirm_seal(
         &self,
         request: Request<proto::ConfirmSealRequest>,
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
-        self.audit_call(&request, "ConfirmSeal")?;
-        let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
-        let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
-            &**self.served_region(&region)?;
-        seals::confirm_seal(region, prepared, &seal, &shares).await.map_err(failed_precondition)?;
-        let warnings = self.seal_warnings(region).await?;
-        Ok(Response::new(proto::ConfirmSealResponse { warnings }))
+        let input = request.get_ref();
+        let call = self.call(&request, "ConfirmSeal", &input.region);
+        call.change(async move {
+            let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
+            let ServedRegion { server: region, prepared_seal_changes: prepared, .. } =
+                &**self.served_region(&region)?;
+            seals::confirm_seal(region, prepared, &seal, &shares)
+                .await
+                .map_err(failed_precondition)?;
+            let warnings = self.seal_warnings(region).await?;
+            Ok(proto::ConfirmSealResponse { warnings })
+        })
+        .await
     }
 
     async fn remove_seals(
         &self,
         request: Request<proto::RemoveSealsRequest>,
     ) -> Result<Response<proto::RemoveSealsResponse>, Status> {
-        self.audit_call(&request, "RemoveSeals")?;
-        let proto::RemoveSealsRequest { region, seals, careful, secrets } = request.into_inner();
-        let region = self.region(&region)?;
-        if let Some(left) = seals::unverified_remaining_seals(region, &seals)
-            .filter(|left| careful && has_manual_seal(left))
-        {
-            if secrets.is_empty() {
-                let (warnings, unproven) = (Vec::new(), true);
-                return Ok(Response::new(proto::RemoveSealsResponse { warnings, unproven }));
+        let input = request.get_ref();
+        let call = self.call(&request, "RemoveSeals", &input.region);
+        call.change(async move {
+            let proto::RemoveSealsRequest { region, seals, careful, secrets } =
+                request.into_inner();
+            let region = self.region(&region)?;
+            if let Some(left) = seals::unverified_remaining_seals(region, &seals)
+                .filter(|left| careful && has_manual_seal(left))
+            {
+                if secrets.is_empty() {
+                    let (warnings, unproven) = (Vec::new(), true);
+                    return Ok(proto::RemoveSealsResponse { warnings, unproven });
+                }
+                break_glass::authorise(
+                    region.view().cluster_id(),
+                    &left,
+                    secrets,
+                    &self.failed_secret_attempts,
+                )
+                .await?;
             }
-            break_glass::authorise(
-                region.view().cluster_id(),
-                &left,
-                secrets,
-                &self.failed_secret_attempts,
-            )
-            .await?;
-        }
-        seals::remove_seals(region, seals).await.map_err(failed_precondition)?;
-        let warnings = self.seal_warnings(region).await?;
-        Ok(Response::new(proto::RemoveSealsResponse { warnings, unproven: false }))
+            seals::remove_seals(region, seals).await.map_err(failed_precondition)?;
+            let warnings = self.seal_warnings(region).await?;
+            Ok(proto::RemoveSealsResponse { warnings, unproven: false })
+        })
+        .await
     }
 
     async fn domain_key_status(
         &self,
         request: Request<proto::DomainKeyStatusRequest>,
     ) -> Result<Response<proto::DomainKeyStatusResponse>, Status> {
-        self.audit_call(&request, "DomainKeyStatus")?;
-        let region = Arc::clone(self.region(&request.get_ref().region)?);
-        let root_epoch = region.keyring().root_epoch();
-        // This scans every key, so run it on a blocking thread.
-        let looking = tokio::task::spawn_blocking(move || rewrap::rewrap_progress(&region)).await;
-        let found = looking.map_err(|_| Status::internal("The answer was not found."))?;
-        let found = found.ok_or_else(|| Status::unavailable("the Region has no domain key yet"))?;
-        Ok(Response::new(proto::DomainKeyStatusResponse {
-            epoch: found.epoch,
-            since_ms: found.rotated_at.0,
-            materials: found.total_materials as u64,
-            outdated: found.outdated_materials as u64,
-            root_epoch,
-        }))
+        let input = request.get_ref();
+        let call = self.call(&request, "DomainKeyStatus", &input.region);
+        call.read(async {
+            let region = Arc::clone(self.region(&input.region)?);
+            let root_epoch = region.keyring().root_epoch();
+            // This scans every key, so run it on a blocking thread.
+            let looking =
+                tokio::task::spawn_blocking(move || rewrap::rewrap_progress(&region)).await;
+            let found = looking.map_err(|_| Status::internal("The answer was not found."))?;
+            let found =
+                found.ok_or_else(|| Status::unavailable("the Region has no domain key yet"))?;
+            Ok(proto::DomainKeyStatusResponse {
+                epoch: found.epoch,
+                since_ms: found.rotated_at.0,
+                materials: found.total_materials as u64,
+                outdated: found.outdated_materials as u64,
+                root_epoch,
+            })
+        })
+        .await
     }
 
     async fn rotate_domain_key(
         &self,
         request: Request<proto::RotateDomainKeyRequest>,
     ) -> Result<Response<proto::RotateDomainKeyResponse>, Status> {
-        self.audit_call(&request, "RotateDomainKey")?;
-        let region = self.region(&request.get_ref().region)?;
-        rewrap::rotate_domain_key(region).await.map_err(failed_precondition)?;
-        Ok(Response::new(proto::RotateDomainKeyResponse {}))
+        let input = request.get_ref();
+        let call = self.call(&request, "RotateDomainKey", &input.region);
+        call.change(async {
+            let region = self.region(&input.region)?;
+            rewrap::rotate_domain_key(region).await.map_err(failed_precondition)?;
+            Ok(proto::RotateDomainKeyResponse {})
+        })
+        .await
     }
 
     async fn prepare_root(
         &self,
         request: Request<proto::PrepareRootRequest>,
     ) -> Result<Response<proto::PrepareRootResponse>, Status> {
-        self.audit_call(&request, "PrepareRoot")?;
-        let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
-        let shares = shares.map(share_counts).transpose()?;
-        let manual = ManualSealOptions { shares, passphrase: passphrase.map(Zeroizing::new) };
-        let ServedRegion { server, prepared_seal_changes: prepared, .. } =
-            &**self.served_region(&region)?;
-        let next = seals::prepare_root_key(server, prepared, manual, self.automatic_seals()).await;
-        let (next, shares) = next.map_err(failed_precondition)?;
-        Ok(Response::new(proto::PrepareRootResponse {
-            id: next.id.clone(),
-            seals: next.wrapped_root_keys.iter().map(|root| root.seal_id.clone()).collect(),
-            shares: shares.iter().map(|share| share.to_text().to_string()).collect(),
-            members: next.recipients.values().cloned().collect(),
-        }))
+        let input = request.get_ref();
+        let call = self
+            .call(&request, "PrepareRoot", &input.region)
+            .with_flag("shares", input.shares.is_some())
+            .with_flag("passphrase", input.passphrase.is_some());
+        call.change(async move {
+            let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
+            let shares = shares.map(share_counts).transpose()?;
+            let manual = ManualSealOptions { shares, passphrase: passphrase.map(Zeroizing::new) };
+            let ServedRegion { server, prepared_seal_changes: prepared, .. } =
+                &**self.served_region(&region)?;
+            let next =
+                seals::prepare_root_key(server, prepared, manual, self.automatic_seals()).await;
+            let (next, shares) = next.map_err(failed_precondition)?;
+            Ok(proto::PrepareRootResponse {
+                id: next.id.clone(),
+                seals: next.wrapped_root_keys.iter().map(|root| root.seal_id.clone()).collect(),
+                shares: shares.iter().map(|share| share.to_text().to_string()).collect(),
+                members: next.recipients.values().cloned().collect(),
+            })
+        })
+        .await
     }
 
     async fn rotate_root(
         &self,
         request: Request<proto::RotateRootRequest>,
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
-        self.audit_call(&request, "RotateRoot")?;
-        let proto::RotateRootRequest { region, id } = request.into_inner();
-        let ServedRegion { server, prepared_seal_changes: prepared, .. } =
-            &**self.served_region(&region)?;
-        let untold =
-            seals::rotate_root_key(server, prepared, &id).await.map_err(failed_precondition)?;
-        let untold = untold.iter().map(ToString::to_string).collect();
-        Ok(Response::new(proto::RotateRootResponse { untold }))
+        let input = request.get_ref();
+        let call = self.call(&request, "RotateRoot", &input.region);
+        call.change(async {
+            let proto::RotateRootRequest { region, id } = input.clone();
+            let ServedRegion { server, prepared_seal_changes: prepared, .. } =
+                &**self.served_region(&region)?;
+            let untold =
+                seals::rotate_root_key(server, prepared, &id).await.map_err(failed_precondition)?;
+            let untold = untold.iter().map(ToString::to_string).collect();
+            Ok(proto::RotateRootResponse { untold })
+        })
+        .await
     }
 
     async fn break_glass(
         &self,
         request: Request<proto::BreakGlassRequest>,
     ) -> Result<Response<proto::BreakGlassResponse>, Status> {
-        let operator = self.audit_call(&request, "BreakGlass")?;
-        let proto::BreakGlassRequest { region, secrets, what } = request.into_inner();
-        let (region, view) = self.region_after_barrier(&region).await?;
-        let (cluster, roots) = (view.cluster_id(), view.wrapped_root_keys());
-        break_glass::authorise(cluster, roots, secrets, &self.failed_secret_attempts).await?;
-        let what =
-            what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
-        break_glass::restore_access(&region, &view, &what, |account, parameters| {
-            self.audit_intended_change(&operator, "BreakGlass", account, parameters)
+        let input = request.get_ref();
+        let (target, name) = match &input.what {
+            Some(What::KeyPolicy(key)) => ("keyPolicy", key.as_str()),
+            Some(What::AccountRoot(account)) => ("accountRoot", account.as_str()),
+            None => ("", ""),
+        };
+        let call = self.call(&request, "BreakGlass", &input.region).with(target, name);
+        call.change(async move {
+            let proto::BreakGlassRequest { region, secrets, what } = request.into_inner();
+            let (region, view) = self.region_after_barrier(&region).await?;
+            let (cluster, roots) = (view.cluster_id(), view.wrapped_root_keys());
+            break_glass::authorise(cluster, roots, secrets, &self.failed_secret_attempts).await?;
+            let what =
+                what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
+            break_glass::restore_access(&region, &view, &what).await
         })
         .await
-        .map(Response::new)
     }
 
     async fn backup_schedule(
         &self,
         request: Request<proto::BackupScheduleRequest>,
     ) -> Result<Response<proto::BackupScheduleResponse>, Status> {
-        self.audit_call(&request, "BackupSchedule")?;
-        let region = self.served_region(&request.get_ref().region)?;
-        let Some(schedule) = &region.maintenance.backups else {
-            return Ok(Response::new(proto::BackupScheduleResponse::default()));
-        };
-        let ages = backup_folder::backup_ages(&region.server, schedule).await;
-        let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
-        Ok(Response::new(proto::BackupScheduleResponse {
-            folder: schedule.dir.display().to_string(),
-            every_ms: millis(schedule.interval),
-            keep: u32::try_from(schedule.keep_count).unwrap_or(u32::MAX),
-            age_ms: ages.newest.map(millis),
-            restored_age_ms: ages.newest_verified.map(millis),
-            failure: schedule.last_failure.load().as_deref().cloned().unwrap_or_default(),
-            copies: schedule
-                .copy_destinations
-                .iter()
-                .map(|place| copy_status_to_proto(place.status()))
-                .collect(),
-        }))
+        let input = request.get_ref();
+        let call = self.call(&request, "BackupSchedule", &input.region);
+        call.read(async {
+            let region = self.served_region(&input.region)?;
+            let Some(schedule) = &region.maintenance.backups else {
+                return Ok(proto::BackupScheduleResponse::default());
+            };
+            let ages = backup_folder::backup_ages(&region.server, schedule).await;
+            let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
+            Ok(proto::BackupScheduleResponse {
+                folder: schedule.dir.display().to_string(),
+                every_ms: millis(schedule.interval),
+                keep: u32::try_from(schedule.keep_count).unwrap_or(u32::MAX),
+                age_ms: ages.newest.map(millis),
+                restored_age_ms: ages.newest_verified.map(millis),
+                failure: schedule.last_failure.load().as_deref().cloned().unwrap_or_default(),
+                copies: schedule
+                    .copy_destinations
+                    .iter()
+                    .map(|place| copy_status_to_proto(place.status()))
+                    .collect(),
+            })
+        })
+        .await
     }
 
     type CreateBackupStream = BoxStream<'static, Result<proto::BackupPart, Status>>;
@@ -295,21 +342,47 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::CreateBackupRequest>,
     ) -> Result<Response<Self::CreateBackupStream>, Status> {
-        self.audit_call(&request, "CreateBackup")?;
-        let proto::CreateBackupRequest { region, local } = request.get_ref();
-        let (region, view) = match local {
-            true => self.region(region).map(|region| (Arc::clone(region), region.view()))?,
-            false => self.region_after_barrier(region).await?,
-        };
-        let parts = backup::stream(region, view).map(|part| match part {
-            Ok(data) => Ok(proto::BackupPart { data }),
-            Err(error) => Err(Status::internal(format!("the backup is not complete: {error}"))),
-        });
-        Ok(Response::new(parts.boxed()))
+        let input = request.get_ref();
+        let call =
+            self.call(&request, "CreateBackup", &input.region).with_flag("local", input.local);
+        call.change(async {
+            let proto::CreateBackupRequest { region, local } = input;
+            let (region, view) = match local {
+                true => self.region(region).map(|region| (Arc::clone(region), region.view()))?,
+                false => self.region_after_barrier(region).await?,
+            };
+            let parts = backup::stream(region, view).map(|part| match part {
+                Ok(data) => Ok(proto::BackupPart { data }),
+                Err(error) => Err(Status::internal(format!("the backup is not complete: {error}"))),
+            });
+            Ok(parts.boxed())
+        })
+        .await
     }
 }
 
 impl AdminService {
+    /// Offers a passphrase, a share or a token to the gate. Without one, the node tries its own seals.
+    async fn offer_secret(
+        &self,
+        secret: Option<Zeroizing<String>>,
+    ) -> Result<Option<UnsealProgress>, Status> {
+        let gate = self.unseal_gate().cloned().ok_or_else(not_sealable_error)?;
+        let token =
+            secret.as_ref().and_then(|secret| JoinCredential::parse(secret.as_bytes()).ok());
+        let offered = match (secret, token.filter(|ticket| ticket.secret.is_token())) {
+            (None, _) => gate.resume_automatic_unsealing().await.map(|()| None),
+            (_, Some(ticket)) => gate.unseal_through_members(&ticket).await.map(Some),
+            (Some(secret), None) => {
+                // Deriving a key from a passphrase is slow.
+                let offered =
+                    tokio::task::spawn_blocking(move || gate.submit_secret(&secret)).await;
+                offered.map_err(|_| Status::internal("The secret was not tried."))?.map(Some)
+            }
+        };
+        offered.map_err(|error| unseal_error_status(&error))
+    }
+
     /// Tries to unwrap each of these wrapped root keys, to learn which seals this node can open.
     async fn probe_seals(&self, roots: &[WrappedRootKey]) -> Result<Vec<SealStatus>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
@@ -335,6 +408,17 @@ impl AdminService {
     /// Returns the seals that the node opens without an operator.
     fn automatic_seals(&self) -> AutomaticSeals {
         self.unseal_gate().map(|unsealer| unsealer.automatic_seals().clone()).unwrap_or_default()
+    }
+}
+
+fn seal_kind_name(kind: Option<&Kind>) -> String {
+    match kind {
+        Some(Kind::File(path)) => format!("file {path}"),
+        Some(Kind::Pkcs11(_)) => "pkcs11".to_owned(),
+        Some(Kind::Kms(_)) => "kms".to_owned(),
+        Some(Kind::Passphrase(_)) => "passphrase".to_owned(),
+        Some(Kind::Shares(shares)) => format!("{} of {} shares", shares.needed, shares.count),
+        None => String::new(),
     }
 }
 

@@ -1,17 +1,13 @@
-//! What all admin API handlers share: writing audit records and selecting the Region.
+//! What all admin API handlers share: the state of the node, and selecting the Region.
 
-use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use keystead_audit::{AuditTrail, Event, Operator, Parameters};
+use keystead_audit::AuditTrail;
 use keystead_lifecycle::seals::{FailedAttempts, UnsealGate};
-use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
-use keystead_types::AccountId;
-use tonic::transport::server::UdsConnectInfo;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 use crate::explain::{ExplainError, Explainer};
 use crate::readiness::Readiness;
@@ -35,44 +31,6 @@ impl AdminService {
     /// Returns the handle that seals and unseals the node. A development node has none.
     pub(super) fn unseal_gate(&self) -> Option<&Arc<UnsealGate>> {
         self.readiness.unseal_gate()
-    }
-
-    /// Writes the audit record of a call, and returns the operator. Every handler calls this first.
-    pub(super) fn audit_call<T>(
-        &self,
-        request: &Request<T>,
-        operation: &'static str,
-    ) -> Result<Operator, Status> {
-        let operator = identify_operator(request);
-        let operator =
-            operator.ok_or_else(|| Status::unauthenticated("The caller has no name."))?;
-        self.append_audit_event(operation, operator.admin_call_event(operation, clock::now()))?;
-        Ok(operator)
-    }
-
-    /// Before a change, writes a second audit record that has the change's account and parameters.
-    pub(super) fn audit_intended_change(
-        &self,
-        operator: &Operator,
-        operation: &'static str,
-        account: AccountId,
-        parameters: Parameters,
-    ) -> Result<(), Status> {
-        self.append_audit_event(
-            operation,
-            operator.account_change_event(operation, clock::now(), account, parameters),
-        )
-    }
-
-    fn append_audit_event(
-        &self,
-        operation: &'static str,
-        event: io::Result<Event>,
-    ) -> Result<(), Status> {
-        event.and_then(|event| self.audit.append(&event)).map_err(|error| {
-            tracing::error!(%error, operation, "an admin call could not be audited");
-            Status::internal("The call was not answered: the audit trail cannot be written.")
-        })
     }
 
     pub(super) fn region(&self, name: &str) -> Result<&Arc<RegionServer>, Status> {
@@ -104,12 +62,12 @@ impl AdminService {
         &self,
         region: &str,
         answer: impl FnOnce(Explainer<'_>) -> Result<T, ExplainError> + Send + 'static,
-    ) -> Result<Response<T>, Status> {
+    ) -> Result<T, Status> {
         let (region, view) = self.region_after_barrier(region).await?;
         let looking =
             tokio::task::spawn_blocking(move || answer(Explainer { region: &region, view: &view }));
         let answer = looking.await.map_err(|_| Status::internal("The answer was not found."))?;
-        answer.map(Response::new).map_err(|error| match error {
+        answer.map_err(|error| match error {
             ExplainError::Invalid(text) => Status::invalid_argument(text),
             ExplainError::NotFound(text) => Status::not_found(text),
         })
@@ -126,13 +84,4 @@ impl AdminService {
             newest.map_err(|error| Status::unavailable(error.message().unwrap_or_default()))?;
         Ok((region, view))
     }
-}
-
-/// Returns the operator that the TLS listener authenticated, or else the Unix socket's client.
-fn identify_operator<T>(request: &Request<T>) -> Option<Operator> {
-    if let Some(remote) = request.extensions().get::<Operator>() {
-        return Some(remote.clone());
-    }
-    let peer = request.extensions().get::<UdsConnectInfo>()?.peer_cred?;
-    Some(Operator::Local { uid: peer.uid(), pid: peer.pid() })
 }

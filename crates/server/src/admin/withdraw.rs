@@ -3,22 +3,23 @@
 use keystead_admin_api::proto::WithdrawKeyResponse;
 use keystead_audit::Parameters;
 use keystead_kms::published_keys;
+use keystead_region::change_record::ChangeRecord;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::{DeleteAlias, Reason, command};
-use keystead_types::{AccountId, KeyArn};
+use keystead_types::KeyArn;
 use tonic::Status;
 
+use super::audited::concerns_account;
 use super::break_glass::parse_key_id;
 use super::errors::failed_precondition;
 
-/// Calls `record` to write the audit record, then deletes the aliases that publish the key.
+/// Deletes the aliases that publish the key.
 pub(super) async fn withdraw_key(
     region: &RegionServer,
     view: &View,
     key: &str,
-    record: impl FnOnce(AccountId, Parameters) -> Result<(), Status>,
 ) -> Result<WithdrawKeyResponse, Status> {
     let id = parse_key_id(key)?;
     let is_named = |account| {
@@ -29,8 +30,10 @@ pub(super) async fn withdraw_key(
     let account = account.ok_or_else(|| Status::not_found(format!("no key {key}")))?;
     let names = view.aliases_of_key(id).filter(|name| published_keys::is_jwks_alias(name));
     let aliases: Vec<String> = names.map(ToString::to_string).collect();
-    let parameters = Parameters::new().text("keyId", &Some(id.to_string()));
-    record(account, parameters.text_list("aliasNames", &aliases))?;
+    concerns_account(account);
+    let parameters =
+        Parameters::new().text("keyId", &Some(id.to_string())).text_list("aliasNames", &aliases);
+    ChangeRecord::describe_current(|event| event.set_parameters(parameters));
     for name in &aliases {
         let delete = DeleteAlias { account: account.number(), name: name.clone() };
         match region.propose_system_checked(command::Operation::DeleteAlias(delete)).await {

@@ -1,5 +1,6 @@
-//! AWS JSON 1.1: `x-amz-target` names the operation, and errors carry `__type`.
+//! AWS JSON 1.1, for KMS and CloudTrail: `x-amz-target` names the operation, and errors carry `__type`.
 
+use bytes::Bytes;
 use http::{Response, StatusCode};
 use keystead_access::credentials::Credentials;
 use keystead_access::pipeline::Reply;
@@ -22,6 +23,17 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         return error_response(&messages::internal(), request_id);
     };
     let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
+    if let (Some(operation), Ok(body)) = (keystead_cloudtrail::operation_of_target(target), &body) {
+        let (operation, body) = (operation.to_owned(), body.clone());
+        let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
+        context.credentials = Credentials::Signature(Box::new(signed));
+        let (status, body) = match region.cloudtrail.invoke(&context, &operation, body).await.result
+        {
+            Ok(body) => (200, body),
+            Err(fault) => (fault.http_status, fault.to_aws_json()),
+        };
+        return json_response(status, body, request_id);
+    }
     let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
     let found = body.and_then(|body| Ok((front.registry.find(operation)?, body)));
     let Reply { result, log_index: index, leader } = match found {
@@ -33,11 +45,7 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         }
     };
     let mut response = match result {
-        Ok(body) => {
-            let mut response = full_response(StatusCode::OK, CONTENT_TYPE, body);
-            add_common_headers(&mut response, request_id);
-            response
-        }
+        Ok(body) => json_response(200, body, request_id),
         Err(failure) => error_response(&failure, request_id),
     };
     add_index_and_leader_headers(response.headers_mut(), index, leader.as_deref());
@@ -45,9 +53,12 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
 }
 
 pub(super) fn error_response(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
-    let status = StatusCode::from_u16(error.http_status());
-    let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = full_response(status, CONTENT_TYPE, error.to_aws_json());
+    json_response(error.http_status(), error.to_aws_json(), request_id)
+}
+
+fn json_response(status: u16, body: Bytes, request_id: Option<RequestId>) -> Response<Body> {
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut response = full_response(status, CONTENT_TYPE, body);
     add_common_headers(&mut response, request_id);
     response
 }

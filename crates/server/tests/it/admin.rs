@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_admin_api::proto::Role;
-use keystead_audit::AuditTrail;
+use keystead_audit::{AuditTrail, TrailOptions};
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, NodeSetup};
 use keystead_region::accounts::{self, NewAccount};
@@ -28,8 +28,14 @@ fn temp_socket_path() -> (TempDir, PathBuf) {
 async fn region(name: &str) -> Arc<ServedRegion> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = NodeSetup::single_node(&name, &DataLocation::Memory, &seals);
-    let audit = Arc::new(AuditTrail::to_stderr());
+    let audit = Arc::new(open_trail(None));
     ServedRegion::new(setup.open_or_initialise().await.unwrap(), audit, Default::default())
+}
+
+fn open_trail(plain_file: Option<&Path>) -> AuditTrail {
+    let options = TrailOptions::new("eu-west-1".parse().unwrap(), keystead_region::clock::now);
+    AuditTrail::open(TrailOptions { plain_file: plain_file.map(Path::to_owned), ..options })
+        .unwrap()
 }
 
 async fn serve(path: &Path, regions: Vec<Arc<ServedRegion>>, audit: AuditTrail) {
@@ -61,7 +67,7 @@ async fn status_reports_each_region() {
         service: None,
     };
     accounts::ensure_account(&regions[0].server, &account).await.unwrap();
-    serve(&path, regions.clone(), AuditTrail::to_stderr()).await;
+    serve(&path, regions.clone(), open_trail(None)).await;
 
     let status = AdminClient::connect_local(&path).await.unwrap().status().await.unwrap();
 
@@ -83,7 +89,7 @@ async fn status_reports_each_region() {
 async fn call_is_audited_before_the_response_is_sent() {
     let (_folder, path) = temp_socket_path();
     let trail = path.with_file_name("audit.json");
-    serve(&path, Vec::new(), AuditTrail::open_file(&trail).unwrap()).await;
+    serve(&path, Vec::new(), open_trail(Some(&trail))).await;
     let mut client = AdminClient::connect_local(&path).await.unwrap();
     assert_eq!(std::fs::read_to_string(&trail).unwrap(), "");
 
@@ -99,7 +105,7 @@ async fn call_is_audited_before_the_response_is_sent() {
 #[tokio::test]
 async fn call_fails_if_the_audit_record_cannot_be_written() {
     let (_folder, path) = temp_socket_path();
-    serve(&path, Vec::new(), AuditTrail::open_file(Path::new("/dev/full")).unwrap()).await;
+    serve(&path, Vec::new(), open_trail(Some(Path::new("/dev/full")))).await;
     let refused = AdminClient::connect_local(&path).await.unwrap().status().await;
     assert!(matches!(refused, Err(AdminClientError::Refused(_))), "{refused:?}");
 }
@@ -110,7 +116,7 @@ async fn an_abandoned_socket_is_replaced() {
     drop(UnixListener::bind(&path).unwrap());
     assert!(path.exists());
 
-    serve(&path, Vec::new(), AuditTrail::to_stderr()).await;
+    serve(&path, Vec::new(), open_trail(None)).await;
 
     assert_eq!(mode(&path), 0o600);
     AdminClient::connect_local(&path).await.unwrap().status().await.unwrap();
@@ -119,7 +125,7 @@ async fn an_abandoned_socket_is_replaced() {
 #[tokio::test]
 async fn second_bind_fails_and_the_first_server_keeps_serving() {
     let (_folder, path) = temp_socket_path();
-    serve(&path, Vec::new(), AuditTrail::to_stderr()).await;
+    serve(&path, Vec::new(), open_trail(None)).await;
 
     let second = AdminSocket::bind(&path).await;
     assert!(matches!(second, Err(AdminSocketError::InUse(_))));
@@ -145,7 +151,7 @@ async fn shutdown_removes_the_socket_and_clients_get_errors() {
     let (_folder, path) = temp_socket_path();
     let socket = AdminSocket::bind(&path).await.unwrap();
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let audit = Arc::new(AuditTrail::to_stderr());
+    let audit = Arc::new(open_trail(None));
     let stopped = Box::pin(async { drop(stopped.await) });
     let serving = tokio::spawn(socket.serve(Arc::new(Readiness::new(Vec::new())), audit, stopped));
     // An idle connection does not keep the server from stopping.

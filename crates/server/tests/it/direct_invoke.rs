@@ -9,7 +9,7 @@ use keystead_access::context::{ClientInfo, RequestContext};
 use keystead_access::credentials::Credentials;
 use keystead_api::ErrorCode;
 use keystead_api::kms::{CreateKeyRequest, DecryptRequest, EncryptRequest};
-use keystead_audit::{AuditTrail, RecentEvents, Sink};
+use keystead_audit::{AuditTrail, RecentEvents, Sink, TrailOptions};
 use keystead_crypto::seal::Seal;
 use keystead_kms::operations::create_key::CreateKey;
 use keystead_kms::operations::decrypt::Decrypt;
@@ -41,7 +41,11 @@ impl Fixture {
             NodeSetup::single_node(&name, &DataLocation::Memory, &seals).open_or_initialise();
         let server = server.await.unwrap().with_settings(settings);
         let events = Arc::<RecentEvents>::default();
-        let audit = Arc::new(AuditTrail::new([sinks, vec![events.clone()]].concat()));
+        let audit = TrailOptions {
+            sinks: [sinks, vec![events.clone()]].concat(),
+            ..TrailOptions::new(name.clone(), keystead_region::clock::now)
+        };
+        let audit = Arc::new(AuditTrail::open(audit).unwrap());
         let region = ServedRegion::new(server, audit, RegionOptions::default());
         let account = |id: &str| NewAccount::generate(id.parse().unwrap()).unwrap();
         let (owner, stranger) = (account("111111111111"), account("222222222222"));

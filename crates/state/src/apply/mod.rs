@@ -1,6 +1,7 @@
 //! Applies one command to a View. Each command has one function, grouped by topic.
 
 mod aliases;
+mod audit;
 mod cluster;
 mod erasures;
 mod execution;
@@ -27,6 +28,7 @@ use execution::{
 use keystead_types::UnixMillis;
 use versions::FIRST_VERSION;
 
+use crate::key_events::may_cause_key_events;
 use crate::proto::command::Operation;
 use crate::proto::{Command, Outcome, Reason};
 use crate::quotas::Quotas;
@@ -34,7 +36,7 @@ use crate::rows::RowChange;
 use crate::transition::Transition;
 use crate::view::View;
 
-pub use versions::{AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, required_version};
+pub use versions::{AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, required_version};
 
 #[derive(Debug)]
 pub struct Applied {
@@ -74,8 +76,13 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     if let Some(outcome) = repeated.and_then(|id| next.view.first_outcome(&id)) {
         return Ok(Applied { outcome, changes: next.finish() });
     }
+    let audited = command.audit.as_ref().filter(|_| next.view.cluster_version() >= AUDIT_VERSION);
+    let before = audited.filter(|_| may_cause_key_events(operation)).map(|_| next.view.clone());
     let result = execute(&mut next, command, operation).unwrap_or_else(Refusal::into_result);
-    let outcome = Outcome { result: Some(result) };
+    let mut outcome = Outcome { result: Some(result), event_id: Vec::new() };
+    if let Some(audited) = audited {
+        audit::record_change(&mut next, (audited, operation), before.as_ref(), &mut outcome);
+    }
     if let Some(uninitialised) = uninitialised
         && !next.view.is_initialised()
     {
@@ -148,6 +155,9 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::BeginIncarnation(op) => root_of_trust::begin_incarnation(next, op),
         Operation::RotateDomainKey(op) => root_of_trust::rotate_domain_key(next, op),
         Operation::RewrapMaterials(op) => root_of_trust::rewrap_materials(next, op),
+        Operation::CreateAuditKeys(op) => audit::create_keys(next, op),
+        Operation::AnchorAudit(op) => audit::anchor(next, op),
+        Operation::ReleaseChanges(op) => audit::release(next, op),
         Operation::Tick(_) => Ok(done()),
         Operation::CreateUser(op) => iam::users::create(next, at, op),
         Operation::CreateGroup(op) => iam::groups::create(next, op),

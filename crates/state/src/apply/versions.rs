@@ -24,6 +24,8 @@ const CA_ROTATION_VERSION: u32 = 9;
 const IAM_LAST_USED_VERSION: u32 = 9;
 /// The cluster version from which custom key stores exist.
 const KEY_STORES_VERSION: u32 = 9;
+/// From this cluster version, a change commits with its audit record, and checkpoints are anchored.
+pub const AUDIT_VERSION: u32 = 10;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -40,6 +42,9 @@ pub fn required_version(operation: &Operation) -> u32 {
         | Operation::UpdateKeyStore(_)
         | Operation::DeleteKeyStore(_)
         | Operation::SetConnection(_) => KEY_STORES_VERSION,
+        Operation::CreateAuditKeys(_)
+        | Operation::AnchorAudit(_)
+        | Operation::ReleaseChanges(_) => AUDIT_VERSION,
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_RULES_VERSION,
         _ if names_aws_managed_policy(operation) => AWS_POLICY_RULES_VERSION,

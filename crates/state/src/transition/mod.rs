@@ -1,6 +1,7 @@
 //! Every change to a View goes through [`Transition`], which updates the indices and the digest and
 //! records the changed rows.
 
+mod audit;
 mod iam;
 mod regions;
 

@@ -18,6 +18,7 @@ use keystead_types::{
 use regions::Regions;
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
+use crate::audit::Audit;
 use crate::digest::StateDigest;
 use crate::erasures::Erasures;
 use crate::forward_access_calls::ForwardedCalls;
@@ -59,6 +60,7 @@ pub struct View {
     pub(crate) keys_by_material_expiry: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
+    pub(crate) audit: Audit,
     pub(crate) forwarded_calls: ForwardedCalls,
     pub(crate) iam: IamDirectory,
     pub(crate) regions: Regions,
@@ -107,6 +109,7 @@ impl Default for View {
             keys_by_material_expiry: RedBlackTreeSetSync::default(),
             key_stores: KeyStores::default(),
             erasures: Erasures::default(),
+            audit: Audit::default(),
             forwarded_calls: ForwardedCalls::default(),
             iam: IamDirectory::default(),
             regions: Regions::default(),
@@ -194,6 +197,10 @@ impl View {
         self.ca.as_deref()
     }
 
+    pub fn audit(&self) -> &Audit {
+        &self.audit
+    }
+
     pub fn account(&self, id: AccountId) -> Option<&Account> {
         self.accounts.get(&id)
     }
@@ -221,6 +228,7 @@ impl View {
         let keys = self.keys.size() + self.last_key_uses.size() + self.grants.size();
         let keys = keys + self.key_stores.by_id.size();
         let reported = self.erasures.row_count() + self.forwarded_calls.count();
+        let reported = reported + self.audit.changes.size() + self.audit.anchors.size();
         let regions = 2 * self.regions.peers.size() + self.regions.outbox.size();
         small + others + iam + directory.policies.size() + keys + reported + regions
     }

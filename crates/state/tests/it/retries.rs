@@ -182,7 +182,7 @@ fn the_number_of_stored_request_results_is_bounded() {
     let mut replica = node_with_key();
     let first = send_request(&mut replica, 0, set_description(1, "0"));
     let template = replica.changes.pop().expect("the row of the requests comes last");
-    let outcome = proto::Outcome { result: Some(first) }.encode_to_vec();
+    let outcome = proto::Outcome { result: Some(first), ..Default::default() }.encode_to_vec();
 
     // Fill the stored results up to the limit, as a snapshot would, starting at the next chunk.
     let full = u32::try_from(MAX_REQUEST_RESULTS).unwrap();

@@ -28,6 +28,7 @@ pub const LOST_MATERIAL_TAG: u8 = 0x25;
 /// Builds a command of version 1 that was authorised at log index 0.
 pub fn command(time_ms: u64, operation: Operation) -> Command {
     Command {
+        audit: None,
         request_id: Vec::new(),
         time_ms,
         principal: "arn:aws:iam::111122223333:root".into(),

@@ -1,4 +1,4 @@
-//! Backup copies in S3 or an S3-compatible store.
+//! The client, by the AWS SDK.
 
 use std::error::Error;
 use std::io;
@@ -20,7 +20,7 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(3600);
 const MAX_OBJECT_BYTES: u64 = 5 << 30;
 
 /// A client for the objects under one prefix of an S3 bucket.
-pub(super) struct Bucket {
+pub struct Bucket {
     client: Client,
     bucket: String,
     prefix: String,
@@ -31,7 +31,7 @@ impl Bucket {
     ///
     /// # Errors
     /// Never fails. It returns a `Result` because its stub in builds without the feature `s3` does.
-    pub(super) async fn open(place: &S3Location) -> io::Result<Self> {
+    pub async fn open(place: &S3Location) -> io::Result<Self> {
         let timeouts = TimeoutConfig::builder()
             .connect_timeout(CONNECT_TIMEOUT)
             .operation_timeout(OPERATION_TIMEOUT);
@@ -53,7 +53,7 @@ impl Bucket {
     }
 
     /// Lists the objects directly under the prefix.
-    pub(super) async fn list_names(&self) -> io::Result<Vec<String>> {
+    pub async fn list_names(&self) -> io::Result<Vec<String>> {
         let listing = self.client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
         let (mut pages, mut names) = (listing.delimiter("/").into_paginator().send(), Vec::new());
         while let Some(page) = pages.next().await {
@@ -65,7 +65,7 @@ impl Bucket {
     }
 
     /// Reads the first `length` bytes of an object.
-    pub(super) async fn read_head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
+    pub async fn read_head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
         let request = self.client.get_object().bucket(&self.bucket).key(self.object_key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
         let (mut body, mut head) = (object.map_err(to_io_error)?.body, Vec::new());
@@ -78,7 +78,7 @@ impl Bucket {
         Ok(head)
     }
 
-    pub(super) async fn put(&self, name: &str, from: &Path) -> io::Result<()> {
+    pub async fn put(&self, name: &str, from: &Path) -> io::Result<()> {
         if tokio::fs::metadata(from).await?.len() > MAX_OBJECT_BYTES {
             return Err(io::Error::other("S3 takes no objects above 5 GiB in one piece"));
         }
@@ -95,7 +95,19 @@ impl Bucket {
         Ok(())
     }
 
-    pub(super) async fn remove(&self, name: &str) -> io::Result<()> {
+    pub async fn put_bytes(
+        &self,
+        name: &str,
+        bytes: Vec<u8>,
+        metadata: &[(&str, &str)],
+    ) -> io::Result<()> {
+        let request = self.client.put_object().bucket(&self.bucket).key(self.object_key(name));
+        let request =
+            metadata.iter().fold(request, |request, (name, value)| request.metadata(*name, *value));
+        request.body(bytes.into()).send().await.map(drop).map_err(to_io_error)
+    }
+
+    pub async fn remove(&self, name: &str) -> io::Result<()> {
         let (client, key) = (&self.client, self.object_key(name));
         client.delete_object().bucket(&self.bucket).key(key).send().await.map_err(to_io_error)?;
         Ok(())

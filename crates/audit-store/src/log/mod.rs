@@ -1,0 +1,204 @@
+//! A log: an append-only sequence of records, in segments, which form a Merkle tree.
+
+mod appender;
+mod reader;
+mod recovery;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use serde::{Deserialize, Serialize};
+
+use crate::files::lock;
+use crate::journal::ChangeId;
+use crate::note::{Checkpoint, Signer};
+use crate::record::time_of;
+use crate::segment::{Segment, SegmentFiles};
+use appender::Appender;
+
+pub use reader::Position;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LogName {
+    /// A copy of the plain file that an earlier release wrote.
+    #[default]
+    Earlier,
+    /// Everything that this node did.
+    Requests,
+    /// The changes that any member made.
+    Changes,
+}
+
+impl LogName {
+    /// All logs, in the order in which they give up records when space is short.
+    pub const ALL: [Self; 3] = [Self::Earlier, Self::Requests, Self::Changes];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Earlier => "earlier",
+            Self::Requests => "requests",
+            Self::Changes => "changes",
+        }
+    }
+
+    /// Returns whether the tree with this origin belongs to a log of this name.
+    pub fn has_origin(self, origin: &str) -> bool {
+        origin.rsplit('/').next() == Some(self.as_str())
+    }
+}
+
+/// The end of what a checkpoint covers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Boundary {
+    pub sequence: u64,
+    pub bytes: u64,
+}
+
+pub struct Log {
+    pub(crate) name: LogName,
+    pub(crate) dir: PathBuf,
+    segments: Mutex<BTreeMap<u64, Arc<Segment>>>,
+    appender: Mutex<Appender>,
+    /// Held while entries go to journals, so that they arrive in order.
+    journaling: Mutex<()>,
+}
+
+impl Log {
+    /// Reads the segments that exist. Nothing is written, so this works on a full disk.
+    pub(crate) fn load(store_dir: &Path, name: LogName, segment_bytes: u64) -> io::Result<Self> {
+        let (dir, mut segments) = (store_dir.join(name.as_str()), BTreeMap::new());
+        for files in SegmentFiles::list(&dir)? {
+            segments.insert(files.sequence, Arc::new(Segment::load(files)?));
+        }
+        let last = segments.keys().next_back().copied().unwrap_or_default();
+        let appender = Mutex::new(Appender::new(name, last, segment_bytes)?);
+        Ok(Self { name, dir, segments: Mutex::new(segments), appender, journaling: Mutex::new(()) })
+    }
+
+    /// Continues the tree of the last segment. Returns the numbers of the records that a crash left
+    /// outside of the journal.
+    pub(crate) fn resume(&self) -> io::Result<Range<u64>> {
+        recovery::resume(&mut lock(&self.appender), &self.segments())
+    }
+
+    /// Appends whole lines, or nothing if that fails. `change` is the last replicated change that
+    /// the caller has dealt with.
+    pub fn append(&self, lines: &[u8], change: Option<ChangeId>) -> io::Result<()> {
+        let mut appender = lock(&self.appender);
+        if !lines.is_empty() {
+            self.open_segment(&mut appender, time_of(lines))?;
+            appender.append(lines)?;
+        }
+        appender.last_change = change.or(appender.last_change);
+        appender.close_if_full();
+        Ok(())
+    }
+
+    /// Checks that the log has a segment to append to, and starts one if not.
+    pub fn prepare(&self) -> io::Result<()> {
+        self.open_segment(&mut lock(&self.appender), None)
+    }
+
+    fn open_segment(&self, appender: &mut Appender, time: Option<u64>) -> io::Result<()> {
+        appender.close_if_disturbed();
+        if let Some(segment) = appender.open_unless_open(&self.dir, time.unwrap_or_default())? {
+            lock(&self.segments).insert(segment.files.sequence, segment);
+        }
+        Ok(())
+    }
+
+    pub fn last_change(&self) -> Option<ChangeId> {
+        lock(&self.appender).last_change
+    }
+
+    /// Puts all appended records on disk. Appends go on meanwhile.
+    pub fn sync(&self) -> io::Result<()> {
+        let unsynced = lock(&self.appender).unfinished();
+        unsynced.iter().try_for_each(|writer| writer.sync())
+    }
+
+    /// Ends the open segment if it has a record from before `time`.
+    pub(crate) fn close_if_older(&self, time: u64) {
+        lock(&self.appender).close_if_older(time);
+    }
+
+    pub(crate) fn has_closed_unfinished_segment(&self) -> bool {
+        !lock(&self.appender).queue.is_empty()
+    }
+
+    /// Writes the state of the tree to the journal, signed if there is a signer. Returns how far
+    /// the journals now reach.
+    pub(crate) fn checkpoint(&self, signer: Option<&Signer>, closes: bool) -> io::Result<Boundary> {
+        let _in_order = lock(&self.journaling);
+        let (origin, boundary, count) = {
+            let mut appender = lock(&self.appender);
+            appender.close_if_disturbed();
+            let needs_signature = signer.is_some() && appender.has_unsigned_records();
+            if needs_signature && !appender.has_queued_end() {
+                self.open_segment(&mut appender, None)?;
+            }
+            appender.queue_entry(needs_signature, closes);
+            (appender.origin.clone(), appender.boundary(), appender.queue.len())
+        };
+        for _ in 0..count {
+            let Some(mut queued) = lock(&self.appender).queue.front().cloned() else { break };
+            let checkpoint = Checkpoint::of_tree(&origin, &queued.entry.tree);
+            if queued.is_own && queued.writer.segment.origin == origin {
+                let note = signer.map(|signer| signer.sign(&checkpoint.text()));
+                queued.entry.checkpoint = note.transpose()?;
+            }
+            queued.writer.write_entry(&queued.entry)?;
+            let mut appender = lock(&self.appender);
+            appender.queue.pop_front();
+            if let Some(note) = queued.entry.checkpoint {
+                appender.last_signed = Some((checkpoint, note));
+            }
+        }
+        Ok(boundary)
+    }
+
+    /// Starts a new tree unless the files continue what this cluster signed and anchored. Otherwise
+    /// the node would sign records that were exchanged while it was stopped. Returns whether it did.
+    pub(crate) fn start_tree_unless_trusted(
+        &self,
+        signer: &Signer,
+        anchors: &[Checkpoint],
+    ) -> io::Result<bool> {
+        let mut appender = lock(&self.appender);
+        let anchor = anchors.iter().find(|anchor| anchor.origin == appender.origin);
+        let is_trusted = match &appender.last_signed {
+            None => anchor.is_none(),
+            Some((checkpoint, note)) => {
+                signer.verifier().open_checkpoint(note).as_ref() == Some(checkpoint)
+                    && anchor.is_none_or(|anchor| anchor.size <= checkpoint.size)
+            }
+        };
+        if !is_trusted {
+            appender.start_tree(self.name)?;
+        }
+        Ok(!is_trusted)
+    }
+
+    /// Returns the latest signed checkpoint.
+    pub(crate) fn last_signed(&self) -> Option<(Checkpoint, String)> {
+        lock(&self.appender).last_signed.clone()
+    }
+
+    /// Returns the segments, oldest first.
+    pub(crate) fn segments(&self) -> Vec<Arc<Segment>> {
+        lock(&self.segments).values().cloned().collect()
+    }
+
+    pub(crate) fn remove(&self, segment: &Segment) -> io::Result<()> {
+        lock(&self.segments).remove(&segment.files.sequence);
+        segment.files.remove()
+    }
+
+    pub(crate) fn has(&self, segment: &Segment) -> bool {
+        lock(&self.segments).contains_key(&segment.files.sequence)
+    }
+}

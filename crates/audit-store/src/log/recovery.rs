@@ -1,0 +1,94 @@
+//! Continues a log after a stop or a crash.
+
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::appender::{Appender, QueuedEntry, SegmentWriter};
+use crate::blocks::{BlockTable, read_blocks};
+use crate::files::{private_file, unless_missing};
+use crate::journal::{Entry, Journal};
+use crate::merkle::Hash;
+use crate::note::Checkpoint;
+use crate::record::{last_change, split_lines};
+use crate::segment::Segment;
+
+/// Gives `appender` the tree of the last segment, and closes the segments that a crash left open.
+/// Returns the numbers of the records that were not in a journal. If the last journal is lost, the
+/// appender keeps its new tree.
+pub(super) fn resume(appender: &mut Appender, segments: &[Arc<Segment>]) -> io::Result<Range<u64>> {
+    // Go back to the latest signed checkpoint.
+    let mut journals: Vec<(&Arc<Segment>, Journal)> = Vec::new();
+    for segment in segments.iter().rev() {
+        let path = segment.files.journal();
+        if path.metadata().is_ok_and(|file| file.len() == 0)
+            && segment.contents().bytes_on_disk == 0
+        {
+            // A crash came before the header of a new segment.
+            segment.files.remove()?;
+            continue;
+        }
+        let Ok(journal) = Journal::read(&path) else { break };
+        if journals.last().is_some_and(|(_, later)| later.header.origin != journal.header.origin) {
+            break;
+        }
+        appender.last_signed = journal.entries.iter().rev().find_map(|entry| {
+            let checkpoint = Checkpoint::of_tree(&journal.header.origin, &entry.tree);
+            Some((checkpoint, entry.checkpoint.clone()?))
+        });
+        if journals.is_empty() || !journal.is_closed() {
+            journals.push((segment, journal));
+        }
+        if appender.last_signed.is_some() {
+            break;
+        }
+    }
+    let mut adopted: Option<Range<u64>> = None;
+    for (segment, journal) in journals.into_iter().rev() {
+        appender.origin.clone_from(&journal.header.origin);
+        (appender.tree, appender.last_change) = (journal.tree().clone(), journal.last_change());
+        if !journal.is_closed() {
+            close_after_crash(appender, segment, &journal)?;
+            adopted.get_or_insert(journal.tree().size..0).end = appender.tree.size;
+        }
+    }
+    Ok(adopted.unwrap_or_default())
+}
+
+/// Adds the whole lines after the journal's last entry to the tree, and cuts off an incomplete one.
+fn close_after_crash(
+    appender: &mut Appender,
+    segment: &Arc<Segment>,
+    journal: &Journal,
+) -> io::Result<()> {
+    let path = segment.files.plain();
+    let Some(mut records) = unless_missing(private_file().read(true).open(&path))? else {
+        return Ok(());
+    };
+    let mut bytes = journal.entries.last().map_or(0, |entry| entry.bytes);
+    let mut fingerprints = Vec::new();
+    records.seek(SeekFrom::Start(bytes))?;
+    read_blocks(&records, |lines| {
+        let lines = &lines[..memchr::memrchr(b'\n', lines).map_or(0, |at| at + 1)];
+        for leaf in split_lines(lines).map(Hash::of_leaf) {
+            appender.tree.push(leaf);
+            fingerprints.push(leaf.fingerprint());
+        }
+        appender.last_change = last_change(appender.last_change, lines);
+        bytes += lines.len() as u64;
+        Ok(())
+    })?;
+    if records.metadata()?.len() > bytes {
+        records.set_len(bytes)?;
+        segment.contents().plain = Some(BlockTable::scan(File::open(&path)?)?);
+    }
+    let (tree, last_change) = (appender.tree.clone(), appender.last_change);
+    let mut contents = segment.contents();
+    (contents.end, contents.is_finished) = (tree.size, false);
+    let entry = Entry { tree, bytes, fingerprints, checkpoint: None, last_change, closed: true };
+    let file = private_file().open(segment.files.journal())?;
+    let writer = Arc::new(SegmentWriter::new(segment.clone(), records, file, journal.length));
+    appender.queue.push_back(QueuedEntry { writer, entry, is_own: false });
+    Ok(())
+}

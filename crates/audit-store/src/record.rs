@@ -1,0 +1,294 @@
+//! Reads the fields of a record by which it can be found.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use keystead_types::{RequestId, UnixMillis};
+use memchr::memmem::{Finder, FinderRev};
+use serde::{Deserialize, Serialize};
+
+use crate::journal::ChangeId;
+
+/// What a search can ask about a record. The numbers are part of the format of indexes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Field {
+    /// `recipientAccountId`.
+    Account = 1,
+    Region = 2,
+    EventId = 3,
+    RequestId = 4,
+    EventName = 5,
+    EventSource = 6,
+    ReadOnly = 7,
+    /// `Success`, or `Error` and the error code.
+    Result = 8,
+    AccessKeyId = 9,
+    /// The name of a user or a session, as CloudTrail's `Username`.
+    Username = 10,
+    /// The ARN or name of the caller, of its role, or of the service that acted for it.
+    Principal = 11,
+    /// The ARN, id or name of a resource.
+    Resource = 12,
+    ResourceType = 13,
+}
+
+/// A value that a field must have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Term(pub Field, pub String);
+
+type Text<'a> = Cow<'a, str>;
+
+/// The searchable part of a record. A text that the record lacks is empty.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Record<'a> {
+    #[serde(borrow)]
+    pub user_identity: Identity<'a>,
+    #[serde(borrow)]
+    pub event_time: Text<'a>,
+    #[serde(borrow)]
+    pub event_source: Text<'a>,
+    #[serde(borrow)]
+    pub event_name: Text<'a>,
+    #[serde(borrow)]
+    aws_region: Text<'a>,
+    #[serde(borrow, rename = "sourceIPAddress")]
+    pub source_ip_address: Text<'a>,
+    #[serde(borrow)]
+    pub error_code: Text<'a>,
+    #[serde(borrow)]
+    request_parameters: Option<NamedResources<'a>>,
+    #[serde(borrow)]
+    additional_event_data: AdditionalData<'a>,
+    #[serde(borrow, rename = "requestID")]
+    request_id: Text<'a>,
+    #[serde(borrow, rename = "eventID")]
+    pub event_id: Text<'a>,
+    pub read_only: Option<bool>,
+    #[serde(borrow)]
+    resources: Vec<Resource<'a>>,
+    #[serde(borrow)]
+    pub recipient_account_id: Text<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Identity<'a> {
+    #[serde(borrow)]
+    r#type: Text<'a>,
+    #[serde(borrow)]
+    principal_id: Text<'a>,
+    #[serde(borrow)]
+    arn: Text<'a>,
+    #[serde(borrow)]
+    pub account_id: Text<'a>,
+    #[serde(borrow)]
+    pub access_key_id: Text<'a>,
+    #[serde(borrow)]
+    user_name: Text<'a>,
+    #[serde(borrow)]
+    session_context: SessionContext<'a>,
+    #[serde(borrow)]
+    pub invoked_by: Text<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct SessionContext<'a> {
+    #[serde(borrow)]
+    session_issuer: Issuer<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Issuer<'a> {
+    #[serde(borrow)]
+    arn: Text<'a>,
+    #[serde(borrow)]
+    user_name: Text<'a>,
+}
+
+/// The request parameters that name a resource.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct NamedResources<'a> {
+    #[serde(borrow)]
+    key_id: Text<'a>,
+    #[serde(borrow)]
+    alias_name: Text<'a>,
+    #[serde(borrow)]
+    user_name: Text<'a>,
+    #[serde(borrow)]
+    group_name: Text<'a>,
+    #[serde(borrow)]
+    role_name: Text<'a>,
+    #[serde(borrow)]
+    policy_arn: Text<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct AdditionalData<'a> {
+    #[serde(borrow)]
+    keystead_change: Text<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Resource<'a> {
+    #[serde(borrow)]
+    r#type: Text<'a>,
+    #[serde(borrow, rename = "ARN")]
+    arn: Text<'a>,
+}
+
+impl<'a> Record<'a> {
+    /// Returns `None` for a line that is no record, such as one that a full disk cut short.
+    pub fn parse(line: &'a [u8]) -> Option<Self> {
+        serde_json::from_str(std::str::from_utf8(line).ok()?)
+            .ok()
+            .filter(|one: &Self| !one.event_id.is_empty())
+    }
+
+    /// Returns CloudTrail's `Username`.
+    pub fn username(&self) -> &str {
+        let identity = &self.user_identity;
+        match &*identity.r#type {
+            "Root" => "root",
+            "AssumedRole" | "FederatedUser" => last_segment(&identity.arn),
+            _ => &identity.user_name,
+        }
+    }
+
+    /// Returns the most exact name of the caller that the record has.
+    pub fn principal(&self) -> &str {
+        let Identity { arn, principal_id, invoked_by, account_id, r#type, .. } =
+            &self.user_identity;
+        let names = [arn, principal_id, invoked_by, account_id, r#type];
+        names.into_iter().find(|name| !name.is_empty()).map_or("", |name| name)
+    }
+
+    /// Returns the type and name of each resource, as CloudTrail's `Resources`.
+    pub fn resources(&self) -> impl Iterator<Item = (&str, &str)> {
+        let listed = self.resources.iter().map(|resource| (&*resource.r#type, &*resource.arn));
+        let named = self.request_parameters.iter().flat_map(|named| {
+            [
+                ("AWS::IAM::User", &*named.user_name),
+                ("AWS::IAM::Group", &named.group_name),
+                ("AWS::IAM::Role", &named.role_name),
+                ("AWS::IAM::Policy", &named.policy_arn),
+            ]
+        });
+        listed.chain(named).filter(|(_, name)| !name.is_empty())
+    }
+
+    /// Returns the `keyId` that the caller sent.
+    pub fn requested_key(&self) -> &str {
+        self.request_parameters.as_ref().map_or("", |named| &named.key_id)
+    }
+
+    /// Calls `visit` with each value of each field.
+    pub(crate) fn visit_terms(&self, mut visit: impl FnMut(Field, &str)) {
+        let mut add = |field, value: &str| {
+            if !value.is_empty() {
+                visit(field, value);
+            }
+        };
+        add(Field::Account, &self.recipient_account_id);
+        add(Field::Region, &self.aws_region);
+        add(Field::EventId, &self.event_id);
+        add(Field::RequestId, &self.request_id);
+        add(Field::EventName, &self.event_name);
+        add(Field::EventSource, &self.event_source);
+        add(Field::ReadOnly, if self.read_only == Some(true) { "true" } else { "false" });
+        add(Field::Result, if self.error_code.is_empty() { "Success" } else { "Error" });
+        add(Field::Result, &self.error_code);
+        let identity = &self.user_identity;
+        let issuer = &identity.session_context.session_issuer;
+        add(Field::AccessKeyId, &identity.access_key_id);
+        add(Field::Username, self.username());
+        let names = [self.principal(), self.username(), &issuer.arn, &issuer.user_name];
+        for name in names.into_iter().chain([&*identity.invoked_by, &identity.account_id]) {
+            add(Field::Principal, name);
+        }
+        for (kind, name) in self.resources() {
+            add(Field::ResourceType, kind);
+            add(Field::Resource, name);
+            // After the account, an ARN has `key/ID`, `alias/NAME` or `role/PATH/NAME`.
+            let local = name.splitn(6, ':').nth(5).unwrap_or_default();
+            add(
+                Field::Resource,
+                if local.starts_with("alias/") { local } else { last_segment(local) },
+            );
+        }
+        if let Some(named) = &self.request_parameters {
+            add(Field::Resource, &named.key_id);
+            add(Field::Resource, &named.alias_name);
+        }
+    }
+
+    /// Returns whether the record has at least one term of each condition.
+    pub fn matches(&self, conditions: &[Vec<Term>]) -> bool {
+        conditions.iter().all(|terms| {
+            let mut found = false;
+            self.visit_terms(|field, value| {
+                found |= terms.iter().any(|term| term.0 == field && term.1 == value);
+            });
+            found
+        })
+    }
+}
+
+pub(crate) fn last_segment(name: &str) -> &str {
+    name.rsplit('/').next().unwrap_or(name)
+}
+
+/// Returns `eventTime` in seconds, usually without parsing the line. No object that a client can
+/// fill comes before this field.
+pub(crate) fn time_of(line: &[u8]) -> Option<u64> {
+    static FIELD: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""eventTime":""#));
+    let time = match FIELD.find(line) {
+        Some(at) => string_at(line, at + FIELD.needle().len())?.parse(),
+        None => Record::parse(line)?.event_time.parse(),
+    };
+    time.ok().map(UnixMillis::seconds)
+}
+
+/// Returns `eventID`, usually without parsing the line. No object that a client can fill comes
+/// after this field.
+pub(crate) fn event_id_of(line: &[u8]) -> Option<RequestId> {
+    static FIELD: LazyLock<FinderRev<'_>> = LazyLock::new(|| FinderRev::new(r#""eventID":""#));
+    match FIELD.rfind(line) {
+        Some(at) => string_at(line, at + FIELD.needle().len())?.parse().ok(),
+        None => Record::parse(line)?.event_id.parse().ok(),
+    }
+}
+
+fn string_at(line: &[u8], start: usize) -> Option<&str> {
+    let rest = &line[start..];
+    std::str::from_utf8(&rest[..memchr::memchr(b'"', rest)?]).ok()
+}
+
+/// Returns the latest replicated change among `last` and the records in `lines`.
+pub fn last_change(mut last: Option<ChangeId>, lines: &[u8]) -> Option<ChangeId> {
+    let field = Finder::new("keysteadChange");
+    for line in split_lines(lines).filter(|line| field.find(line).is_some()) {
+        let record = Record::parse(line).unwrap_or_default();
+        if let Ok(change) = record.additional_event_data.keystead_change.parse::<ChangeId>()
+            && change.is_after(last)
+        {
+            last = Some(change);
+        }
+    }
+    last
+}
+
+/// Splits text into lines without their line feeds. The last line need not have one.
+pub fn split_lines(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let end = memchr::memchr(b'\n', text).or((!text.is_empty()).then_some(text.len()))?;
+        let line = &text[..end];
+        text = text.get(end + 1..).unwrap_or_default();
+        Some(line)
+    })
+}

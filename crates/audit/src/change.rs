@@ -1,0 +1,195 @@
+//! Turns a replicated record of a change into its line. Every member gets the same line.
+
+use std::fmt;
+
+use keystead_api::messages;
+use keystead_audit_store::ChangeId;
+use keystead_crypto::digest::sha256;
+use keystead_state::View;
+use keystead_state::proto::key_event::Kind;
+use keystead_state::proto::outcome::Result as OutcomeResult;
+use keystead_state::proto::{ChangeRecord, KeyEvent, Outcome, Reason};
+use keystead_types::{AccountId, KeyArn, Origin, Region, RequestId, UnixMillis, lower_hex};
+use prost::Message;
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde::{Serialize, Serializer};
+use serde_json::{Value, json};
+
+use crate::parameters::cloudtrail_date;
+use crate::text::push_line;
+use crate::{Event, EventType, Parameters, ids};
+
+/// Returns the id of the change with this number.
+pub(crate) fn change_id(view: &View, number: u64) -> ChangeId {
+    let cluster = view.cluster_id().map(|id| *id.bytes()).unwrap_or_default();
+    let stream = u64::from_be_bytes(std::array::from_fn(|at| cluster[at])) ^ view.incarnation().0;
+    ChangeId { stream, number }
+}
+
+/// Returns the records in `view` that are new to a reader that has seen `last`.
+pub(crate) fn changes_after(
+    view: &View,
+    last: Option<ChangeId>,
+) -> impl Iterator<Item = &ChangeRecord> {
+    let last = last.filter(|last| last.stream == change_id(view, 0).stream);
+    view.audit().changes_after(last.map_or(0, |last| last.number))
+}
+
+/// Returns the line of a change, with its line feed.
+pub fn change_line(view: &View, change: &ChangeRecord) -> Vec<u8> {
+    let (id, time) = (change_id(view, change.number).to_string(), UnixMillis(change.time_ms));
+    let mut line = Vec::new();
+    if let Some((event, region)) = change.key_event.as_ref().zip(view.region()) {
+        let hash = sha256(&change.encode_to_vec());
+        // The greatest counter puts the event after the request that caused it.
+        let event_id = ids::compose(time, u64::MAX, std::array::from_fn(|at| hash[at]));
+        if let Some(mut event) = key_event(event, region, (event_id, time)) {
+            event.set_log_index(change.index);
+            event.additional_data_mut().keystead_change = Some(id);
+            push_line(&mut line, &event);
+        }
+    } else if let Ok(mut record) = serde_json::from_slice::<OrderedObject>(&change.record) {
+        if let Some(data) = record.field("additionalEventData") {
+            (data["keysteadIndex"], data["keysteadChange"]) = (json!(change.index), json!(id));
+        }
+        if let Some(response) = record.field("responseElements") {
+            set_dates(response, time);
+        }
+        let outcome = Outcome::decode(&change.outcome[..]).unwrap_or_default();
+        outcome.result.iter().for_each(|result| record.add_outcome(result));
+        push_line(&mut line, &record);
+    }
+    line
+}
+
+/// Returns the event that CloudTrail has for what happened to a key.
+pub fn key_event(
+    event: &KeyEvent,
+    region: &Region,
+    (id, time): (RequestId, UnixMillis),
+) -> Option<Event> {
+    let (key, account) = (event.key.as_ref()?.key_id()?, AccountId::from_number(event.account)?);
+    let arn = KeyArn { region: region.clone(), account, id: key };
+    let hex = |bytes: &[u8]| (!bytes.is_empty()).then(|| lower_hex(bytes));
+    let details = Parameters::new().text("keyId", &Some(key.to_string()));
+    let origin = event.origin.try_into().ok().and_then(Origin::from_code);
+    let rotation = |kind| {
+        let details = details.clone().enum_name("rotationType", kind);
+        let details = details.enum_name("keyOrigin", origin.map_or("", Origin::as_str));
+        let details = details.text("previousKeyMaterialId", &hex(&event.previous_material_id));
+        Some(details.text("currentKeyMaterialId", &hex(&event.material_id)))
+    };
+    let (name, details) = match event.kind() {
+        Kind::Unspecified => return None,
+        Kind::Deleted => ("DeleteKey", Some(details)),
+        Kind::MaterialExpired => (
+            "DeleteExpiredKeyMaterial",
+            Some(details.text("keyMaterialId", &hex(&event.material_id))),
+        ),
+        Kind::Rotated => ("RotateKey", rotation("AUTOMATIC")),
+        Kind::RotatedOnDemand => ("RotateKey", rotation("ON_DEMAND")),
+        Kind::Created => ("CreateKey", None),
+        Kind::BecamePrimary => ("UpdatePrimaryRegion", None),
+        Kind::Synchronised => ("SynchronizeMultiRegionKey", None),
+        Kind::ReplicaRefused => ("ReplicateKey", None),
+    };
+    let mut made = Event::service_event(name, arn, id, time);
+    if event.kind() == Kind::ReplicaRefused {
+        let reason = Reason::try_from(event.refusal).unwrap_or_default();
+        let error = messages::replica_refused(&event.refusing_region, reason);
+        made.set_error(error.code().as_str(), error.message());
+    } else if details.is_none() {
+        made.event_type = EventType::AwsApiCall;
+    }
+    Some(Event { service_event_details: details, ..made })
+}
+
+/// Gives the dates in a response the time of the commit, which the proposer could only guess.
+fn set_dates(response: &mut Value, time: UnixMillis) {
+    for (name, value) in response.as_object_mut().into_iter().flatten() {
+        match name.as_str() {
+            "creationDate" | "createDate" | "updateDate" => *value = json!(date(time)),
+            _ => set_dates(value, time),
+        }
+    }
+}
+
+fn date(time: UnixMillis) -> Option<String> {
+    cloudtrail_date(i64::try_from(time.seconds()).ok()?)
+}
+
+/// A JSON object that keeps the order of its fields.
+struct OrderedObject(Vec<(String, Value)>);
+
+impl OrderedObject {
+    /// Returns a field that is an object or `null`.
+    fn field(&mut self, name: &str) -> Option<&mut Value> {
+        let value = self.0.iter_mut().find(|(key, _)| key == name).map(|(_, value)| value);
+        value.filter(|value| value.is_object() || value.is_null())
+    }
+
+    fn set(&mut self, object: &str, name: &str, value: Value) {
+        if let Some(object) = self.field(object) {
+            object[name] = value;
+        }
+    }
+
+    /// Adds what only `apply` decides.
+    fn add_outcome(&mut self, result: &OutcomeResult) {
+        const RESPONSE: &str = "responseElements";
+        match result {
+            OutcomeResult::DeletionScheduled(scheduled) => {
+                self.set(RESPONSE, "keyState", json!("PendingDeletion"));
+                self.set(RESPONSE, "deletionDate", json!(date(UnixMillis(scheduled.deletion_ms))));
+            }
+            OutcomeResult::GrantCreated(grant) => {
+                self.set(RESPONSE, "grantId", json!(lower_hex(&grant.grant_id)));
+            }
+            OutcomeResult::KeyStoreCreated(store) => {
+                self.set(RESPONSE, "customKeyStoreId", json!(store.id));
+            }
+            OutcomeResult::PolicyVersionCreated(created) => {
+                let version = self.field(RESPONSE).and_then(|all| all.get_mut("policyVersion"));
+                if let Some(Value::Object(version)) = version {
+                    version.insert("versionId".into(), json!(format!("v{}", created.version)));
+                }
+            }
+            OutcomeResult::MaterialImported(material) => self.set_material(&material.material_id),
+            OutcomeResult::MaterialDeleted(material) => self.set_material(&material.material_id),
+            _ => {}
+        }
+    }
+
+    fn set_material(&mut self, id: &[u8]) {
+        if !id.is_empty() {
+            self.set("additionalEventData", "keyMaterialId", json!(lower_hex(id)));
+        }
+    }
+}
+
+impl Serialize for OrderedObject {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
+    }
+}
+
+impl<'de> Deserialize<'de> for OrderedObject {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for OrderedObject {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
+        while let Some(field) = fields.next_entry()? {
+            self.0.push(field);
+        }
+        Ok(self)
+    }
+}

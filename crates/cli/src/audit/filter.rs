@@ -1,0 +1,85 @@
+//! The options that choose audit records.
+
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use keystead_cloudtrail::Filter;
+use keystead_cloudtrail::messages::Search;
+use keystead_config::parse_duration;
+use keystead_region::clock;
+use keystead_types::{AccountId, UnixMillis};
+
+#[derive(Args)]
+#[command(next_help_heading = "Filters")]
+pub struct FilterArguments {
+    /// Key id, ARN or alias; an alias also stands for its present key.
+    #[arg(long, value_name = "KEY")]
+    pub key_id: Option<String>,
+    /// ARN or name of a user, role or session; or a service, an account id or `operator:NAME`.
+    #[arg(long)]
+    principal: Option<String>,
+    /// Operation, such as Decrypt; may be repeated.
+    #[arg(long = "operation", value_name = "OPERATION", value_delimiter = ',')]
+    operations: Vec<String>,
+    /// `success`, `error`, `denied` or an error code.
+    #[arg(long)]
+    result: Option<String>,
+    /// Account whose records are shown.
+    #[arg(long)]
+    account: Option<AccountId>,
+    /// Access key that signed the request.
+    #[arg(long, value_name = "ID")]
+    access_key_id: Option<String>,
+    /// Event id or request id.
+    #[arg(long)]
+    id: Option<String>,
+}
+
+impl FilterArguments {
+    pub fn into_filter(self) -> Filter {
+        let Self { key_id: key, principal, operations, result, account, access_key_id, id } = self;
+        let result = result.map(|result| match &*result.to_ascii_lowercase() {
+            "success" | "ok" => "Success".to_owned(),
+            "error" | "failure" => "Error".to_owned(),
+            "denied" | "accessdeniedexception" => "AccessDenied".to_owned(),
+            _ => result,
+        });
+        let without_service = |name: String| name.rsplit(':').next().unwrap_or_default().to_owned();
+        let operations = operations.into_iter().map(without_service).collect();
+        let account = account.map(|account| account.to_string());
+        Filter { account, key, principal, operations, result, access_key_id, id }
+    }
+}
+
+#[derive(Args)]
+pub struct TimeArguments {
+    /// Earliest time: an age such as 2h or 30d, a date, or a time in RFC 3339.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    since: Option<u64>,
+    /// Latest time, in the same forms; a date stands for its start, in UTC.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until: Option<u64>,
+}
+
+impl TimeArguments {
+    pub fn into_search(self, filter: Filter) -> Result<Search> {
+        let Self { since, until } = self;
+        ensure!(
+            since.zip(until).is_none_or(|(since, until)| since <= until),
+            "--since is later than --until"
+        );
+        Ok(Search { filter, since, until, ..Search::default() })
+    }
+}
+
+/// Returns seconds since 1970.
+pub fn parse_time(text: &str) -> Result<u64> {
+    if let Ok(age) = parse_duration(text) {
+        return Ok(clock::now().seconds().saturating_sub(age.as_secs()));
+    }
+    match text.parse().or_else(|_| format!("{text}T00:00:00Z").parse()) {
+        Ok(time) => Ok(UnixMillis::seconds(time)),
+        Err(_) => bail!(
+            "expected an age such as 90m, 2h or 30d, a date such as 2026-12-24, or 2026-12-24T18:00:00Z"
+        ),
+    }
+}

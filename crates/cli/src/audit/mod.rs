@@ -1,0 +1,64 @@
+//! `keystead audit`: searches, exports, verifies and proves the audit trail.
+
+mod filter;
+mod format;
+mod search;
+mod source;
+pub mod usage;
+mod verify;
+
+use anyhow::Result;
+use clap::Subcommand;
+
+use crate::arguments::RegionArguments;
+
+#[derive(Subcommand)]
+pub enum AuditCommand {
+    /// Show the newest records that match, from the trails of all members.
+    Search(search::SearchArguments),
+    /// Show new records as they arrive.
+    Tail(search::TailArguments),
+    /// Write all records that match to standard output, oldest first.
+    Export(search::ExportArguments),
+    /// Name every record that was changed, removed or added; or check a proof.
+    Verify(verify::VerifyArguments),
+    /// Print a proof that one record is in the trail; it shows no other record.
+    Prove {
+        /// The eventID of the record.
+        event_id: String,
+        #[command(flatten)]
+        region: RegionArguments,
+    },
+    /// Print the verifier key, with which anyone can check checkpoints and proofs.
+    Key(RegionArguments),
+    /// Print the anchored checkpoints of a node, to keep them outside of the cluster.
+    Checkpoints {
+        /// Name or id of the node; default: the node that is asked.
+        #[arg(long, value_name = "NODE")]
+        node: Option<String>,
+        #[command(flatten)]
+        region: RegionArguments,
+    },
+}
+
+pub async fn run(command: AuditCommand) -> Result<()> {
+    let result = match command {
+        AuditCommand::Search(arguments) => search::search(arguments).await,
+        AuditCommand::Tail(arguments) => search::tail(arguments).await,
+        AuditCommand::Export(arguments) => search::export(arguments).await,
+        // A closed pipe must not turn findings into success.
+        AuditCommand::Verify(arguments) => return verify::verify(arguments).await,
+        AuditCommand::Prove { event_id, region } => verify::prove(&region, &event_id).await,
+        AuditCommand::Key(region) => verify::print_key(&region).await,
+        AuditCommand::Checkpoints { node, region } => {
+            verify::print_checkpoints(&region, node).await
+        }
+    };
+    // A reader such as `head` has seen enough.
+    let is_closed = |error: &anyhow::Error| {
+        error
+            .downcast_ref::<std::io::Error>()
+            .is_some_and(|e| e.kind() == std::io::ErrorKind::BrokenPipe)
+    };
+    result.or_else(|error| if is_closed(&error) { Ok(()) } else { Err(error) })
+}

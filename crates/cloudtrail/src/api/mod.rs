@@ -1,0 +1,171 @@
+//! The part of CloudTrail's API that reads the trail, in the protocol AWS JSON 1.1.
+
+mod fault;
+mod lookup_events;
+mod trails;
+
+use std::sync::{Arc, PoisonError};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use keystead_access::authenticate::authenticate;
+use keystead_access::authorise::Authoriser;
+use keystead_access::caller::Caller;
+use keystead_access::conditions::{ConditionInputs, RequestSource};
+use keystead_access::context::RequestContext;
+use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_access::resource::Resource;
+use keystead_api::messages;
+use keystead_audit::{Event, Parameters};
+use keystead_region::throttle::Class;
+use keystead_state::View;
+use keystead_types::AccountId;
+use serde::de::DeserializeOwned;
+
+use crate::messages::Request;
+use crate::service::CloudTrail;
+
+pub use fault::Fault;
+
+pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";
+/// What the older SDKs put before `TARGET_PREFIX`.
+const NAMESPACE: &str = "com.amazonaws.cloudtrail.v20131101.";
+const EVENT_SOURCE: &str = "cloudtrail.amazonaws.com";
+/// Keystead's own operation, for `keystead audit` and `keystead key usage`.
+pub const SEARCH_OPERATION: &str = "KeysteadSearchEvents";
+const MAX_SEARCHES_PER_ACCOUNT: usize = 2;
+const MAX_BODY_BYTES: usize = 32 * 1024;
+
+/// The operations, and the permission that each needs.
+const OPERATIONS: [(&str, &str); 4] = [
+    ("LookupEvents", "cloudtrail:LookupEvents"),
+    (SEARCH_OPERATION, "cloudtrail:LookupEvents"),
+    ("DescribeTrails", "cloudtrail:DescribeTrails"),
+    ("ListPublicKeys", "cloudtrail:ListPublicKeys"),
+];
+
+/// Returns the operation in an `x-amz-target` header, if that is meant for CloudTrail.
+pub fn operation_of_target(target: &str) -> Option<&str> {
+    target.strip_prefix(NAMESPACE).unwrap_or(target).strip_prefix(TARGET_PREFIX)
+}
+
+impl CloudTrail {
+    /// Authenticates, throttles, authorises, executes and audits one call.
+    pub fn invoke<'a>(
+        self: &'a Arc<Self>,
+        request: &'a RequestContext,
+        operation: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
+        Box::pin(async move {
+            let event = |name| request.audit_event(EVENT_SOURCE, name, self.region.name());
+            let Some(&(name, action)) = OPERATIONS.iter().find(|(name, _)| *name == operation)
+            else {
+                let text = "Keystead has only LookupEvents, DescribeTrails and ListPublicKeys of CloudTrail.";
+                let fault = Fault::new("UnsupportedOperationException", text);
+                return Err(pipeline::reject(&self.trail, request, event("Unknown"), fault).await)
+                    .into();
+            };
+            let handler = Handler { service: self, request, name, action, body };
+            pipeline::run(&handler, &self.region, &self.trail, request, event(name)).await
+        })
+    }
+}
+
+struct Handler<'a> {
+    service: &'a Arc<CloudTrail>,
+    request: &'a RequestContext,
+    name: &'static str,
+    action: &'static str,
+    body: Bytes,
+}
+
+impl RequestHandler for Handler<'_> {
+    type Response = Bytes;
+    type Fault = Fault;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
+        Ok(Some(authenticate(self.request, &self.service.region, view, "cloudtrail")?))
+    }
+
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
+        Ok(self.respond(attempt, event).await?)
+    }
+}
+
+impl Handler<'_> {
+    async fn respond(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Fault> {
+        let (service, Attempt { view, caller, .. }) = (self.service, attempt);
+        let caller = caller.ok_or_else(messages::internal)?;
+        let account = caller.principal.account();
+        service.region.throttle.charge_quota(account, Class::Lists)?;
+        let _admitted = service.region.throttle.admit(account)?;
+        let input: serde_json::Value = self.decode()?;
+        event.set_parameters(Parameters::from_message(&input));
+        self.authorise(&view, &caller, event)?;
+        let output = match self.name {
+            "DescribeTrails" => trails::describe(service, account, &self.decode()?),
+            "ListPublicKeys" => trails::public_keys(&view),
+            "LookupEvents" => {
+                let _turn = SearchTurn::take(service, account)?;
+                lookup_events::respond(service, account, &self.decode()?).await?
+            }
+            _ => {
+                let _turn = SearchTurn::take(service, account)?;
+                let answer = service.execute(self.decode::<Request>()?, Some(account)).await;
+                return answer
+                    .map(Bytes::from)
+                    .map_err(|text| Fault::new("ValidationException", text));
+            }
+        };
+        Ok(output.to_string().into())
+    }
+
+    fn decode<T: DeserializeOwned>(&self) -> Result<T, Fault> {
+        if self.body.len() > MAX_BODY_BYTES {
+            return Err(Fault::new("ValidationException", "The request is larger than 32 KiB."));
+        }
+        let body: &[u8] = if self.body.is_empty() { b"{}" } else { &self.body };
+        serde_json::from_slice(body)
+            .map_err(|error| Fault::new("SerializationException", error.to_string()))
+    }
+
+    fn authorise(&self, view: &View, caller: &Caller, event: &mut Event) -> Result<(), Fault> {
+        let principal = &caller.principal;
+        if caller.via_service().is_some() {
+            return Err(messages::access_denied_via_service(principal, self.action).into());
+        }
+        let inputs = ConditionInputs {
+            view,
+            region: self.service.region.name(),
+            principal: Some(principal),
+            session: caller.session.as_ref(),
+            source: RequestSource::Request(self.request),
+        };
+        let mut resources = [Resource::whole_account(self.action, principal.account())];
+        Ok(Authoriser::new(principal, inputs).check(&mut resources, event)?)
+    }
+}
+
+/// One of the searches that an account may run at one time.
+struct SearchTurn<'a>(&'a CloudTrail, AccountId);
+
+impl<'a> SearchTurn<'a> {
+    fn take(service: &'a CloudTrail, account: AccountId) -> Result<Self, Fault> {
+        let mut searches = service.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = searches.entry(account).or_default();
+        if *running >= MAX_SEARCHES_PER_ACCOUNT {
+            let text = "Rate exceeded: an account can run two searches at one time.";
+            return Err(Fault::new("ThrottlingException", text));
+        }
+        *running += 1;
+        Ok(Self(service, account))
+    }
+}
+
+impl Drop for SearchTurn<'_> {
+    fn drop(&mut self) {
+        let mut searches = self.0.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        searches.entry(self.1).and_modify(|running| *running -= 1);
+    }
+}

@@ -1,0 +1,62 @@
+//! DescribeTrails and ListPublicKeys, which `aws cloudtrail validate-logs` calls.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use keystead_state::View;
+use keystead_types::AccountId;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::delivery::trail_name;
+use crate::keys;
+use crate::service::CloudTrail;
+
+/// The key does not expire, but the API needs a date: the end of the year 9999.
+const END_OF_TIME: u64 = 253_402_214_400;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DescribeInput {
+    trail_name_list: Option<Vec<String>>,
+}
+
+/// Each member is a trail. All are taken to deliver to the place that this one does.
+pub(super) fn describe(service: &CloudTrail, account: AccountId, input: &DescribeInput) -> Value {
+    let (region, wanted) =
+        (service.region.name(), input.trail_name_list.as_deref().unwrap_or_default());
+    let trails = service.members().into_iter().filter_map(|member| {
+        let (location, name) =
+            (&service.delivery.as_ref()?.location, trail_name(&member.member.name));
+        let arn = format!("arn:aws:cloudtrail:{region}:{account}:trail/{name}");
+        let mut trail = json!({
+            "Name": name,
+            "TrailARN": arn,
+            "S3BucketName": location.bucket,
+            "HomeRegion": region.as_str(),
+            "IncludeGlobalServiceEvents": true,
+            "IsMultiRegionTrail": false,
+            "IsOrganizationTrail": false,
+            "LogFileValidationEnabled": true,
+            "HasCustomEventSelectors": false,
+            "HasInsightSelectors": false,
+        });
+        if let Some(prefix) = location.prefix.strip_suffix('/') {
+            trail["S3KeyPrefix"] = json!(prefix);
+        }
+        (wanted.is_empty() || wanted.contains(&name) || wanted.contains(&arn)).then_some(trail)
+    });
+    json!({ "trailList": trails.collect::<Vec<_>>() })
+}
+
+pub(super) fn public_keys(view: &View) -> Value {
+    let keys = view.audit().digest_key().map(|key| {
+        let (pkcs1, fingerprint) = keys::pkcs1_and_fingerprint(&key.public);
+        json!({
+            "Value": STANDARD.encode(pkcs1),
+            "Fingerprint": fingerprint,
+            "ValidityStartTime": key.created_ms / 1000,
+            "ValidityEndTime": END_OF_TIME,
+        })
+    });
+    json!({ "PublicKeyList": keys.as_slice() })
+}

@@ -1,0 +1,181 @@
+//! Asks all members about their trails, and combines their answers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use keystead_audit_store::{Page, Position, Query};
+use keystead_raft::MemberStatus;
+use keystead_types::{AccountId, NodeId};
+use serde::Serialize;
+
+use crate::account_view::redact;
+use crate::filter::Filter;
+use crate::keys::{self, text};
+use crate::member::{Answer, Question};
+use crate::messages::{Followed, Request, Search, Searched, Status};
+use crate::service::CloudTrail;
+
+/// More than a member waits and reads for one response.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(12);
+const MAX_LIMIT: usize = 5000;
+const MAX_OPERATIONS: usize = 100;
+const UNEXPECTED_ANSWER: &str = "it answered another question";
+
+impl CloudTrail {
+    /// Answers a [`Request`] in JSON. For an account, it shows only what that may see.
+    pub fn execute(
+        self: &Arc<Self>,
+        request: Request,
+        account: Option<AccountId>,
+    ) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+        Box::pin(async move {
+            let restrict = |filter: Filter| match account.map(|account| account.to_string()) {
+                _ if filter.operations.len() > MAX_OPERATIONS => {
+                    Err(format!("a search can name at most {MAX_OPERATIONS} operations"))
+                }
+                Some(own) if filter.account.as_ref().is_some_and(|other| *other != own) => {
+                    Err(format!("these credentials can search only the records of account {own}"))
+                }
+                own => Ok(Filter { account: own.or(filter.account), ..filter }),
+            };
+            match request {
+                Request::Search(Search { filter, since, until, oldest_first, after, limit }) => {
+                    let conditions = restrict(filter)?.conditions(Some(&self.region.view()));
+                    let limit = limit.min(MAX_LIMIT);
+                    let query = Query { conditions, since, until, oldest_first, after, limit };
+                    to_json(&self.search(query, account.is_some()).await)
+                }
+                Request::Follow { filter, positions } => {
+                    to_json(&self.follow(&restrict(filter)?, positions, account.is_some()).await)
+                }
+                _ if account.is_some() => Err("only operators can do this".to_owned()),
+                Request::Status => to_json(&self.status()?),
+                Request::Verify { member, progress, checkpoints } => {
+                    let found = self.members().into_iter().find(|one| one.id.to_string() == member);
+                    let member = found.ok_or("the node is no member")?;
+                    match self.ask(&member, Question::Verify(progress, checkpoints)).await? {
+                        Answer::Report(report) => to_json(&report),
+                        _ => Err(UNEXPECTED_ANSWER.to_owned()),
+                    }
+                }
+                Request::Prove(event_id) => to_json(&self.prove(event_id).await?),
+            }
+        })
+    }
+
+    pub(crate) fn members(&self) -> Vec<MemberStatus> {
+        self.region.node().status().members
+    }
+
+    async fn ask(
+        self: &Arc<Self>,
+        member: &MemberStatus,
+        question: Question,
+    ) -> Result<Answer, String> {
+        let node = self.region.node();
+        if member.id == node.id() {
+            return self.answer(question).await;
+        }
+        let request = to_json(&question)?.into();
+        let response = node.call_member((member.id, &member.member), request, MEMBER_TIMEOUT).await;
+        serde_json::from_slice(&response.map_err(text)?).map_err(text)?
+    }
+
+    /// Returns the answers of the members, and a sentence for each that gave none.
+    async fn ask_all(
+        self: &Arc<Self>,
+        question: impl Fn(&MemberStatus) -> Question,
+    ) -> (Vec<(MemberStatus, Answer)>, Vec<String>) {
+        let members = self.members();
+        let results =
+            join_all(members.iter().map(|member| self.ask(member, question(member)))).await;
+        let (mut answers, mut failures) = (Vec::new(), Vec::new());
+        if members.is_empty() {
+            failures.push("this node is no member of a cluster yet".to_owned());
+        }
+        for (member, result) in members.into_iter().zip(results) {
+            match result {
+                Ok(answer) => answers.push((member, answer)),
+                Err(cause) => failures.push(format!("member {}: {cause}", member.member.name)),
+            }
+        }
+        (answers, failures)
+    }
+
+    pub(crate) async fn search(self: &Arc<Self>, query: Query, is_for_account: bool) -> Searched {
+        let (answers, failures) = self.ask_all(|_| Question::Search(query.clone())).await;
+        let pages = answers.into_iter().filter_map(|(member, answer)| {
+            let Answer::Page(mut page) = answer else { return None };
+            page.gaps.iter_mut().for_each(|gap| gap.member.clone_from(&member.member.name));
+            Some(page)
+        });
+        let mut page = Page::merge(&query, pages.collect());
+        if is_for_account {
+            page.records.retain_mut(|found| {
+                let shown = redact(std::mem::take(&mut found.line), &query.conditions);
+                shown.map(|line| found.line = line).is_some()
+            });
+        }
+        Searched { page, failures }
+    }
+
+    async fn follow(
+        self: &Arc<Self>,
+        filter: &Filter,
+        positions: Option<BTreeMap<String, Position>>,
+        is_for_account: bool,
+    ) -> Followed {
+        let conditions = filter.conditions(Some(&self.region.view()));
+        let positions = positions.unwrap_or_default();
+        let question = |one: &MemberStatus| {
+            Question::Follow(conditions.clone(), positions.get(&one.id.to_string()).copied())
+        };
+        let (answers, failures) = self.ask_all(question).await;
+        let mut followed = Followed { positions, failures, ..Followed::default() };
+        for (member, answer) in answers {
+            let Answer::Lines(new) = answer else { continue };
+            let shown = |line| if is_for_account { redact(line, &conditions) } else { Some(line) };
+            followed.lines.extend(new.lines.into_iter().filter_map(shown));
+            followed.positions.insert(member.id.to_string(), new.position);
+            followed.has_more |= new.has_more;
+            if new.has_skipped {
+                followed.failures.push(format!("member {}: records are gone", member.member.name));
+            }
+        }
+        followed
+    }
+
+    async fn prove(self: &Arc<Self>, event_id: String) -> Result<String, String> {
+        keys::verifier(&self.region.view())?;
+        let (answers, failures) = self.ask_all(|_| Question::Prove(event_id.clone())).await;
+        let proof = answers.into_iter().find_map(|(_, answer)| match answer {
+            Answer::Proof(proof) => proof,
+            _ => None,
+        });
+        proof.ok_or_else(|| match failures.is_empty() {
+            true => "no member has a record with this event id".to_owned(),
+            false => format!("no member could prove it; {}", failures.join("; ")),
+        })
+    }
+
+    fn status(&self) -> Result<Status, String> {
+        let view = self.region.view();
+        self.store().map_err(text)?;
+        let members = self.members().into_iter().map(|one| (one.id.to_string(), one.member.name));
+        let anchors = view.audit().anchors();
+        Ok(Status {
+            verifier_key: keys::verifier(&view)?.to_string(),
+            node: self.region.node().id().to_string(),
+            members: members.collect(),
+            checkpoints: anchors
+                .map(|one| (NodeId(one.node_id).to_string(), one.note.clone()))
+                .collect(),
+        })
+    }
+}
+
+fn to_json(value: &impl Serialize) -> Result<Vec<u8>, String> {
+    serde_json::to_vec(value).map_err(text)
+}

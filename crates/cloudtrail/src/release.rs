@@ -1,0 +1,56 @@
+//! The leader's work: it removes the records of changes from the replicated state once the members
+//! have them on disk.
+
+use keystead_audit::change_line;
+use keystead_state::proto::{self, command};
+use keystead_types::NodeId;
+
+use crate::keys::text;
+use crate::service::CloudTrail;
+
+/// Beyond this size of the waiting records, it is enough that a majority has them.
+const MAJORITY_SUFFICES_BYTES: usize = 32 << 20;
+/// Beyond this size, it is enough that one member has them.
+const ONE_SUFFICES_BYTES: usize = 128 << 20;
+const MAX_RECORDS_PER_COMMAND: u64 = 20_000;
+
+impl CloudTrail {
+    /// `adopted_through` is the last change that this process has written for another member.
+    pub(crate) async fn release_changes(&self, adopted_through: &mut u64) -> Result<(), String> {
+        let view = self.region.view();
+        let audit = view.audit();
+        if audit.waiting_bytes() == 0 || !self.region.node().is_leader() {
+            return Ok(());
+        }
+        let members: Vec<_> =
+            self.region.node().status().members.iter().map(|one| one.id).collect();
+        let mut stored: Vec<_> =
+            members.iter().map(|member| audit.stored_through(*member)).collect();
+        stored.sort_unstable();
+        let lagging = match audit.waiting_bytes() {
+            ..MAJORITY_SUFFICES_BYTES => 0,
+            MAJORITY_SUFFICES_BYTES..ONE_SUFFICES_BYTES => stored.len().saturating_sub(1) / 2,
+            _ => stored.len().saturating_sub(1),
+        };
+        let most = audit.released_through() + MAX_RECORDS_PER_COMMAND;
+        let through = stored.get(lagging).map_or(0, |through| most.min(*through));
+        if through <= audit.released_through() {
+            return Ok(());
+        }
+        // Only the proposer gives a record to shippers and to S3. If it is gone, the leader does.
+        let released =
+            audit.changes_after(*adopted_through).take_while(|one| one.number <= through);
+        let orphans = released.filter(|one| audit.stored_through(NodeId(one.node_id)) < one.number);
+        let lines: Vec<u8> = orphans.flat_map(|change| change_line(&view, change)).collect();
+        if !lines.is_empty() {
+            self.trail.adopt(lines).await.map_err(text)?;
+        }
+        *adopted_through = through;
+        let release =
+            proto::ReleaseChanges { through, members: members.iter().map(|id| id.0).collect() };
+        self.region
+            .propose_system_checked(command::Operation::ReleaseChanges(release))
+            .await
+            .map_err(text)
+    }
+}

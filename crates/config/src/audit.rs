@@ -1,0 +1,148 @@
+//! The section `[audit]`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use keystead_audit::Rotation;
+use keystead_lifecycle::backup::{CopyDestination, S3Location};
+use keystead_oidc::parse_secure_url;
+
+use crate::read::{SettingsReader, parse_duration, parse_size};
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+const DEFAULT_DELIVERY_INTERVAL: Duration = Duration::from_secs(300);
+const DEFAULT_MAX_BYTES: u64 = 10 << 30;
+const MIN_MAX_BYTES: u64 = 1 << 20;
+const DEFAULT_ROTATED_FILES: usize = 3;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AuditConfig {
+    /// `None` if only the plain file is configured.
+    pub directory: Option<PathBuf>,
+    pub plain_file: Option<PathBuf>,
+    pub rotation: Option<Rotation>,
+    pub max_size: Option<SizeLimit>,
+    pub keep_for: Duration,
+    pub keep_changes_for: Duration,
+    pub drops_at_limit: bool,
+    pub syncs_before_reply: bool,
+    pub delivery: Option<(S3Location, Duration)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SizeLimit {
+    Bytes(u64),
+    PercentOfDisk(u64),
+}
+
+impl AuditConfig {
+    /// Returns the directory of the trail, and after it the one to use if that cannot be created.
+    pub fn directories(&self, data_dir: &Path) -> Vec<PathBuf> {
+        if let Some(dir) = &self.directory {
+            return vec![dir.clone()];
+        }
+        let is_file = |path: &&PathBuf| {
+            let is_device = path.starts_with("/dev") && !path.starts_with("/dev/shm");
+            !is_device
+                && !path.starts_with("/proc")
+                && !path.metadata().is_ok_and(|file| !file.is_file())
+        };
+        let beside =
+            self.plain_file.as_ref().filter(is_file).map(|path| path.with_added_extension("d"));
+        beside.into_iter().chain([data_dir.join("audit")]).collect()
+    }
+
+    /// Returns the size limit on a file system of this size.
+    pub fn max_bytes(&self, disk_bytes: u64) -> u64 {
+        match self.max_size {
+            Some(SizeLimit::Bytes(bytes)) => bytes,
+            _ if disk_bytes == 0 => DEFAULT_MAX_BYTES,
+            Some(SizeLimit::PercentOfDisk(percent)) => disk_bytes / 100 * percent,
+            None => DEFAULT_MAX_BYTES.min(disk_bytes / 2),
+        }
+    }
+}
+
+pub fn read_audit(read: &SettingsReader) -> Result<AuditConfig> {
+    let (directory, plain_file) = (read.path("audit", "directory")?, read.path("audit", "path")?);
+    if directory.is_none() && plain_file.is_none() {
+        bail!("audit.directory is missing; a node needs it or audit.path");
+    }
+    let keep_for = read.parse_with("audit", "keep_for", parse_retention)?.unwrap_or(90 * DAY);
+    let keep_changes_for = read.parse_with("audit", "keep_changes_for", parse_retention)?;
+    let keep_changes_for = keep_changes_for.unwrap_or(keep_for.max(3650 * DAY));
+    ensure!(
+        keep_changes_for >= keep_for,
+        "audit.keep_changes_for must not be shorter than audit.keep_for"
+    );
+    let drops_at_limit = read.parse_with("audit", "when_full", |text| match text {
+        "drop_oldest" => Ok(true),
+        "stop" => Ok(false),
+        _ => bail!("expected \"drop_oldest\" or \"stop\""),
+    })?;
+    Ok(AuditConfig {
+        rotation: read_rotation(read, plain_file.is_some())?,
+        directory,
+        plain_file,
+        max_size: read.parse_with("audit", "max_size", parse_size_limit)?,
+        keep_for,
+        keep_changes_for,
+        drops_at_limit: drops_at_limit.unwrap_or(true),
+        syncs_before_reply: read.flag("audit", "sync_before_reply")?,
+        delivery: read_delivery(read)?,
+    })
+}
+
+fn parse_retention(text: &str) -> Result<Duration> {
+    let duration = parse_duration(text)?;
+    ensure!(duration >= Duration::from_secs(3600), "expected at least 1h");
+    Ok(duration)
+}
+
+fn parse_size_limit(text: &str) -> Result<SizeLimit> {
+    if let Some(percent) = text.strip_suffix('%') {
+        let percent = percent.trim().parse().ok().filter(|percent| (1..=90).contains(percent));
+        return percent.map(SizeLimit::PercentOfDisk).context("expected 1% to 90%");
+    }
+    let bytes = parse_size(text)?;
+    ensure!(bytes >= MIN_MAX_BYTES, "expected at least 1MiB");
+    Ok(SizeLimit::Bytes(bytes))
+}
+
+fn read_rotation(read: &SettingsReader, has_file: bool) -> Result<Option<Rotation>> {
+    let keep = read.number("audit", "rotate_keep")?;
+    let Some(bytes) = read.parse_with("audit", "rotate_at", parse_size)? else {
+        ensure!(keep.is_none(), "audit.rotate_keep needs audit.rotate_at");
+        return Ok(None);
+    };
+    ensure!(has_file, "audit.rotate_at needs audit.path, the file that is rotated");
+    ensure!(bytes >= 64 * 1024, "audit.rotate_at must be at least 64KiB");
+    ensure!(
+        keep != Some(0),
+        "audit.rotate_keep must be at least 1, so that a shipper can finish a file"
+    );
+    Ok(Some(Rotation { bytes, keep: keep.unwrap_or(DEFAULT_ROTATED_FILES) }))
+}
+
+fn read_delivery(read: &SettingsReader) -> Result<Option<(S3Location, Duration)>> {
+    let Some(place) = read.text("audit", "deliver_to")? else { return Ok(None) };
+    let (region, endpoint) = (read.text("audit", "s3_region")?, read.text("audit", "s3_endpoint")?);
+    if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
+        bail!("audit.s3_endpoint = {url:?} must use https, or http on the loopback address");
+    }
+    // Other stores than AWS's need some Region for the signature, but do not care which.
+    let region = region.or_else(|| endpoint.as_ref().map(|_| "us-east-1".to_owned()));
+    let location =
+        CopyDestination::parse(place.clone(), region, endpoint).and_then(|to| to.s3().cloned());
+    let location = location
+        .with_context(|| format!("audit.deliver_to: {place:?} is not s3://BUCKET/PREFIX"))?;
+    let interval = read
+        .parse_with("audit", "deliver_every", parse_duration)?
+        .unwrap_or(DEFAULT_DELIVERY_INTERVAL);
+    ensure!(
+        (1..=3600).contains(&interval.as_secs()),
+        "audit.deliver_every must be between 1s and 1h"
+    );
+    Ok(Some((location, interval)))
+}

@@ -1,0 +1,74 @@
+//! Puts audit records into commands, so that a record commits with its change.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use keystead_audit::{Commit, Event};
+use keystead_state::Outcome;
+use keystead_state::proto::CommandAudit;
+use keystead_state::proto::outcome::Result as OutcomeResult;
+use keystead_types::NodeId;
+
+tokio::task_local! {
+    /// The record of the operator's call that the current task serves.
+    static CURRENT: Arc<ChangeRecord>;
+}
+
+/// The audit event of a request, as it will be if the request's command takes effect.
+pub struct ChangeRecord(Mutex<Event>);
+
+impl ChangeRecord {
+    pub fn new(event: Event) -> Self {
+        Self(Mutex::new(event))
+    }
+
+    pub fn event(&self) -> MutexGuard<'_, Event> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work`. Each command that it proposes carries this record, however deep in it that is.
+    pub async fn scope<T>(self: &Arc<Self>, work: impl Future<Output = T>) -> T {
+        CURRENT.scope(self.clone(), work).await
+    }
+
+    /// Returns the record whose [`scope`](Self::scope) the current task is in.
+    pub fn current() -> Option<Arc<Self>> {
+        CURRENT.try_with(Arc::clone).ok()
+    }
+
+    /// Adds to the record of the current operator's call, if there is one.
+    pub fn describe_current(describe: impl FnOnce(&mut Event)) {
+        if let Some(record) = Self::current() {
+            describe(&mut record.event());
+        }
+    }
+
+    /// Tells `event`, from which this record was made, what became of its change.
+    pub fn report_to(&self, event: &mut Event) {
+        let own = self.event();
+        if own.commit != Commit::None {
+            event.commit = own.commit;
+        }
+    }
+
+    /// Returns what a command of `node` carries. A further command of one call has its own event id.
+    pub fn to_command_audit(&self, node: NodeId) -> CommandAudit {
+        let mut event = self.event();
+        if event.commit == Commit::Recorded {
+            event.renew_id();
+        }
+        event.commit = Commit::Proposed;
+        let event_id = event.event_id.0.bytes().to_vec();
+        CommandAudit { node_id: node.0, event_id, records: event.clone().into_change_records() }
+    }
+
+    /// Notes the outcome of a command. `carried` says whether that had the record.
+    pub(crate) fn note_outcome(&self, outcome: &Outcome, carried: bool) {
+        let mut event = self.event();
+        event.commit = match outcome.result {
+            None | Some(OutcomeResult::Stale(_) | OutcomeResult::Rejected(_)) => Commit::None,
+            _ if !carried => Commit::Unreplicated,
+            _ if outcome.event_id == event.event_id.0.bytes() => Commit::Recorded,
+            _ => Commit::Repeated,
+        };
+    }
+}

@@ -1,0 +1,58 @@
+//! Describes the commands of operators and nodes for the audit trail.
+
+use keystead_audit::Parameters;
+use keystead_state::proto::SealedRootRecord;
+use keystead_state::proto::command::Operation;
+use keystead_types::NodeId;
+
+/// Returns the name of the event for a command that a node proposes on its own. What happens to
+/// keys is found by `apply`, and bookkeeping has no event.
+pub(crate) fn event_name(operation: &Operation) -> Option<&'static str> {
+    Some(match operation {
+        Operation::RaiseVersion(_) => "RaiseClusterVersion",
+        Operation::RotateDomainKey(_) => "RotateDomainKey",
+        Operation::AdvanceAuthority(_) => "AdvanceAuthorityRotation",
+        Operation::UseJoinToken(_) => "UseJoinToken",
+        Operation::ChangeSeals(_) => "AddSeal",
+        Operation::CreateAccount(_) => "CreateAccount",
+        Operation::SetConnection(_) => "SetCustomKeyStoreConnection",
+        _ => return None,
+    })
+}
+
+/// Returns what a command does, as far as the parameters of its call do not say that.
+pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
+    let details = Parameters::new();
+    let seal_ids =
+        |roots: &[SealedRootRecord]| Vec::from_iter(roots.iter().map(|root| root.seal_id.clone()));
+    Some(match operation {
+        Operation::RaiseVersion(op) => details.count("version", op.version.into()),
+        Operation::RotateDomainKey(op) => {
+            details.count("epoch", op.domain_key.as_ref()?.epoch.into())
+        }
+        Operation::AdvanceAuthority(op) => details.count("step", op.step),
+        Operation::UseJoinToken(op) => {
+            details.text_if_any("nodeId", &NodeId(op.token.as_ref()?.node_id).to_string())
+        }
+        Operation::ChangeSeals(op) => details
+            .text_list("addedSeals", &seal_ids(&op.add))
+            .text_list("removedSeals", &op.remove),
+        Operation::RotateRoot(op) => details.text_list("seals", &seal_ids(&op.sealed_roots)),
+        Operation::CreateAccount(op) => details
+            .text_if_any("account", &format!("{:012}", op.account))
+            .text_if_any("accessKeyId", &op.access_key_id),
+        Operation::CreateAccessKey(op) => details.text_if_any("accessKeyId", &op.access_key_id),
+        Operation::DeleteAccessKey(op) => {
+            details.text_if_any("deletedAccessKeyId", &op.access_key_id)
+        }
+        Operation::DeleteAlias(op) => details.text_if_any("deletedAlias", &op.name),
+        Operation::SetConnection(op) => details
+            .text_if_any("customKeyStoreId", &op.id)
+            .enum_name(
+                "connectionState",
+                op.connection().as_str_name().trim_start_matches("CONNECTION_"),
+            )
+            .text_if_any("connectionErrorCode", &op.error_code),
+        _ => return None,
+    })
+}

@@ -1,0 +1,183 @@
+//! Proposes the commands of a Region, with their audit records.
+
+use std::sync::{MutexGuard, PoisonError};
+
+use futures::future::BoxFuture;
+use keystead_api::{Error, ErrorCode, messages};
+use keystead_audit::{AsText, Commit, Event, key_event, random_event_id};
+use keystead_crypto::random;
+use keystead_raft::{ProposeError, Unavailable};
+use keystead_state::proto::{CommandAudit, Tick, command, outcome};
+use keystead_state::{
+    AUDIT_VERSION, Command, Outcome, View, apply, key_events, may_cause_key_events,
+    required_version,
+};
+
+use crate::change_record::ChangeRecord;
+use crate::error::RegionError;
+use crate::region::{AppliedCommand, RegionServer, unavailable_error};
+use crate::{clock, command_details};
+
+impl RegionServer {
+    /// Proposes a command through the leader, and waits until it is applied. Within an operator's
+    /// call, the command carries the record of that call.
+    ///
+    /// # Errors
+    /// The cluster version is too old for the command, or the command was not acknowledged.
+    pub async fn propose(&self, command: Command) -> Result<AppliedCommand, Error> {
+        let details = command.operation.as_ref().and_then(command_details::details);
+        if let Some(record) = ChangeRecord::current() {
+            details.into_iter().for_each(|details| record.event().set_response(details));
+            return self.propose_recorded(command, Some(&record)).await;
+        }
+        let name = command.operation.as_ref().and_then(command_details::event_name);
+        let event = name.map(|name| {
+            Event::of_node(name, self.name(), clock::now(), details.unwrap_or_default())
+        });
+        self.propose_with_event(command, event).await
+    }
+
+    /// Puts an event into the trail of every member, without a change.
+    pub async fn replicate(&self, mut event: Event) -> Result<(), Error> {
+        event.aws_region = Some(AsText(self.name().clone()));
+        let tick = self.system_command(command::Operation::Tick(Tick {}))?;
+        self.propose_with_event(tick, Some(event)).await.map(drop)
+    }
+
+    async fn propose_with_event(
+        &self,
+        command: Command,
+        event: Option<Event>,
+    ) -> Result<AppliedCommand, Error> {
+        let record = event.map(ChangeRecord::new);
+        let applied = self.propose_recorded(command, record.as_ref()).await;
+        let event = record.map(|record| record.event().clone());
+        self.lock_unreplicated().extend(event.filter(|event| event.commit == Commit::Unreplicated));
+        applied
+    }
+
+    /// Like [`propose`](Self::propose), for a command that carries `record`. Before cluster version
+    /// 10 no command can, and `record` tells the caller to write it.
+    pub fn propose_recorded<'a>(
+        &'a self,
+        mut command: Command,
+        record: Option<&'a ChangeRecord>,
+    ) -> BoxFuture<'a, Result<AppliedCommand, Error>> {
+        Box::pin(async move {
+            let (before, node) = (self.view(), self.node().id());
+            if before.is_initialised() && !is_supported(&command, before.cluster_version()) {
+                return Err(messages::cluster_version_too_old());
+            }
+            let carries = before.cluster_version() >= AUDIT_VERSION;
+            let on_keys =
+                command.operation.as_ref().filter(|operation| may_cause_key_events(operation));
+            let unrecorded =
+                on_keys.filter(|_| !carries).map(|operation| (before, operation.clone()));
+            if carries {
+                let bare =
+                    || on_keys.map(|_| CommandAudit { node_id: node.0, ..CommandAudit::default() });
+                command.audit = record.map(|record| record.to_command_audit(node)).or_else(bare);
+            }
+            let applied = self.send(command).await?;
+            record.iter().for_each(|record| record.note_outcome(&applied.outcome, carries));
+            if let Some((before, operation)) = unrecorded {
+                self.note_key_events(&before, &operation, &applied.outcome);
+            }
+            Ok(applied)
+        })
+    }
+
+    fn note_key_events(&self, before: &View, operation: &command::Operation, outcome: &Outcome) {
+        let result = match &outcome.result {
+            None | Some(outcome::Result::Stale(_) | outcome::Result::Rejected(_)) => return,
+            Some(result) => result,
+        };
+        let (events, now) = (key_events((before, &self.view()), operation, result), clock::now());
+        let events = events
+            .iter()
+            .filter_map(|one| key_event(one, self.name(), (random_event_id(now), now)));
+        self.lock_unreplicated()
+            .extend(events.map(|event| Event { commit: Commit::Unreplicated, ..event }));
+    }
+
+    /// Returns the events that the caller must write to the trail, because they are not replicated.
+    pub fn take_unreplicated_events(&self) -> Vec<Event> {
+        std::mem::take(&mut self.lock_unreplicated())
+    }
+
+    fn lock_unreplicated(&self) -> MutexGuard<'_, Vec<Event>> {
+        self.unreplicated_events.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the View and the result that `command` would give if it were applied to `view` now.
+    pub fn preview(view: &View, command: &Command) -> Option<(View, outcome::Result)> {
+        let (mut next, command) =
+            (view.clone(), Command { request_id: Vec::new(), ..command.clone() });
+        let applied = apply(&mut next, view.applied_index() + 1, &command).ok()?;
+        Some((next, applied.outcome.result?))
+    }
+
+    async fn send(&self, command: Command) -> Result<AppliedCommand, Error> {
+        match self.node().propose(command).await {
+            Ok((outcome, index)) => Ok(AppliedCommand { outcome, index }),
+            Err(ProposeError::Diverged) => Err(unavailable_error(&Unavailable::Diverged)),
+            Err(ProposeError::DiskFull) => {
+                let text = "This node is short of disk space and takes no changes.";
+                Err(Error::new(ErrorCode::KMSInternalException, text))
+            }
+            Err(error) => {
+                tracing::warn!(%error, region = %self.name(), "a command was not acknowledged");
+                let text = if error.may_take_effect() {
+                    "The change was not acknowledged in time. It may have been made: check before you \
+                     repeat it."
+                        .to_owned()
+                } else {
+                    format!("Nothing was changed: {error}.")
+                };
+                Err(Error::new(ErrorCode::KMSInternalException, text))
+            }
+        }
+    }
+
+    /// Proposes a command on behalf of the system, not of a client.
+    pub async fn propose_system(
+        &self,
+        operation: command::Operation,
+    ) -> Result<AppliedCommand, Error> {
+        self.propose(self.system_command(operation)?).await
+    }
+
+    fn system_command(&self, operation: command::Operation) -> Result<Command, Error> {
+        Ok(Command {
+            // The id makes retries safe during a leader election.
+            request_id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
+            principal: "system".into(),
+            authorised_at: u64::MAX,
+            version: match operation {
+                // All members of a new cluster support this node's version, so start with that.
+                command::Operation::Initialise(_) => self.node().max_cluster_version(),
+                _ => required_version(&operation),
+            },
+            operation: Some(operation),
+            ..Command::default()
+        })
+    }
+
+    /// Proposes a system command, waits until it is applied, and turns a rejection into an error.
+    pub async fn propose_system_checked(
+        &self,
+        operation: command::Operation,
+    ) -> Result<(), RegionError> {
+        match self.propose_system(operation).await?.outcome.result {
+            Some(outcome::Result::Rejected(no)) => Err(RegionError::Rejected(no.reason())),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns whether all members of a cluster of this version understand the command. `RaiseVersion`
+/// always passes, because all members have already reported that they support the new version.
+fn is_supported(command: &Command, cluster_version: u32) -> bool {
+    let raises = matches!(command.operation, Some(command::Operation::RaiseVersion(_)));
+    raises || command.version <= cluster_version
+}

@@ -1,0 +1,129 @@
+//! Runs an admin call, and records it with its parameters and its result.
+
+use keystead_audit::{AsText, NotRecorded, Operator, Parameters};
+use keystead_region::change_record::ChangeRecord;
+use keystead_region::clock;
+use keystead_region::operator_call::OperatorCall;
+use keystead_types::AccountId;
+use tonic::transport::server::UdsConnectInfo;
+use tonic::{Request, Response, Status};
+
+use super::service::AdminService;
+
+/// A parameter of an operator is cut to this size.
+const MAX_TEXT_BYTES: usize = 512;
+
+/// An admin call that has not begun yet.
+pub(super) struct Call<'a> {
+    service: &'a AdminService,
+    operator: Option<Operator>,
+    name: &'static str,
+    region: String,
+    parameters: Parameters,
+}
+
+impl AdminService {
+    /// Every handler calls this first. An empty `region` stands for the only one.
+    pub(super) fn call<T>(
+        &self,
+        request: &Request<T>,
+        name: &'static str,
+        region: &str,
+    ) -> Call<'_> {
+        Call {
+            service: self,
+            operator: identify_operator(request),
+            name,
+            region: region.to_owned(),
+            parameters: Parameters::new(),
+        }
+    }
+}
+
+impl Call<'_> {
+    /// Adds a parameter, unless it is empty. It must not be a secret.
+    pub(super) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
+        let value = value.to_string();
+        self.parameters =
+            self.parameters.text_if_any(name, &value[..value.floor_char_boundary(MAX_TEXT_BYTES)]);
+        self
+    }
+
+    pub(super) fn with_flag(mut self, name: &'static str, value: bool) -> Self {
+        self.parameters = self.parameters.flag(name, Some(value));
+        self
+    }
+
+    pub(super) fn operator(&self) -> Result<Operator, Status> {
+        self.operator.clone().ok_or_else(|| Status::unauthenticated("The caller has no name."))
+    }
+
+    pub(super) async fn begin(self, is_read_only: bool) -> Result<OperatorCall, Status> {
+        let mut event = self.operator()?.admin_call_event(self.name, clock::now());
+        (event.read_only, event.request_parameters) = (Some(is_read_only), Some(self.parameters));
+        let served = self.service.served_region(&self.region).ok();
+        let trail = served.map_or(&self.service.audit, |served| &served.audit).clone();
+        let begun =
+            OperatorCall::begin(trail, served.map(|served| served.server.clone()), event).await;
+        begun.map_err(|error| not_recorded(self.name, &error))
+    }
+
+    pub(super) async fn read<T>(
+        self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<Response<T>, Status> {
+        let call = self.begin(true).await?;
+        finish(call, work.await).await.map(Response::new)
+    }
+
+    /// Runs a call whose commands, if it proposes any, carry its record.
+    pub(super) async fn change<T>(
+        self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<Response<T>, Status> {
+        let call = self.begin(false).await?;
+        let result = call.record.scope(work).await;
+        finish(call, result).await.map(Response::new)
+    }
+
+    /// Begins a change that no command makes, and records that it has begun.
+    pub(super) async fn announce(self) -> Result<OperatorCall, Status> {
+        let name = self.name;
+        let call = self.begin(false).await?;
+        call.record_start().await.map_err(|error| not_recorded(name, &error))?;
+        Ok(call)
+    }
+}
+
+/// Records the result of a call and returns it.
+pub(super) async fn finish<T>(call: OperatorCall, result: Result<T, Status>) -> Result<T, Status> {
+    let name = call.record.event().event_name;
+    let error =
+        result.as_ref().err().map(|status| (format!("{:?}", status.code()), status.message()));
+    call.finish(error).await.map_err(|error| not_recorded(name, &error))?;
+    result
+}
+
+/// Puts the record of the current call into the trail of an account, too.
+pub(super) fn concerns_account(account: AccountId) {
+    ChangeRecord::describe_current(|event| event.recipient_account_id = Some(AsText(account)));
+}
+
+/// Sets the `responseElements` of the current call. A command that it proposes later carries them.
+pub(super) fn describe_result(elements: Parameters) {
+    ChangeRecord::describe_current(|event| event.set_response(elements));
+}
+
+fn not_recorded(operation: &str, error: &NotRecorded) -> Status {
+    tracing::error!(%error, operation, "an admin call could not be audited");
+    Status::internal("The call was not answered: the audit trail cannot be written.")
+}
+
+/// Returns the operator that the TLS listener authenticated, or else the Unix socket's client.
+fn identify_operator<T>(request: &Request<T>) -> Option<Operator> {
+    if let Some(remote) = request.extensions().get::<Operator>() {
+        return Some(remote.clone());
+    }
+    let peer = request.extensions().get::<UdsConnectInfo>()?.peer_cred?;
+    Some(Operator::Local { uid: peer.uid(), pid: peer.pid() })
+}
