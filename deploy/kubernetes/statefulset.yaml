@@ -184,7 +184,7 @@ spec:
           requests:
             storage: 10Gi
     # Separate from the data: with a full audit volume all requests fail, with a full data volume only
-    # changes.
+    # changes. If you change its size, change audit.max_size in keystead.toml.
     - metadata:
         name: audit
       spec:

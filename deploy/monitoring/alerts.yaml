@@ -13,14 +13,14 @@ groups:
             listen.operations is reachable from Prometheus. Restart no other member meanwhile.
 
       - alert: KeysteadNodeNotReady
-        expr: keystead_ready == 0 unless keystead_sealed == 1
+        expr: keystead_ready == 0 unless keystead_sealed == 1 unless keystead_audit_failing == 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} runs but serves no requests."
           runbook: >-
-            `keystead status` and /readyz name the reason: no quorum, a full disk of the audit trail, or a node that
-            has not joined or was removed. A restart mends none of these.
+            `keystead status` and /readyz name the reason: no quorum, or a node that has not joined or was removed.
+            A restart mends none of these.
 
       - alert: KeysteadNodeSealed
         expr: keystead_sealed == 1
@@ -105,14 +105,22 @@ groups:
   - name: keystead-machines
     rules:
       - alert: KeysteadDiskLow
-        expr: keystead_disk_available_bytes < 0.15 * keystead_disk_size_bytes
+        # An audit trail that has most of its volume and is at its limit grows no further. It counts only below 3 %.
+        expr: >-
+          keystead_disk_available_bytes < 0.15 * keystead_disk_size_bytes
+          unless (
+            keystead_disk_available_bytes{volume="audit"} > 0.03 * keystead_disk_size_bytes
+            and ignoring (volume) keystead_audit_bytes > 0.9 * keystead_audit_max_bytes
+            and ignoring (volume) keystead_audit_max_bytes > ignoring (volume) 0.65 * keystead_disk_size_bytes{volume="audit"}
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The {{ $labels.volume }} volume of {{ $labels.instance }} has less than 15 % free.
           runbook: >-
-            Enlarge the volume, or move the audit file to an archive: the node then creates a new one. With a full
-            audit volume all requests fail, with a full data volume all changes.
+            Enlarge the volume. For the audit volume, you can also lower audit.max_size, set audit.rotate_at, or move
+            the files of audit.path to an archive; never touch those in audit.directory. With a full audit volume all
+            requests fail, with a full data volume all changes.
 
       - alert: KeysteadDiskFull
         expr: keystead_disk_full == 1
@@ -157,6 +165,83 @@ groups:
           runbook: >-
             Replace the certificate and its key; the node loads them without a restart. If the files are new
             already, the log says why it could not load them.
+
+  - name: keystead-audit
+    rules:
+      - alert: KeysteadAuditFailing
+        expr: keystead_audit_failing == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit trail, so it serves no requests."
+          runbook: >-
+            The log names the cause. Make room on the audit volume or fix its permissions; the node then continues
+            without a restart. If it stopped at audit.max_size, raise that and restart it. Never delete files in
+            audit.directory.
+
+      - alert: KeysteadAuditNearLimit
+        # Not for a node that already drops records at its limit, or whose records expire as fast as new ones arrive.
+        expr: >-
+          keystead_audit_bytes > 0.8 * keystead_audit_max_bytes
+          and predict_linear(keystead_audit_bytes[1d], 3 * 86400) > keystead_audit_max_bytes
+          unless ignoring (reason) increase(keystead_audit_dropped_total{reason="size"}[7d]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The audit trail of {{ $labels.instance }} will reach audit.max_size within three days.
+          runbook: >-
+            With audit.when_full = "stop" the node then stops answering; otherwise it drops its oldest records. Raise
+            audit.max_size if the volume has room, or shorten audit.keep_for. Restart one node at a time.
+
+      - alert: KeysteadAuditRecordsDropped
+        expr: increase(keystead_audit_dropped_total{reason="size"}[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped audit records before their time, to stay within audit.max_size."
+          runbook: >-
+            `keystead audit search --operation DropAuditRecords` shows which. Enlarge the volume and raise
+            audit.max_size. If you keep the records elsewhere, shorten audit.keep_for to what fits.
+
+      - alert: KeysteadAuditTreeRestarted
+        # The counter rises at the start of a node, so Prometheus may never see it at 0.
+        expr: >-
+          keystead_audit_trees_restarted_total > 0
+          unless keystead_audit_trees_restarted_total == keystead_audit_trees_restarted_total offset 1d
+        labels: {severity: warning}
+        annotations:
+          summary: The audit trail of {{ $labels.instance }} lacks records that the node had signed.
+          runbook: >-
+            `keystead audit verify` names them. A replaced or restored audit volume explains it, and so does a change
+            of audit.directory. Otherwise treat it as tampering, and keep a copy of the directory.
+
+      - alert: KeysteadAuditChangesWait
+        expr: keystead_audit_waiting_changes > 10000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} holds {{ $value }} records of changes that a member has not stored."
+          runbook: >-
+            A member is down or cannot write its audit trail. Repair it, or remove it with `keystead cluster remove`.
+            Beyond 32 MiB of records the cluster stops waiting, and the trail of that member lacks these changes.
+
+      - alert: KeysteadAuditDeliveryFails
+        expr: keystead_audit_delivery_failing == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot deliver its audit trail to S3."
+          runbook: >-
+            The log has the error. Check that the bucket exists, and that the node's credentials allow s3:PutObject.
+            The node continues from where it was, unless retention drops those records first.
+
+      - alert: KeysteadAuditDeliveryGap
+        expr: increase(keystead_audit_delivery_gaps_total[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Audit records of {{ $labels.instance }} were gone before they reached S3.
+          runbook: >-
+            If `keystead audit search --operation DropAuditRecords` shows them, raise audit.max_size or audit.keep_for.
+            Otherwise run `keystead audit verify`. The other members still have the records of changes.
 
   - name: keystead-data
     rules:

@@ -24,6 +24,14 @@ EVERYTHING = {
     },
     "tls": {"certManager": {"issuerRef": {"name": "ca"}, "dnsNames": ["*.kms.example"]}},
     "backup": {"enabled": True, "claim": "nfs", "s3": {"url": "s3://b/p/", "region": "eu-west-1"}},
+    "audit": {
+        "maxSize": "70%",
+        "whenFull": "stop",
+        "keepFor": "30d",
+        "keepChangesFor": "400d",
+        "syncBeforeReply": True,
+        "s3": {"url": "s3://a/p", "region": "eu-west-1", "endpoint": "https://s3", "every": "1m"},
+    },
     "storage": {"className": "fast"},
     "service": {"type": "LoadBalancer", "annotations": {"internal": "true"}},
     "serviceAccount": {"annotations": {"role": "kms"}, "mountToken": True},
@@ -57,6 +65,14 @@ def pod(manifests):
     return manifests.one("StatefulSet", "keystead")["spec"]["template"]
 
 
+def audit_variables(manifests):
+    """The settings of [audit] that the pods get as variables."""
+    prefix, variables = "KEYSTEAD_AUDIT_", container_of(pod(manifests)["spec"])["env"]
+    assert len({it["name"] for it in variables}) == len(variables)
+    own = [it for it in variables if it["name"].startswith(prefix)]
+    return {it["name"].removeprefix(prefix).lower(): it["value"] for it in own}
+
+
 def assert_contains(whole, part, path=""):
     if isinstance(part, dict):
         # Kustomize adds the tag of the image.
@@ -82,6 +98,9 @@ def test_helm_and_kubernetes_would_take_it(values):
 def test_the_defaults_are_the_tested_manifests():
     chart, plain = render(), Manifests.read()
     expected = settings(plain)
+    audit = {name: str(value) for name, value in expected["audit"].items()}
+    expected["audit"] = {"path": audit.pop("path")}
+    assert audit_variables(chart) == audit
     assert settings(chart) == expected | {"seal": {"path": [expected["seal"]["path"]]}}
     for each in plain.objects:
         if each["kind"] != "Namespace":
@@ -110,6 +129,42 @@ def test_each_pod_has_its_own_places_for_copies(everything):
     server = container_of(pod(everything)["spec"])
     variables = environment_of(server, {"metadata.name": "keystead-1"}, {"aws": {}})
     assert variables["KEYSTEAD_BACKUP_COPY_TO"] == "s3://b/p/keystead-1,/var/backups/keystead"
+
+
+def test_audit_values_are_variables_so_that_released_images_start(everything):
+    assert settings(everything)["audit"] == {"path": "/var/log/keystead/audit.json"}
+    variables = audit_variables(everything)
+    assert variables == audit_variables(render()) | {
+        "max_size": "70%",
+        "when_full": "stop",
+        "keep_for": "30d",
+        "keep_changes_for": "400d",
+        "sync_before_reply": "true",
+        "deliver_to": "s3://a/p",
+        "deliver_every": "1m",
+        "s3_region": "eu-west-1",
+        "s3_endpoint": "https://s3",
+    }
+    reference = (DEPLOY.parent / "docs/reference/settings.md").read_text()
+    assert all(f"`KEYSTEAD_AUDIT_{name.upper()}`" in reference for name in variables)
+
+
+@pytest.mark.parametrize(
+    ("volume", "trail", "file"),
+    [
+        ("100M", "57MiB", "976KiB"),
+        ("0.5Gi", "307MiB", "5242KiB"),
+        ("2Ti", "1258291MiB", "100MiB"),
+    ],
+)
+def test_the_audit_trail_fits_its_volume(volume, trail, file):
+    variables = audit_variables(render(storage={"audit": volume}))
+    assert (variables["max_size"], variables["rotate_at"]) == (trail, file)
+
+
+def test_env_replaces_an_audit_setting():
+    chart = render(env=[{"name": "KEYSTEAD_AUDIT_ROTATE_KEEP", "value": "9"}])
+    assert audit_variables(chart)["rotate_keep"] == "9"
 
 
 def test_cert_manager_writes_the_secret_that_pods_mount(everything):
@@ -151,6 +206,9 @@ def test_it_has_the_tested_alerts_and_dashboard(everything):
         ({"seal": {"file": {"secret": ""}}}, "no seal"),
         ({"seal": {"kms": {"key": "1234"}}}, "requires seal.kms.region"),
         ({"backup": {"claim": "nfs"}}, "require backup.enabled"),
+        ({"audit": {"maxSize": "10Gi"}}, "maxSize"),
+        ({"audit": {"whenFull": "wait"}}, "whenFull"),
+        ({"audit": {"s3": {"region": "eu-west-1"}}}, "require audit.s3.url"),
         ({"backup": {"every": "1d"}}, "every"),
         ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "name"),
     ],

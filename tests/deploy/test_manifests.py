@@ -97,6 +97,7 @@ class TestConfiguration:
         data = at[CONFIGURATION["data_dir"]]
         audit = at[CONFIGURATION["audit"]["path"].rpartition("/")[0]]
         assert {data, audit} == claims and data != audit
+        assert at[CONFIGURATION["audit"]["directory"].rpartition("/")[0]] == audit
 
     def test_a_pod_has_time_to_end_well(self):
         grace = POD["spec"]["terminationGracePeriodSeconds"]

@@ -1,4 +1,4 @@
-"""An upgrade by Helm or by a package leaves `[security]` as it was."""
+"""An upgrade by Helm or by a package leaves `[security]` and the audit file as they were."""
 
 import http.server
 import json
@@ -23,7 +23,7 @@ def api_server():
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             resource = {"name": "configmaps", "kind": "ConfigMap", "namespaced": True}
-            config_map = {"apiVersion": "v1", "kind": "ConfigMap"}
+            config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": server.metadata}
             page = {
                 "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
                 "/api/v1": {"groupVersion": "v1", "resources": [resource]},
@@ -39,10 +39,19 @@ def api_server():
             pass
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.installed = ""
+        server.installed, server.metadata = "", {}
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server
         server.shutdown()
+
+
+def rendered(api_server, template, values):
+    flags = ["--dry-run=server", "--kube-apiserver", f"http://127.0.0.1:{api_server.server_port}"]
+    flags += ["--namespace", "kms", "--show-only", f"templates/{template}.yaml"]
+    flags += ["--is-upgrade"] if api_server.installed else []
+    done = helm("template", *flags, "keystead", values=values)
+    assert done.returncode == 0, done.stderr
+    return yaml.safe_load(done.stdout)
 
 
 @needs_helm
@@ -61,26 +70,36 @@ def api_server():
 )
 def test_helm(api_server, installed, values, expected):
     api_server.installed = installed
-    flags = ["--dry-run=server", "--kube-apiserver", f"http://127.0.0.1:{api_server.server_port}"]
-    flags += ["--namespace", "kms", "--show-only", "templates/configmap.yaml"]
-    flags += ["--is-upgrade"] if installed else []
-    done = helm("template", *flags, "keystead", values={"security": values})
-    assert done.returncode == 0, done.stderr
-    settings = tomllib.loads(yaml.safe_load(done.stdout)["data"]["keystead.toml"])
-    assert settings.get("security", {}) == expected
+    config_map = rendered(api_server, "configmap", {"security": values})
+    assert tomllib.loads(config_map["data"]["keystead.toml"]).get("security", {}) == expected
 
 
+@needs_helm
 @pytest.mark.parametrize(
-    ("before", "is_replaced", "expected"),
+    ("rotated", "values", "rotates"),
     [
-        (None, True, BOTH),
-        ("[audit]\n", True, {}),
-        ("[audit]\n", False, {}),
-        ("[security]\nrequire_token_proof = true\nrequire_publish_permission = true\n", True, BOTH),
+        # A release of the chart before 0.3.0, also with --reuse-values.
+        (None, {}, False),
+        (None, None, False),
+        (None, {"rotate": True}, True),
+        (False, {}, False),
+        (True, {}, True),
+        (True, {"rotate": False}, False),
     ],
 )
-def test_a_package(tmp_path, before, is_replaced, expected):
-    """The package's scripts, below another root directory."""
+def test_helm_keeps_the_rotation_of_the_audit_file(api_server, rotated, values, rotates):
+    if rotated is not None:
+        earlier = rendered(api_server, "configmap", {"audit": {"rotate": rotated}})
+        api_server.metadata = earlier["metadata"]
+    api_server.installed = "[audit]"
+    pod = rendered(api_server, "statefulset", {"audit": values})["spec"]["template"]["spec"]
+    names = {variable["name"] for variable in pod["containers"][0]["env"]}
+    assert "KEYSTEAD_AUDIT_DIRECTORY" in names
+    assert ("KEYSTEAD_AUDIT_ROTATE_AT" in names) == rotates
+
+
+def install_package(tmp_path, before, is_replaced):
+    """Runs the package's scripts below another root directory, and returns the settings."""
     configuration = tmp_path / "etc/keystead/keystead.toml"
     for folder in ("etc", "var/lib", "var/log", "var/backups"):
         (tmp_path / folder / "keystead").mkdir(parents=True)
@@ -100,5 +119,35 @@ def test_a_package(tmp_path, before, is_replaced, expected):
     if is_replaced:
         configuration.write_text((DEPLOY / "packages/keystead.toml").read_text())
     run("after-install")
-    assert tomllib.loads(configuration.read_text()).get("security", {}) == expected
     assert list(configuration.parent.iterdir()) == [configuration]
+    return tomllib.loads(configuration.read_text())
+
+
+@pytest.mark.parametrize(
+    ("before", "is_replaced", "expected"),
+    [
+        (None, True, BOTH),
+        ("[audit]\n", True, {}),
+        ("[audit]\n", False, {}),
+        ("[security]\nrequire_token_proof = true\nrequire_publish_permission = true\n", True, BOTH),
+    ],
+)
+def test_a_package(tmp_path, before, is_replaced, expected):
+    assert install_package(tmp_path, before, is_replaced).get("security", {}) == expected
+
+
+@pytest.mark.parametrize(
+    ("before", "expected"),
+    [
+        (None, {"path", "directory", "rotate_at", "rotate_keep"}),
+        ('[audit]\npath = "a"\n', {"path"}),
+        ('[audit]\npath = "a"\n# directory = "d"\nrotate_at="1GiB"\n', {"path", "rotate_at"}),
+        (
+            (DEPLOY / "packages/keystead.toml").read_text(),
+            {"path", "directory", "rotate_at", "rotate_keep"},
+        ),
+    ],
+    ids=["new", "released", "edited", "current"],
+)
+def test_a_package_neither_moves_the_trail_nor_begins_to_rotate(tmp_path, before, expected):
+    assert install_package(tmp_path, before, True)["audit"].keys() == expected

@@ -11,6 +11,8 @@ RULES = [rule for group in yaml.safe_load(FILE.read_text())["groups"] for rule i
 R, PEER = 'region="eu-west-1"', 'peer="us-east-1"'
 ERRORS = 'requests_total operation="Encrypt",code="KMSInternalException"'
 QUICK_SYNCS = 'raft_sync_duration_seconds_bucket le="0.1"'
+AUDIT_FREE = 'disk_available_bytes volume="audit"'
+DROPPED = 'audit_dropped_total reason="size"'
 # A metric with its labels, and its values in each of 30 minutes: FIRST+STEPxMORE.
 HEALTHY = {
     "up": "1x30",
@@ -25,8 +27,17 @@ HEALTHY = {
     'requests_total operation="Encrypt",code="AccessDeniedException"': "0+500x30",
     ERRORS: "0+1x30",
     'throttled_total reason="quota"': "0+5x30",
-    'disk_available_bytes volume="audit"': "20x30",
+    AUDIT_FREE: "20x30",
     'disk_size_bytes volume="audit"': "100x30",
+    "audit_failing": "0x30",
+    "audit_bytes": "10+0.1x30",
+    "audit_max_bytes": "50x30",
+    DROPPED: "0x30",
+    'audit_dropped_total reason="age"': "0+100x30",
+    "audit_trees_restarted_total": "0x30",
+    "audit_waiting_changes": "100x25 20000x4",
+    "audit_delivery_failing": "0x20 1x9",
+    "audit_delivery_gaps_total": "1x30",
     f"disk_full {R}": "0x30",
     QUICK_SYNCS: "0+999x30",
     'raft_sync_duration_seconds_bucket le="1"': "0+1000x30",
@@ -46,6 +57,9 @@ HEALTHY = {
     f"region_lag_seconds {PEER}": "1x30",
 }
 LAG = {f"region_lag_seconds {PEER}": "0+60x30"}
+# The trail has most of its volume, and its records expire as fast as new ones arrive.
+LARGE_TRAIL = {AUDIT_FREE: "10x30", "audit_bytes": "84x30", "audit_max_bytes": "85x30"}
+FILLING = {"audit_bytes": "41+0.1x30"}
 FAULTS = [
     ("NodeDown", {"up": "0x30"}),
     ("NodeNotReady", {"ready": "0x30"}),
@@ -57,7 +71,18 @@ FAULTS = [
     ("FrequentElections", {f"raft_term {R}": "1+1x30"}),
     ("InternalErrors", {ERRORS: "0+30x30"}),
     ("Throttling", {'throttled_total reason="quota"': "0+100x30"}),
-    ("DiskLow", {'disk_available_bytes volume="audit"': "10x30"}),
+    ("DiskLow", {AUDIT_FREE: "10x30"}),
+    ("DiskLow", {AUDIT_FREE: "10x30", "audit_bytes": "49x30"}),
+    ("DiskLow", {AUDIT_FREE: "10x30", "audit_bytes": "_x30", "audit_max_bytes": "_x30"}),
+    ("DiskLow", LARGE_TRAIL | {AUDIT_FREE: "2x30"}),
+    ("DiskLow", LARGE_TRAIL | {"audit_bytes": "40x30"}),
+    ("AuditFailing", {"audit_failing": "1x30", "ready": "0x30"}),
+    ("AuditNearLimit", FILLING),
+    ("AuditRecordsDropped", FILLING | {DROPPED: "0x20 500x9"}),
+    ("AuditTreeRestarted", {"audit_trees_restarted_total": "_x20 1x9"}),
+    ("AuditChangesWait", {"audit_waiting_changes": "20000x30"}),
+    ("AuditDeliveryFails", {"audit_delivery_failing": "1x30"}),
+    ("AuditDeliveryGap", {"audit_delivery_gaps_total": "0x20 1x9"}),
     ("DiskFull", {f"disk_full {R}": "1x30"}),
     ("SlowDisk", {QUICK_SYNCS: "0+900x30"}),
     ("ClockOffset", {"raft_clock_offset_seconds": "3x30"}),
@@ -91,7 +116,7 @@ def test_each_rule_has_a_runbook_and_a_test():
     assert {rule["alert"] for rule in RULES} == {f"Keystead{name}" for name, _ in FAULTS}
 
 
-@pytest.mark.parametrize(("alert", "fault"), [(None, {}), *FAULTS])
+@pytest.mark.parametrize(("alert", "fault"), [(None, {}), (None, LARGE_TRAIL), *FAULTS])
 def test_only_this_fires(alert, fault, tmp_path):
     expected = [{"labels": f'{{alertname="Keystead{alert}"}}', "value": 1}] if alert else []
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'

@@ -15,8 +15,8 @@ FOLDER = ROOT / "deploy/monitoring"
 PANELS = json.loads((FOLDER / "dashboard.json").read_text())["panels"]
 QUERIES = [target["expr"] for panel in PANELS for target in panel.get("targets", [])]
 NAME = re.compile(r"\bkeystead_\w+")
-# They need a second Region, or a caller beyond its quota.
-NOT_HERE = re.compile("keystead_(region|throttled)_")
+# They need a second Region, a caller beyond its quota, or a bucket.
+NOT_HERE = re.compile("keystead_(region_|throttled_|audit_delivery_failing)")
 PATIENCE_SECONDS = 60
 
 
@@ -86,6 +86,9 @@ def test_the_metrics_of_the_alerts_exist(query):
             expect(query, name)
     # Their labels must match, too.
     expect(query, "count(keystead_erasure_pending_seconds < keystead_erasure_limit_seconds)", [3])
+    audit_disk = 'keystead_disk_size_bytes{volume="audit"}'
+    expect(query, f"count(keystead_audit_max_bytes < ignoring (volume) {audit_disk})", [3])
+    expect(query, "count(keystead_ready and keystead_audit_failing)", [3])
     expect(query, 'ALERTS{severity="critical"}', [])
 
 

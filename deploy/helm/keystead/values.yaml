@@ -65,6 +65,27 @@ backup:
   # A PersistentVolumeClaim that all pods can write to.
   claim: ""
 
+# The audit trail. Empty values leave the defaults of [audit]. Images before 0.3.0 ignore all of these.
+audit:
+  # Rotate audit.json, the copy for log shippers: true or false. With null, `helm install` turns it on, and
+  # `helm upgrade` keeps what the release has. Without rotation, the file grows until the volume is full.
+  rotate: null
+  # Such as 200GiB or 70%. Default with rotation: 60 % of storage.audit.
+  maxSize: ""
+  # drop_oldest or stop.
+  whenFull: ""
+  # Such as 90d.
+  keepFor: ""
+  keepChangesFor: ""
+  syncBeforeReply: false
+  s3:
+    # s3://BUCKET/PREFIX. Give credentials by envFrom or serviceAccount.
+    url: ""
+    region: ""
+    endpoint: ""
+    # 1s to 1h.
+    every: ""
+
 # Kubernetes does not let these change after the installation.
 storage:
   className: ""

@@ -97,6 +97,7 @@ spec:
             - name: KEYSTEAD_BACKUP_COPY_TO
               value: {{ join "," . | quote }}
             {{- end }}
+            {{- include "keystead.auditEnv" . | trim | nindent 12 }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- with .Values.envFrom }}
           envFrom: {{ toJson . }}
