@@ -86,7 +86,7 @@ impl Import {
         if self.plan.start > 0 || end < self.plan.end || self.file.is_none() {
             tracing::warn!("only a part of the earlier audit file can be searched on this node");
         }
-        log.prepare()?;
+        log.prepare(0)?;
         log.append(b"", Some(ChangeId { stream, number: self.plan.end }))?;
         Ok(true)
     }

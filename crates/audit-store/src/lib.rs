@@ -37,6 +37,6 @@ pub use proof::Proof;
 pub use query::{Cursor, Found, Gap, Page, Query};
 pub use record::{Field, Record, Term, last_change, split_lines};
 pub use retention::{DropReason, Dropped, Retention};
-pub use search::Search;
-pub use store::Store;
+pub use search::{Redaction, Search};
+pub use store::{Anchor, Store};
 pub use verify::{Finding, FindingKind, Progress, Report};

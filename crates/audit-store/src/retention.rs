@@ -29,7 +29,7 @@ pub struct Retention {
 }
 
 impl Retention {
-    pub fn keep_for(&self, log: LogName) -> u64 {
+    pub(crate) fn keep_for(&self, log: LogName) -> u64 {
         if log == LogName::Requests { self.keep_requests_for } else { self.keep_changes_for }
     }
 }
@@ -78,6 +78,10 @@ impl DropNote {
     /// Returns whether the note claims nothing, or has the cluster's signature.
     pub fn is_valid(&self, verifier: &Verifier) -> bool {
         self.first_kept.is_empty() || verifier.open(&self.note).is_some()
+    }
+
+    pub fn is_signed(&self) -> bool {
+        self.note.contains("\n\n")
     }
 
     pub fn forget(&mut self) {
@@ -129,13 +133,10 @@ pub(crate) fn enforce(
                 if !is_due || !segment.contents().is_finished {
                     break;
                 }
-                if at + 1 == segments.len() {
-                    if segment.contents().end == segment.first {
-                        break;
-                    }
-                    // The next start finds the tree in the last segment.
-                    log.prepare()?;
+                if at + 1 == segments.len() && segment.contents().end == segment.first {
+                    break;
                 }
+                log.outlive(segment, now, signer)?;
                 note.add(segment);
                 note.write(signer)?;
                 log.remove(segment)?;

@@ -22,7 +22,11 @@ enum Work<'a> {
     Block(LogName, Rc<Blocks>, Block),
 }
 
+/// Returns a matching line as the searcher may see it, or `None` if it then does not match.
+pub type Redaction = fn(String, &[Vec<Term>]) -> Option<String>;
+
 pub struct Search<'a> {
+    redaction: Redaction,
     query: &'a Query,
     /// A matching line contains one of these texts, if there are any. Others are not parsed.
     needles: Vec<Finder<'a>>,
@@ -36,7 +40,21 @@ pub struct Search<'a> {
 impl<'a> Search<'a> {
     pub fn new(query: &'a Query) -> Self {
         let (needles, results) = (needles(&query.conditions), Results::new(query.limit));
-        Self { query, needles, work: BTreeMap::new(), serial: 0, results, gaps: Vec::new() }
+        Self {
+            redaction: |line, _| Some(line),
+            query,
+            needles,
+            work: BTreeMap::new(),
+            serial: 0,
+            results,
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Redacts before paging, so that a page does not reveal the records that are hidden.
+    #[must_use]
+    pub fn with_redaction(self, redaction: Redaction) -> Self {
+        Self { redaction, ..self }
     }
 
     pub fn add_store(&mut self, store: &'a Store) {
@@ -65,8 +83,12 @@ impl<'a> Search<'a> {
             if let Some(cursor) = cursor.filter(|cursor| Some(*cursor) > self.query.after)
                 && self.results.has_room_at(cursor)
                 && Record::parse(line).is_some_and(|record| record.matches(&self.query.conditions))
+                && let Some(line) = (self.redaction)(
+                    String::from_utf8_lossy(line).into_owned(),
+                    &self.query.conditions,
+                )
             {
-                self.results.insert(cursor, String::from_utf8_lossy(line).into_owned());
+                self.results.insert(cursor, line);
             }
         }
     }

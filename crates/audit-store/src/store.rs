@@ -5,13 +5,13 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 use crate::files::{self, lock};
 use crate::import::Import;
-use crate::log::{Log, LogName};
+use crate::log::{Log, LogName, remove_empty_end};
 use crate::note::{Checkpoint, Signer, Verifier};
 use crate::proof::{self, Proof};
 use crate::query::Gap;
@@ -25,14 +25,25 @@ const SEGMENT_BYTES: Range<u64> = 64 * 1024..64 << 20;
 /// A segment is closed after this many seconds, or after a tenth of its time to live.
 const MAX_SEGMENT_AGE: u64 = 24 * 3600;
 
+/// A checkpoint in the replicated state.
+#[derive(Debug, Clone)]
+pub struct Anchor {
+    pub checkpoint: Checkpoint,
+    /// When it was anchored, in seconds.
+    pub time: u64,
+    /// Whether it has this node's id. A recovered node has a new id, but keeps its trees.
+    pub is_own: bool,
+}
+
 pub struct Store {
     dir: PathBuf,
     retention: Retention,
     logs: [Log; 3],
     signer: OnceLock<Signer>,
     drop_note: Mutex<DropNote>,
-    /// The checkpoints that the cluster had anchored for this node at its start, with their times.
-    anchors_at_start: OnceLock<Vec<(Checkpoint, u64)>>,
+    anchors_at_start: OnceLock<Vec<Anchor>>,
+    /// The time of the last maintenance, in seconds.
+    now: AtomicU64,
     /// Held while files are packed, dropped, verified or proved. Contains the unfinished import.
     maintenance: Mutex<Option<Import>>,
     is_importing: AtomicBool,
@@ -50,6 +61,7 @@ impl Store {
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             return Err(io::Error::other("another node uses this directory"));
         }
+        LogName::ALL.iter().try_for_each(|log| remove_empty_end(&dir.join(log.as_str())))?;
         let mut store = Self { _lock: Some(lock), ..Self::load(dir, retention)? };
         for log in &store.logs {
             let adopted = log.resume()?;
@@ -90,6 +102,7 @@ impl Store {
             signer: OnceLock::new(),
             drop_note: Mutex::new(DropNote::read(dir)),
             anchors_at_start: OnceLock::new(),
+            now: AtomicU64::new(0),
             maintenance: Mutex::new(None),
             is_importing: AtomicBool::new(false),
             adopted: Vec::new(),
@@ -113,8 +126,8 @@ impl Store {
         &self.logs
     }
 
-    /// Returns the numbers of the records that a crash left after the last checkpoint. The node
-    /// adds them to the tree as it finds them.
+    /// Returns the numbers of the records after the last signed checkpoint, as a crash leaves
+    /// them. The node signs them as it finds them.
     pub fn adopted(&self) -> &[(LogName, Range<u64>)] {
         &self.adopted
     }
@@ -128,28 +141,52 @@ impl Store {
         self.logs.iter().try_for_each(Log::sync)
     }
 
-    /// Lets the store sign from now on. `checkpoints` are those in the replicated state, and
-    /// `anchors` this node's among them, with their times in seconds. Returns the logs whose files do not continue those.
+    /// Lets the store sign from now on. Returns the logs whose files do not continue their anchors.
     pub fn start_signing(
         &self,
         signer: Signer,
-        checkpoints: Vec<Checkpoint>,
-        anchors: Vec<(Checkpoint, u64)>,
+        mut anchors: Vec<Anchor>,
     ) -> io::Result<Vec<LogName>> {
-        let mut note = lock(&self.drop_note);
+        let (_alone, mut note) = (lock(&self.maintenance), lock(&self.drop_note));
+        anchors.retain(|anchor| anchor.is_own || self.has_tree(&anchor.checkpoint.origin));
         if !note.is_valid(signer.verifier()) {
             // Only a node that has never anchored can have dropped records without a key.
             if anchors.is_empty() { note.write(Some(&signer))? } else { note.forget() }
         }
-        let mut restarted = Vec::new();
+        let checkpoints: Vec<_> = anchors.iter().map(|anchor| anchor.checkpoint.clone()).collect();
+        let (first_kept, mut restarted) = (note.first_kept(), Vec::new());
         for log in &self.logs {
-            if log.start_tree_unless_trusted(&signer, &checkpoints)? {
+            // Finish a drop that a crash interrupted.
+            for segment in log.segments() {
+                let kept_from = first_kept.get(&segment.origin).copied().unwrap_or_default();
+                if segment.first < kept_from && segment.contents().end <= kept_from {
+                    log.remove(&segment)?;
+                }
+            }
+            let of_log =
+                anchors.iter().filter(|anchor| log.name.has_origin(&anchor.checkpoint.origin));
+            let newest =
+                of_log.max_by_key(|anchor| anchor.time).filter(|_| log.name != LogName::Earlier);
+            let is_gone = newest.is_some_and(|anchor| !self.has_tree(&anchor.checkpoint.origin));
+            if log.start_tree_unless_trusted(&signer, &checkpoints)? || is_gone {
                 restarted.push(log.name);
             }
         }
         self.anchors_at_start.get_or_init(|| anchors);
         self.signer.get_or_init(|| signer);
         Ok(restarted)
+    }
+
+    fn has_tree(&self, origin: &str) -> bool {
+        self.logs.iter().flat_map(Log::segments).any(|segment| segment.origin == origin)
+    }
+
+    /// Returns whether the files should reach an anchor. A tree that is gone as a whole is missed
+    /// for as long as requests are kept.
+    pub fn answers_for(&self, anchor: &Anchor) -> bool {
+        let age = self.now.load(Ordering::Relaxed).saturating_sub(anchor.time);
+        (anchor.is_own && age < self.retention.keep_requests_for)
+            || self.has_tree(&anchor.checkpoint.origin)
     }
 
     pub fn verifier(&self) -> Option<&Verifier> {
@@ -169,15 +206,18 @@ impl Store {
     /// Returns whether more work waits.
     pub fn maintain(&self, now: u64, report: impl FnMut(Dropped)) -> io::Result<bool> {
         let mut import = lock(&self.maintenance);
-        let packed = self.pack_some(now);
-        // Packing needs space, so records are dropped also if it failed.
-        let limits = (&self.retention, now, self.bytes_on_disk());
-        retention::enforce(
-            &self.logs,
-            limits,
-            (&mut lock(&self.drop_note), self.signer.get()),
-            report,
-        )?;
+        self.now.store(now, Ordering::Relaxed);
+        let (packed, signer) = (self.pack_some(now), self.signer.get());
+        // Packing needs space, so records are dropped also if it failed. But a store that has signed
+        // before waits for its key, or its note would look forged.
+        let mut note = lock(&self.drop_note);
+        if signer.is_some()
+            || !(note.is_signed() || self.logs.iter().any(|log| log.last_signed().is_some()))
+        {
+            let limits = (&self.retention, now, self.bytes_on_disk());
+            retention::enforce(&self.logs, limits, (&mut note, signer), report)?;
+        }
+        drop(note);
         if packed? {
             return Ok(true);
         }
@@ -249,9 +289,13 @@ impl Store {
                 }
                 *end = (end.0.max(contents.end), end.1.max(contents.span.latest));
             }
-            for (anchor, time) in self.anchors_at_start.get().into_iter().flatten() {
+            let anchors = self.anchors_at_start.get().into_iter().flatten();
+            for whole @ Anchor { checkpoint: anchor, time, .. } in anchors {
                 let (end, latest) = ends.get(&anchor.origin).copied().unwrap_or_default();
-                if log.name.has_origin(&anchor.origin) && anchor.size > end {
+                if log.name.has_origin(&anchor.origin)
+                    && anchor.size > end
+                    && self.answers_for(whole)
+                {
                     add(log.name, (latest, *time), "their files are missing");
                 }
             }
@@ -272,7 +316,7 @@ impl Store {
         for log in &self.logs {
             let signer = self.signer.get();
             let boundary = signer.map(|_| log.checkpoint(signer, false)).transpose()?;
-            anchors.extend(signer.and(log.last_signed()).map(|(checkpoint, _)| checkpoint));
+            anchors.extend(boundary.as_ref().and_then(|boundary| boundary.checkpoint.clone()));
             logs.push((log.name, &*log.dir, boundary));
         }
         Verification::new(verifier, anchors, &DropNote::read(&self.dir), progress)

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use keystead_audit_store::{ChangeId, LogName, Store};
+use keystead_types::UnixMillis;
 
 use crate::io_error::at;
 use crate::plain_file::PlainFile;
@@ -39,8 +40,9 @@ impl Outputs {
     }
 
     pub fn sync(&self) -> io::Result<()> {
-        self.store.iter().try_for_each(|store| store.sync().map_err(at(store.dir())))?;
-        self.plain_file.iter().try_for_each(PlainFile::sync)
+        // The plain file comes first: a start takes it to have every change that the store has.
+        self.plain_file.iter().try_for_each(PlainFile::sync)?;
+        self.store.iter().try_for_each(|store| store.sync().map_err(at(store.dir())))
     }
 
     /// Fails if the store is at its size limit and may not drop records.
@@ -55,7 +57,7 @@ impl Outputs {
     }
 
     /// Checks that records can be written, and opens files again that were moved away.
-    pub fn check(&self) -> io::Result<()> {
+    pub fn check(&self, now: UnixMillis) -> io::Result<()> {
         self.check_size()?;
         if let Some(file) = &self.plain_file {
             file.append(b"")?;
@@ -63,7 +65,7 @@ impl Outputs {
         }
         let Some(store) = &self.store else { return Ok(()) };
         check_free_space(store.dir())?;
-        store.log(LogName::Requests).prepare().map_err(at(store.dir()))
+        store.log(LogName::Requests).prepare(now.seconds()).map_err(at(store.dir()))
     }
 }
 

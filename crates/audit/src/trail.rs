@@ -21,7 +21,7 @@ use crate::reserve::Reserve;
 use crate::sink::Sink;
 use crate::strangers::Strangers;
 use crate::writer::{self, Shared, lock};
-use crate::{AsText, Parameters, RecentEvents};
+use crate::{AsText, RecentEvents};
 
 const RESERVE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -124,11 +124,6 @@ impl AuditTrail {
         let is_change = event.is_local_change();
         let lines = event.into_lines();
         self.shared.queue.push(|batch| add_lines(batch, &lines, is_change));
-    }
-
-    /// Returns an event that the node causes. It has no account.
-    pub fn node_event(&self, name: &'static str, details: Parameters) -> Event {
-        Event::of_node(name, &self.shared.region, (self.shared.clock)(), details)
     }
 
     /// Writes the event of an operator's call. If the trail cannot be written, uses the reserve.

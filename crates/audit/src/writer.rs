@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use keystead_audit_store::{ChangeId, LogName, Record, split_lines};
+use keystead_audit_store::{ChangeId, LogName, Record};
 use keystead_types::{Region, UnixMillis};
 
 use crate::change::{change_id, change_line, changes_after};
@@ -56,6 +56,10 @@ struct Writer {
     last_plain_change: Option<ChangeId>,
     /// Since when and why records cannot be written.
     failure: Option<(Instant, String)>,
+    /// How many bytes of the reserve the plain file, `requests` and `changes` have.
+    copied_from_reserve: [usize; 3],
+    /// When and why a write last failed although the files looked usable.
+    failed_resumption: Option<(Instant, String)>,
 }
 
 pub(crate) fn start(shared: &Arc<Shared>) -> io::Result<()> {
@@ -68,7 +72,14 @@ pub(crate) fn start(shared: &Arc<Shared>) -> io::Result<()> {
     // A crash may have come between the plain file and the store.
     let in_store = shared.outputs.last_change(LogName::Requests);
     let last_plain_change = plain_file.as_ref().map_or(in_store, |file| file.last_change(in_store));
-    let writer = Writer { shared: shared.clone(), request_sync, last_plain_change, failure: None };
+    let writer = Writer {
+        shared: shared.clone(),
+        request_sync,
+        last_plain_change,
+        failure: None,
+        copied_from_reserve: [0; 3],
+        failed_resumption: None,
+    };
     thread::Builder::new().name("audit-writer".into()).spawn(move || writer.run()).map(drop)
 }
 
@@ -120,8 +131,16 @@ impl Writer {
             }
         }
         if batch.checks || self.failure.is_some() {
-            outputs.check()?;
-            self.resume()?;
+            outputs.check((shared.clock)())?;
+            // Each attempt may leave a line in one output, so do not try for each request.
+            if let Some((_, cause)) =
+                self.failed_resumption.as_ref().filter(|(at, _)| at.elapsed() < IDLE_INTERVAL)
+            {
+                return Err(io::Error::other(cause.clone()));
+            }
+            self.resume().inspect_err(|error| {
+                self.failed_resumption = Some((Instant::now(), error.to_string()))
+            })?;
         } else {
             outputs.check_size()?;
         }
@@ -160,7 +179,13 @@ impl Writer {
             }
         }
         let advanced = |before| last.filter(|last| last.is_after(before)).or(before);
-        outputs.append_plain(&with_lines(plain, &batch.lines[..]))?;
+        if let Err(error) = outputs.append_plain(&with_lines(plain, &batch.lines)) {
+            // A full disk may have taken the first lines.
+            if let Some(file) = outputs.plain_file.as_ref().filter(|_| last.is_some()) {
+                self.last_plain_change = file.last_change(self.last_plain_change);
+            }
+            return Err(error);
+        }
         self.last_plain_change = advanced(self.last_plain_change);
         for (log, lines) in [
             (LogName::Requests, with_lines(requests, &batch.lines)),
@@ -178,12 +203,24 @@ impl Writer {
     fn resume(&mut self) -> io::Result<()> {
         let shared = self.shared.clone();
         let (mut reserve, mut batch) = (shared.reserve.as_ref().map(lock), Batch::default());
-        for line in reserve.iter().flat_map(|reserve| split_lines(reserve.lines())) {
-            let line = [line, b"\n"].concat();
-            if Record::parse(&line).is_some_and(|record| record.read_only != Some(true)) {
-                batch.local_changes.extend(&line);
+        let reserved = reserve.as_ref().map_or(&[][..], |reserve| reserve.lines());
+        if reserved.is_empty() && self.failure.is_none() {
+            return Ok(());
+        }
+        let outputs = [None, Some(LogName::Requests), Some(LogName::Changes)];
+        for (log, copied) in outputs.into_iter().zip(&mut self.copied_from_reserve) {
+            let is_wanted = |line: &&[u8]| {
+                log != Some(LogName::Changes)
+                    || Record::parse(line).is_some_and(|one| one.read_only != Some(true))
+            };
+            let lines =
+                reserved[*copied..].split_inclusive(|byte| *byte == b'\n').filter(is_wanted);
+            let lines = Vec::from_iter(lines).concat();
+            match log {
+                None => shared.outputs.append_plain(&lines)?,
+                Some(log) => shared.outputs.append(log, &lines, None)?,
             }
-            batch.lines.extend(line);
+            *copied = reserved.len();
         }
         if let Some((since, cause)) = &self.failure {
             let reads = reserve.as_mut().map_or(0, |reserve| reserve.take_unrecorded_reads());
@@ -192,11 +229,9 @@ impl Writer {
             let details = details.count("unrecordedOperatorReads", reads);
             batch.lines.extend(shared.trail_event("ResumeAuditTrail", details));
         }
-        if batch.lines.is_empty() {
-            return Ok(());
-        }
         self.append(&batch)?;
         shared.outputs.sync()?;
+        self.copied_from_reserve = [0; 3];
         reserve.as_mut().map_or(Ok(()), |reserve| reserve.clear())?;
         if self.failure.take().is_some() {
             tracing::info!("the audit trail can be written again");

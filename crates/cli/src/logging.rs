@@ -1,7 +1,9 @@
 //! Logging to standard error, filtered by `KEYSTEAD_LOG`.
 
 use std::io::IsTerminal;
-use std::sync::Mutex;
+use std::sync::{Mutex, mpsc};
+use std::thread;
+use std::time::Duration;
 
 use keystead_config::redact;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
@@ -11,6 +13,8 @@ use tracing_subscriber::EnvFilter;
 const DEFAULT_FILTER: &str =
     "info,openraft=error,openraft::raft=off,openraft::raft::api=error,openraft::raft_state=error";
 
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The guard of the log writer thread. Dropping the guard flushes the remaining lines.
 static WRITER_GUARD: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 
@@ -18,24 +22,25 @@ static WRITER_GUARD: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 pub fn install(json: bool) {
     let filter =
         EnvFilter::try_from_env("KEYSTEAD_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
+    // Drop lines if standard error is not being read, so that logging never blocks a node.
+    let (writer, guard) = NonBlocking::new(redact::RedactingStderr);
+    if let Ok(mut kept) = WRITER_GUARD.lock() {
+        *kept = Some(guard);
+    }
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(|| redact::RedactingStderr);
+        .with_writer(writer);
     // Installation fails only if a subscriber exists, which then stays in place.
-    let _ = if json {
-        // Drop lines if standard error is not being read, so that logging never blocks a node.
-        let (writer, guard) = NonBlocking::new(redact::RedactingStderr);
-        if let Ok(mut kept) = WRITER_GUARD.lock() {
-            *kept = Some(guard);
-        }
-        builder.json().with_writer(writer).try_init()
-    } else {
-        builder.try_init()
-    };
+    let _ = if json { builder.json().try_init() } else { builder.try_init() };
 }
 
 /// Writes the buffered log lines. They are lost if nothing reads standard error.
 pub fn flush() {
-    drop(WRITER_GUARD.lock().ok().and_then(|mut writer| writer.take()));
+    let Some(guard) = WRITER_GUARD.lock().ok().and_then(|mut writer| writer.take()) else { return };
+    // A guard that times out says so on standard output, which may be the same unread pipe.
+    let (done, flushed) = mpsc::channel::<()>();
+    if thread::Builder::new().spawn(move || drop((guard, done))).is_ok() {
+        let _ = flushed.recv_timeout(FLUSH_TIMEOUT);
+    }
 }

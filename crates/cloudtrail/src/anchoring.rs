@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use keystead_audit::Parameters;
-use keystead_audit_store::Checkpoint;
+use keystead_audit::{Commit, Event, Parameters};
+use keystead_audit_store::{Anchor, Checkpoint};
+use keystead_region::clock;
 use keystead_state::proto::{self, AnchorRecord, command};
 use keystead_state::{AUDIT_VERSION, View};
 
@@ -15,12 +16,13 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const FINAL_ANCHOR_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl CloudTrail {
-    /// Returns this node's anchored checkpoints, with their times in seconds.
-    pub(crate) fn own_anchors(&self, view: &View) -> Vec<(Checkpoint, u64)> {
-        let own =
-            view.audit().anchors().filter(|anchor| anchor.node_id == self.region.node().id().0);
-        own.filter_map(|anchor| Some((Checkpoint::parse(&anchor.note)?, anchor.time_ms / 1000)))
-            .collect()
+    pub(crate) fn anchors(&self, view: &View) -> Vec<Anchor> {
+        let read = |anchor: &AnchorRecord| {
+            let (time, is_own) =
+                (anchor.time_ms / 1000, anchor.node_id == self.region.node().id().0);
+            Some(Anchor { checkpoint: Checkpoint::parse(&anchor.note)?, time, is_own })
+        };
+        view.audit().anchors().filter_map(read).collect()
     }
 
     /// Gives the store the cluster's key, unless it has it or the cluster version is too old.
@@ -32,11 +34,8 @@ impl CloudTrail {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(text)?;
         let key = keys::open_or_create(&self.region, keys::CHECKPOINT_KEY).await?;
         let signer = keys::signer(&view, key).ok_or("the key of checkpoints is not valid")?;
-        // A recovered node has a new id, but continues the trees of its old one.
-        let all =
-            view.audit().anchors().filter_map(|anchor| Checkpoint::parse(&anchor.note)).collect();
-        let own = self.own_anchors(&view);
-        let started = self.with_store(move |store| store.start_signing(signer, all, own)).await;
+        let anchors = self.anchors(&view);
+        let started = self.with_store(move |store| store.start_signing(signer, anchors)).await;
         for log in started.map_err(text)? {
             let log = log.as_str();
             tracing::error!(
@@ -45,7 +44,7 @@ impl CloudTrail {
             );
             metrics::counter!("keystead_audit_trees_restarted_total").increment(1);
             let details = Parameters::new().enum_name("log", log);
-            self.trail.record_later(self.trail.node_event("RestartAuditTree", details));
+            self.record_own_event("RestartAuditTree", details).await;
         }
         Ok(())
     }
@@ -99,10 +98,22 @@ impl CloudTrail {
     /// Writes the changes that this node has applied. If that fails, the next call tries again.
     pub async fn write_changes(&self) {
         for event in self.region.take_unreplicated_events() {
-            if let Err(error) = self.trail.record_operator(event).await {
-                tracing::error!(%error, "an event is not in the audit trail");
-            }
+            self.record_local_change(event).await;
         }
         let _ = self.trail.record_changes(self.region.node().id(), self.region.view()).await;
+    }
+
+    /// Records something that happened to this node's trail, for as long as changes are kept.
+    pub(crate) async fn record_own_event(&self, name: &'static str, details: Parameters) {
+        self.record_local_change(Event::of_node(name, self.region.name(), clock::now(), details))
+            .await;
+    }
+
+    async fn record_local_change(&self, event: Event) {
+        if let Err(error) =
+            self.trail.record_operator(Event { commit: Commit::Unreplicated, ..event }).await
+        {
+            tracing::error!(%error, "an event is not in the audit trail");
+        }
     }
 }

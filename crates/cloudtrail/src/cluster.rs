@@ -10,10 +10,9 @@ use keystead_raft::MemberStatus;
 use keystead_types::{AccountId, NodeId};
 use serde::Serialize;
 
-use crate::account_view::redact;
 use crate::filter::Filter;
 use crate::keys::{self, text};
-use crate::member::{Answer, Question};
+use crate::member::{Answer, Question, Reader};
 use crate::messages::{Followed, Request, Search, Searched, Status};
 use crate::service::CloudTrail;
 
@@ -40,15 +39,16 @@ impl CloudTrail {
                 }
                 own => Ok(Filter { account: own.or(filter.account), ..filter }),
             };
+            let reader = if account.is_some() { Reader::Account } else { Reader::Operator };
             match request {
                 Request::Search(Search { filter, since, until, oldest_first, after, limit }) => {
                     let conditions = restrict(filter)?.conditions(Some(&self.region.view()));
                     let limit = limit.min(MAX_LIMIT);
                     let query = Query { conditions, since, until, oldest_first, after, limit };
-                    to_json(&self.search(query, account.is_some()).await)
+                    to_json(&self.search(query, reader).await)
                 }
                 Request::Follow { filter, positions } => {
-                    to_json(&self.follow(&restrict(filter)?, positions, account.is_some()).await)
+                    to_json(&self.follow(&restrict(filter)?, positions, reader).await)
                 }
                 _ if account.is_some() => Err("only operators can do this".to_owned()),
                 Request::Status => to_json(&self.status()?),
@@ -66,7 +66,11 @@ impl CloudTrail {
     }
 
     pub(crate) fn members(&self) -> Vec<MemberStatus> {
-        self.region.node().status().members
+        let mut members = self.region.node().status().members;
+        // A development node has no name.
+        let unnamed = members.iter_mut().filter(|one| one.member.name.is_empty());
+        unnamed.for_each(|one| one.member.name = one.id.to_string());
+        members
     }
 
     async fn ask(
@@ -104,40 +108,36 @@ impl CloudTrail {
         (answers, failures)
     }
 
-    pub(crate) async fn search(self: &Arc<Self>, query: Query, is_for_account: bool) -> Searched {
-        let (answers, failures) = self.ask_all(|_| Question::Search(query.clone())).await;
+    pub(crate) async fn search(self: &Arc<Self>, query: Query, reader: Reader) -> Searched {
+        let (answers, failures) = self.ask_all(|_| Question::Search(query.clone(), reader)).await;
         let pages = answers.into_iter().filter_map(|(member, answer)| {
             let Answer::Page(mut page) = answer else { return None };
             page.gaps.iter_mut().for_each(|gap| gap.member.clone_from(&member.member.name));
             Some(page)
         });
-        let mut page = Page::merge(&query, pages.collect());
-        if is_for_account {
-            page.records.retain_mut(|found| {
-                let shown = redact(std::mem::take(&mut found.line), &query.conditions);
-                shown.map(|line| found.line = line).is_some()
-            });
-        }
-        Searched { page, failures }
+        Searched { page: Page::merge(&query, pages.collect()), failures }
     }
 
     async fn follow(
         self: &Arc<Self>,
         filter: &Filter,
         positions: Option<BTreeMap<String, Position>>,
-        is_for_account: bool,
+        reader: Reader,
     ) -> Followed {
         let conditions = filter.conditions(Some(&self.region.view()));
         let positions = positions.unwrap_or_default();
         let question = |one: &MemberStatus| {
-            Question::Follow(conditions.clone(), positions.get(&one.id.to_string()).copied())
+            Question::Follow(
+                conditions.clone(),
+                positions.get(&one.id.to_string()).copied(),
+                reader,
+            )
         };
         let (answers, failures) = self.ask_all(question).await;
         let mut followed = Followed { positions, failures, ..Followed::default() };
         for (member, answer) in answers {
             let Answer::Lines(new) = answer else { continue };
-            let shown = |line| if is_for_account { redact(line, &conditions) } else { Some(line) };
-            followed.lines.extend(new.lines.into_iter().filter_map(shown));
+            followed.lines.extend(new.lines);
             followed.positions.insert(member.id.to_string(), new.position);
             followed.has_more |= new.has_more;
             if new.has_skipped {

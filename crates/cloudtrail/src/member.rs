@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use keystead_audit::change_line;
 use keystead_audit_store::{
-    Field, LogName, Page, Position, Progress, Query, Record, Report, Search, Term,
+    Field, LogName, Page, Position, Progress, Query, Record, Redaction, Report, Search, Term,
 };
 use keystead_raft::traits::NoAnswer;
 use serde::{Deserialize, Serialize};
 
+use crate::account_view::redact;
 use crate::keys::{self, text};
 use crate::service::CloudTrail;
 
@@ -24,10 +25,25 @@ const MAX_RETURNED_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Question {
-    Search(Query),
-    Follow(Vec<Vec<Term>>, Option<Position>),
+    Search(Query, Reader),
+    Follow(Vec<Vec<Term>>, Option<Position>, Reader),
     Verify(Progress, Vec<String>),
     Prove(String),
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Reader {
+    Operator,
+    Account,
+}
+
+impl Reader {
+    fn redaction(self) -> Redaction {
+        match self {
+            Self::Operator => |line, _| Some(line),
+            Self::Account => redact,
+        }
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -69,9 +85,11 @@ impl CloudTrail {
         let answering = tokio::task::spawn_blocking(move || {
             let (_turn, deadline) = (turn, Instant::now() + READ_TIME);
             match question {
-                Question::Search(query) => Ok(Answer::Page(this.search_own(query, deadline))),
-                Question::Follow(conditions, from) => {
-                    this.follow_own(conditions, from).map(Answer::Lines)
+                Question::Search(query, reader) => {
+                    Ok(Answer::Page(this.search_own(query, reader, deadline)))
+                }
+                Question::Follow(conditions, from, reader) => {
+                    this.follow_own(conditions, from, reader).map(Answer::Lines)
                 }
                 Question::Verify(progress, kept) => {
                     this.verify_own(progress, &kept, deadline).map(Answer::Report)
@@ -92,9 +110,10 @@ impl CloudTrail {
         }
     }
 
-    fn search_own(&self, mut query: Query, deadline: Instant) -> Page {
+    fn search_own(&self, mut query: Query, reader: Reader, deadline: Instant) -> Page {
         self.limit_to_region(&mut query.conditions);
-        let (mut search, view) = (Search::new(&query), self.region.view());
+        let (mut search, view) =
+            (Search::new(&query).with_redaction(reader.redaction()), self.region.view());
         // If this node cannot write, the latest changes are only in the state.
         self.trail
             .unwritten_changes(&view)
@@ -112,14 +131,18 @@ impl CloudTrail {
         &self,
         mut conditions: Vec<Vec<Term>>,
         from: Option<Position>,
+        reader: Reader,
     ) -> io::Result<Lines> {
         self.limit_to_region(&mut conditions);
         let (mut lines, mut read, mut returned) = (Vec::new(), 0, 0);
         let mut visit = |line: &[u8]| {
             read += line.len();
-            if Record::parse(line).is_some_and(|record| record.matches(&conditions)) {
+            if Record::parse(line).is_some_and(|record| record.matches(&conditions))
+                && let Some(line) =
+                    reader.redaction()(String::from_utf8_lossy(line).into_owned(), &conditions)
+            {
                 returned += line.len();
-                lines.push(String::from_utf8_lossy(line).into_owned());
+                lines.push(line);
             }
             read < MAX_FOLLOWED_BYTES && returned < MAX_RETURNED_BYTES
         };
@@ -153,17 +176,9 @@ impl CloudTrail {
         if store.verifier().is_none() {
             return Err(io::Error::other("it does not sign its trail yet; try again"));
         }
-        // A tree whose end is older than its retention may be gone without a note.
-        let is_kept = |origin: &str, time: u64| {
-            let log = LogName::ALL.into_iter().find(|log| log.has_origin(origin));
-            log.is_some_and(|log| {
-                view.clock().seconds().saturating_sub(time) < store.retention().keep_for(log)
-            })
-        };
-        let own =
-            self.own_anchors(&view).into_iter().filter(|(one, time)| is_kept(&one.origin, *time));
+        let own = self.anchors(&view).into_iter().filter(|anchor| store.answers_for(anchor));
         let kept = kept.iter().filter_map(|note| verifier.open_checkpoint(note));
-        let anchors: Vec<_> = own.map(|(checkpoint, _)| checkpoint).chain(kept).collect();
+        let anchors: Vec<_> = own.map(|anchor| anchor.checkpoint).chain(kept).collect();
         store.verify((&verifier, &anchors), progress, deadline)
     }
 }

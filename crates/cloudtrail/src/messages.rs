@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::filter::Filter;
 
+/// Keystead's own operation, for `keystead audit` and `keystead key usage`.
+pub const SEARCH_OPERATION: &str = "KeysteadSearchEvents";
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Request {
@@ -20,6 +23,18 @@ pub enum Request {
     Verify { member: String, progress: Progress, checkpoints: Vec<String> },
     /// Answered with the text of the proof.
     Prove(String),
+}
+
+impl Request {
+    /// Returns the `eventName` of an operator's request.
+    pub fn event_name(&self) -> &'static str {
+        match self {
+            Self::Search(_) | Self::Follow { .. } => SEARCH_OPERATION,
+            Self::Status => "AuditStatus",
+            Self::Verify { .. } => "VerifyAuditTrail",
+            Self::Prove(_) => "ProveAuditRecord",
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

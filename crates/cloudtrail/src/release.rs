@@ -42,8 +42,14 @@ impl CloudTrail {
             audit.changes_after(*adopted_through).take_while(|one| one.number <= through);
         let orphans = released.filter(|one| audit.stored_through(NodeId(one.node_id)) < one.number);
         let lines: Vec<u8> = orphans.flat_map(|change| change_line(&view, change)).collect();
-        if !lines.is_empty() {
-            self.trail.adopt(lines).await.map_err(text)?;
+        if !lines.is_empty()
+            && let Err(error) = self.trail.adopt(lines).await
+        {
+            // The state must not grow for ever. Other members have these records for searches.
+            if audit.waiting_bytes() < MAJORITY_SUFFICES_BYTES {
+                return Err(text(error));
+            }
+            tracing::error!(%error, "records of changes may not reach the plain file or S3");
         }
         *adopted_through = through;
         let release =

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use keystead_audit::{Commit, Parameters};
+use keystead_audit::Parameters;
 use keystead_audit_store::{DropReason, Dropped, Store};
 use keystead_region::clock;
 use keystead_types::UnixMillis;
@@ -88,7 +88,7 @@ impl CloudTrail {
             let details =
                 Parameters::new().enum_name("log", log.as_str()).count("first", records.start);
             let details = details.count("count", records.end - records.start);
-            self.trail.record_later(self.trail.node_event("AdoptAuditRecords", details));
+            self.record_own_event("AdoptAuditRecords", details).await;
         }
         let mut failures = Failures::default();
         failures.note("index", self.with_store(Store::restore_indexes).await);
@@ -101,7 +101,9 @@ impl CloudTrail {
             });
             let (result, dropped) =
                 maintained.await.unwrap_or_else(|error| (Err(error), Vec::new()));
-            dropped.iter().for_each(|dropped| self.record_drop(dropped));
+            for dropped in &dropped {
+                self.record_drop(dropped).await;
+            }
             gauge!("keystead_audit_bytes").set(store.bytes_on_disk() as f64);
             gauge!("keystead_audit_max_bytes").set(store.retention().max_bytes as f64);
             let has_more = matches!(result, Ok(true));
@@ -112,7 +114,7 @@ impl CloudTrail {
         }
     }
 
-    fn record_drop(&self, dropped: &Dropped) {
+    async fn record_drop(&self, dropped: &Dropped) {
         let reason = if dropped.reason == DropReason::Age { "age" } else { "size" };
         counter!("keystead_audit_dropped_total", "reason" => reason).increment(dropped.count);
         let time = |seconds: u64| UnixMillis(seconds.saturating_mul(1000)).to_string();
@@ -123,8 +125,6 @@ impl CloudTrail {
             .count("count", dropped.count)
             .text_if_any("since", &time(dropped.since))
             .text_if_any("until", &time(dropped.until));
-        let mut event = self.trail.node_event("DropAuditRecords", details);
-        event.commit = Commit::Unreplicated;
-        self.trail.record_later(event);
+        self.record_own_event("DropAuditRecords", details).await;
     }
 }

@@ -12,7 +12,6 @@ use crate::read::{SettingsReader, parse_duration, parse_size};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_DELIVERY_INTERVAL: Duration = Duration::from_secs(300);
-const DEFAULT_MAX_BYTES: u64 = 10 << 30;
 const MIN_MAX_BYTES: u64 = 1 << 20;
 const DEFAULT_ROTATED_FILES: usize = 3;
 
@@ -53,13 +52,13 @@ impl AuditConfig {
         beside.into_iter().chain([data_dir.join("audit")]).collect()
     }
 
-    /// Returns the size limit on a file system of this size.
-    pub fn max_bytes(&self, disk_bytes: u64) -> u64 {
-        match self.max_size {
-            Some(SizeLimit::Bytes(bytes)) => bytes,
-            _ if disk_bytes == 0 => DEFAULT_MAX_BYTES,
-            Some(SizeLimit::PercentOfDisk(percent)) => disk_bytes / 100 * percent,
-            None => DEFAULT_MAX_BYTES.min(disk_bytes / 2),
+    /// Returns the configured size limit on a file system of this size.
+    pub fn max_bytes(&self, disk_bytes: u64) -> Option<u64> {
+        match self.max_size? {
+            SizeLimit::Bytes(bytes) => Some(bytes),
+            SizeLimit::PercentOfDisk(percent) => {
+                Some(disk_bytes / 100 * percent).filter(|bytes| *bytes > 0)
+            }
         }
     }
 }

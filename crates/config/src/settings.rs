@@ -93,7 +93,7 @@ pub const SETTINGS: &[Setting] = &[
     (
         "audit",
         "max_size",
-        "limit of that directory, a size or a share of its disk such as 70%; default: 10GiB or 50%, whichever is less",
+        "limit of that directory, a size or a share of its disk such as 70%; default: half of the free space at the first start, at most 10GiB",
     ),
     (
         "audit",

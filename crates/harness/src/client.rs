@@ -87,6 +87,20 @@ impl Target {
         self.sign(&self.region, "kms", headers, body)
     }
 
+    pub(crate) fn signed_cloudtrail_request(
+        &self,
+        operation: &str,
+        body: Bytes,
+    ) -> Result<Request<Full<Bytes>>> {
+        let mut headers = HeaderMap::new();
+        headers.insert("content-type", HeaderValue::from_static(CONTENT_TYPE));
+        headers.insert(
+            "x-amz-target",
+            HeaderValue::from_str(&format!("CloudTrail_20131101.{operation}"))?,
+        );
+        self.sign(&self.region, "cloudtrail", headers, body)
+    }
+
     /// Builds a signed, form-encoded request for IAM or STS.
     pub(crate) fn signed_form_request(
         &self,

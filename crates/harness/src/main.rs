@@ -10,9 +10,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 use keystead_harness::checks::{
-    CheckReport, audit, bench, bench_cluster, chaos, contention, dump_materials, fairness,
-    listings, memory, mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member,
-    soak, stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
+    CheckReport, audit, audit_cost, audit_flood, audit_size, bench, bench_cluster, chaos,
+    contention, dump_materials, fairness, listings, memory, mutations, noisy_neighbour, retries,
+    revocation, sim, slow_keys, slow_member, soak, stdio_crypto, syscalls, tamper, timing, tls,
+    wycheproof,
 };
 use keystead_harness::proxy::ReplyDroppingProxy;
 
@@ -29,6 +30,12 @@ enum Check {
     Syscalls(syscalls::Options),
     /// Kills a node at random; checks that every response is audited and no secret is logged.
     AuditUnderKill(audit::Options),
+    /// Compares the Encrypt throughput of a production node with that of a release.
+    AuditCost(audit_cost::Options),
+    /// Checks that unauthenticated requests stop no caller and displace no record of a change.
+    AuditFlood(audit_flood::Options),
+    /// Measures the size, the memory and the search time of a large audit trail.
+    AuditSize(audit_size::Options),
     /// Checks that a retried call takes effect once when its first response is lost.
     Retries(retries::Options),
     /// Checks that mutated and damaged requests cause no crash, internal error or memory growth.
@@ -96,6 +103,9 @@ async fn main() -> ExitCode {
     let outcome = match Arguments::parse().check {
         Check::Syscalls(options) => syscalls::run(&options).await,
         Check::AuditUnderKill(options) => audit::run(&options).await,
+        Check::AuditCost(options) => audit_cost::run(&options).await,
+        Check::AuditFlood(options) => audit_flood::run(&options).await,
+        Check::AuditSize(options) => audit_size::run(&options).await,
         Check::Retries(options) => retries::run(&options).await,
         Check::Mutations(options) => mutations::run(&options).await,
         Check::Chaos(options) => chaos::run(&options).await,

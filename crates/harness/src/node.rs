@@ -60,11 +60,21 @@ impl Node {
 
     /// Creates another account and returns a target with root credentials. Needs [`Mode::Server`].
     pub fn create_account(&self, account: &str) -> Result<Target> {
-        let arguments = ["account", "create", account, "--config"];
-        let printed = run_cli(&self.binary, &arguments, &self.path("keystead.toml"))?;
+        let printed = self.run_command(&["account", "create", account])?;
         let mut target = self.target.clone();
         AccessKey::from_exports(&printed)?.apply_to(&mut target);
         Ok(target)
+    }
+
+    /// Runs an operator's command against this node, and returns its standard output.
+    pub(crate) fn run_command(&self, arguments: &[&str]) -> Result<String> {
+        run_cli(&self.binary, &[arguments, &["--config"]].concat(), &self.path("keystead.toml"))
+    }
+
+    /// Like [`run_command`](Self::run_command), for a command that may fail.
+    pub(crate) fn try_command(&self, arguments: &[&str]) -> Result<std::process::Output> {
+        let mut command = Command::new(&self.binary);
+        Ok(command.args(arguments).arg("--config").arg(self.path("keystead.toml")).output()?)
     }
 
     /// Starts a node under another program, such as `strace`. `wrapper` receives the node's folder

@@ -1,16 +1,20 @@
 //! Opens the audit trail of a node.
 
 use std::fs::DirBuilder;
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_audit::{AuditTrail, LossyStderr, RecentEvents, TrailOptions};
-use keystead_audit_store::Retention;
+use keystead_audit_store::{LogName, Retention, replace_file};
 use keystead_config::Config;
 use keystead_region::clock;
 use keystead_types::Region;
+
+const DEFAULT_LIMIT_FILE: &str = "default-max-size";
+const DEFAULT_LIMITS: Range<u64> = 1 << 20..10 << 30;
 
 const DEVELOPMENT_RETENTION: Retention = Retention {
     keep_requests_for: 90 * 24 * 3600,
@@ -21,12 +25,15 @@ const DEVELOPMENT_RETENTION: Retention = Retention {
 
 pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
     let (audit, dir) = (&config.audit, create_directory(config)?);
-    let disk =
-        rustix::fs::statvfs(&dir).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize));
+    let disk = rustix::fs::statvfs(&dir).ok().filter(|disk| disk.f_blocks > 0);
+    let sizes = disk.map(|disk| {
+        [disk.f_blocks, disk.f_bavail].map(|count| count.saturating_mul(disk.f_frsize))
+    });
+    let [size, free] = sizes.unwrap_or([0, u64::MAX]);
     let retention = Retention {
         keep_requests_for: audit.keep_for.as_secs(),
         keep_changes_for: audit.keep_changes_for.as_secs(),
-        max_bytes: audit.max_bytes(disk),
+        max_bytes: audit.max_bytes(size).unwrap_or_else(|| default_limit(&dir, free)),
         drops_at_limit: audit.drops_at_limit,
     };
     let opened = AuditTrail::open(TrailOptions {
@@ -39,10 +46,24 @@ pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
     opened.map(Arc::new).context("open the audit trail")
 }
 
-/// Returns the first directory of the configuration that exists or can be created.
+/// Returns half of the free space, within bounds. The limit of an earlier start stays if it is
+/// greater, so that a restart on a disk that other files have filled drops no records.
+fn default_limit(dir: &Path, free_bytes: u64) -> u64 {
+    let path = dir.join(DEFAULT_LIMIT_FILE);
+    let earlier = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+    let limit =
+        (free_bytes / 2).max(earlier.unwrap_or(0)).clamp(DEFAULT_LIMITS.start, DEFAULT_LIMITS.end);
+    if earlier != Some(limit) {
+        // If this fails, the next start computes the limit again.
+        let _ = replace_file(&path, format!("{limit}\n").as_bytes());
+    }
+    limit
+}
+
+/// Returns the first directory of the configuration that has a trail, or that can be created.
 fn create_directory(config: &Config) -> Result<PathBuf> {
     let mut dirs = config.audit.directories(&config.data_dir);
-    dirs.sort_by_key(|dir| !dir.is_dir());
+    dirs.sort_by_key(|dir| !dir.join(LogName::Requests.as_str()).is_dir());
     let create = |dir: &PathBuf| DirBuilder::new().recursive(true).mode(0o700).create(dir);
     let (last, others) = dirs.split_last().context("no directory for the audit trail")?;
     let dir = match others.iter().find(|dir| create(dir).is_ok()) {

@@ -12,6 +12,7 @@ use keystead_state::{
     AUDIT_VERSION, Command, Outcome, View, apply, key_events, may_cause_key_events,
     required_version,
 };
+use keystead_types::AccountId;
 
 use crate::change_record::ChangeRecord;
 use crate::error::RegionError;
@@ -34,7 +35,14 @@ impl RegionServer {
         let event = name.map(|name| {
             Event::of_node(name, self.name(), clock::now(), details.unwrap_or_default())
         });
-        self.propose_with_event(command, event).await
+        let recipient_account_id = match &command.operation {
+            Some(command::Operation::CreateAccount(op)) => {
+                AccountId::from_number(op.account).map(AsText)
+            }
+            _ => None,
+        };
+        self.propose_with_event(command, event.map(|event| Event { recipient_account_id, ..event }))
+            .await
     }
 
     /// Puts an event into the trail of every member, without a change.

@@ -58,10 +58,6 @@ impl SegmentWriter {
 
     pub fn sync(&self) -> io::Result<()> {
         let mut is_created = lock(&self.is_created_on_disk);
-        if self.has_unsynced_records.swap(false, Ordering::AcqRel) {
-            let synced = self.records.sync_data();
-            synced.inspect_err(|_| self.has_unsynced_records.store(true, Ordering::Release))?;
-        }
         if !*is_created {
             let path = self.segment.files.journal();
             self.journal.sync_data()?;
@@ -70,6 +66,10 @@ impl SegmentWriter {
                 unless_missing(files::sync_parent(named))?;
             }
             *is_created = true;
+        }
+        if self.has_unsynced_records.swap(false, Ordering::AcqRel) {
+            let synced = self.records.sync_data();
+            synced.inspect_err(|_| self.has_unsynced_records.store(true, Ordering::Release))?;
         }
         Ok(())
     }
@@ -109,6 +109,8 @@ pub(super) struct Appender {
     pub tree: Tree,
     pub last_change: Option<ChangeId>,
     pub last_signed: Option<(Checkpoint, String)>,
+    /// The segment whose journal has `last_signed`.
+    pub signed_segment: u64,
     pub queue: VecDeque<QueuedEntry>,
     open: Option<OpenSegment>,
     last_sequence: u64,
@@ -122,6 +124,7 @@ impl Appender {
             tree: Tree::default(),
             last_change: None,
             last_signed: None,
+            signed_segment: 0,
             queue: VecDeque::new(),
             open: None,
             last_sequence,
@@ -234,7 +237,7 @@ impl Appender {
 
     pub fn boundary(&self) -> Boundary {
         let bytes = self.open.as_ref().map_or(u64::MAX, |open| open.bytes);
-        Boundary { sequence: self.last_sequence, bytes }
+        Boundary { sequence: self.last_sequence, bytes, checkpoint: None }
     }
 
     pub fn unfinished(&self) -> Vec<Arc<SegmentWriter>> {

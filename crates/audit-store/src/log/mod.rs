@@ -20,6 +20,7 @@ use crate::segment::{Segment, SegmentFiles};
 use appender::Appender;
 
 pub use reader::Position;
+pub(crate) use recovery::remove_empty_end;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -46,16 +47,18 @@ impl LogName {
     }
 
     /// Returns whether the tree with this origin belongs to a log of this name.
-    pub fn has_origin(self, origin: &str) -> bool {
+    pub(crate) fn has_origin(self, origin: &str) -> bool {
         origin.rsplit('/').next() == Some(self.as_str())
     }
 }
 
 /// The end of what a checkpoint covers.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Boundary {
     pub sequence: u64,
     pub bytes: u64,
+    /// The signed checkpoint at this place.
+    pub checkpoint: Option<Checkpoint>,
 }
 
 pub struct Log {
@@ -79,8 +82,8 @@ impl Log {
         Ok(Self { name, dir, segments: Mutex::new(segments), appender, journaling: Mutex::new(()) })
     }
 
-    /// Continues the tree of the last segment. Returns the numbers of the records that a crash left
-    /// outside of the journal.
+    /// Continues the tree of the last segment. Returns the numbers of the records that no signed
+    /// checkpoint covers.
     pub(crate) fn resume(&self) -> io::Result<Range<u64>> {
         recovery::resume(&mut lock(&self.appender), &self.segments())
     }
@@ -98,9 +101,9 @@ impl Log {
         Ok(())
     }
 
-    /// Checks that the log has a segment to append to, and starts one if not.
-    pub fn prepare(&self) -> io::Result<()> {
-        self.open_segment(&mut lock(&self.appender), None)
+    /// Checks that the log has a segment to append to, and starts one if not. `now` is in seconds.
+    pub fn prepare(&self, now: u64) -> io::Result<()> {
+        self.open_segment(&mut lock(&self.appender), Some(now))
     }
 
     fn open_segment(&self, appender: &mut Appender, time: Option<u64>) -> io::Result<()> {
@@ -156,9 +159,31 @@ impl Log {
             appender.queue.pop_front();
             if let Some(note) = queued.entry.checkpoint {
                 appender.last_signed = Some((checkpoint, note));
+                appender.signed_segment = queued.writer.segment.files.sequence;
             }
         }
-        Ok(boundary)
+        Ok(Boundary {
+            checkpoint: self.last_signed().map(|(checkpoint, _)| checkpoint),
+            ..boundary
+        })
+    }
+
+    /// Prepares the removal of a segment. The next start needs the tree and its latest signature,
+    /// so a later segment must have both.
+    pub(crate) fn outlive(
+        &self,
+        segment: &Segment,
+        now: u64,
+        signer: Option<&Signer>,
+    ) -> io::Result<()> {
+        let mut appender = lock(&self.appender);
+        if appender.signed_segment > segment.files.sequence {
+            return Ok(());
+        }
+        self.open_segment(&mut appender, Some(now))?;
+        appender.queue_entry(true, false);
+        drop(appender);
+        self.checkpoint(signer, false).map(drop)
     }
 
     /// Starts a new tree unless the files continue what this cluster signed and anchored. Otherwise

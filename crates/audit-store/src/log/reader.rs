@@ -37,8 +37,8 @@ impl Log {
         for segment in segments.iter().filter(|one| wanted.contains(&one.files.sequence)) {
             let mut at = Position { segment: segment.files.sequence, records: 0 };
             let Some(blocks) = unless_lost(segment.candidates(&[]))? else {
-                (position, skipped) =
-                    (Position { records: u64::MAX, ..at }, position.records < u64::MAX);
+                at.records = u64::MAX;
+                (position, skipped) = (at, skipped || position < at);
                 continue;
             };
             for block in &blocks.blocks {

@@ -1,8 +1,9 @@
 //! Continues a log after a stop or a crash.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use super::appender::{Appender, QueuedEntry, SegmentWriter};
@@ -12,24 +13,16 @@ use crate::journal::{Entry, Journal};
 use crate::merkle::Hash;
 use crate::note::Checkpoint;
 use crate::record::{last_change, split_lines};
-use crate::segment::Segment;
+use crate::segment::{Segment, SegmentFiles};
 
 /// Gives `appender` the tree of the last segment, and closes the segments that a crash left open.
-/// Returns the numbers of the records that were not in a journal. If the last journal is lost, the
+/// Returns the numbers of the records that no signed checkpoint covers. If the last journal is lost, the
 /// appender keeps its new tree.
 pub(super) fn resume(appender: &mut Appender, segments: &[Arc<Segment>]) -> io::Result<Range<u64>> {
     // Go back to the latest signed checkpoint.
     let mut journals: Vec<(&Arc<Segment>, Journal)> = Vec::new();
     for segment in segments.iter().rev() {
-        let path = segment.files.journal();
-        if path.metadata().is_ok_and(|file| file.len() == 0)
-            && segment.contents().bytes_on_disk == 0
-        {
-            // A crash came before the header of a new segment.
-            segment.files.remove()?;
-            continue;
-        }
-        let Ok(journal) = Journal::read(&path) else { break };
+        let Ok(journal) = Journal::read(&segment.files.journal()) else { break };
         if journals.last().is_some_and(|(_, later)| later.header.origin != journal.header.origin) {
             break;
         }
@@ -41,19 +34,28 @@ pub(super) fn resume(appender: &mut Appender, segments: &[Arc<Segment>]) -> io::
             journals.push((segment, journal));
         }
         if appender.last_signed.is_some() {
+            appender.signed_segment = segment.files.sequence;
             break;
         }
     }
-    let mut adopted: Option<Range<u64>> = None;
     for (segment, journal) in journals.into_iter().rev() {
         appender.origin.clone_from(&journal.header.origin);
         (appender.tree, appender.last_change) = (journal.tree().clone(), journal.last_change());
         if !journal.is_closed() {
             close_after_crash(appender, segment, &journal)?;
-            adopted.get_or_insert(journal.tree().size..0).end = appender.tree.size;
         }
     }
-    Ok(adopted.unwrap_or_default())
+    Ok(appender.last_signed.as_ref().map_or(0, |(checkpoint, _)| checkpoint.size)
+        ..appender.tree.size)
+}
+
+/// Removes the last segment in a log's directory if a stop came before it got any contents.
+pub(crate) fn remove_empty_end(dir: &Path) -> io::Result<()> {
+    let Some(last) = SegmentFiles::list(dir)?.pop() else { return Ok(()) };
+    let journal = unless_missing(fs::read(last.journal()))?.unwrap_or_default();
+    let has_records =
+        last.packed().exists() || last.plain().metadata().is_ok_and(|file| file.len() > 0);
+    if !has_records && split_lines(&journal).count() <= 1 { last.remove() } else { Ok(()) }
 }
 
 /// Adds the whole lines after the journal's last entry to the tree, and cuts off an incomplete one.

@@ -14,6 +14,7 @@ use crate::packed;
 use crate::record::{event_id_of, split_lines};
 use crate::segment::SegmentFiles;
 
+#[derive(PartialEq)]
 pub(super) struct Line {
     pub leaf: Hash,
     pub event_id: Option<RequestId>,
@@ -34,22 +35,32 @@ impl Contents {
         journal: Option<&Journal>,
         max_bytes: u64,
     ) -> io::Result<Self> {
+        let packed = unless_missing(fs::read(files.packed()))?;
+        let packed = packed.map(|bytes| Self::unpack(files, journal, &bytes)).transpose()?;
+        let Some(plain) = unless_missing(File::open(files.plain()))? else {
+            return Ok(packed.unwrap_or_default());
+        };
         let mut contents = Self::default();
-        if let Some(plain) = unless_missing(File::open(files.plain()))? {
-            read_blocks(plain.take(max_bytes), |lines| {
-                contents.add(lines);
-                Ok(())
-            })?;
-        } else if let Some(bytes) = unless_missing(fs::read(files.packed()))? {
-            let mut index = IndexBuilder::default();
-            for (frame, lines) in packed::frames(&bytes) {
-                let lines = lines.unwrap_or_default();
-                contents.add(&lines);
-                index.add(&lines, frame);
-            }
-            let stored = unless_missing(fs::read(files.index()))?;
-            contents.has_wrong_index = stored != Some(index.finish(journal)?);
+        read_blocks(plain.take(max_bytes), |lines| {
+            contents.add(lines);
+            Ok(())
+        })?;
+        // A crash during packing leaves both files, perhaps without an index. They must agree.
+        contents.has_wrong_index = packed.is_some_and(|packed| {
+            packed.lines != contents.lines || (packed.has_wrong_index && files.index().exists())
+        });
+        Ok(contents)
+    }
+
+    fn unpack(files: &SegmentFiles, journal: Option<&Journal>, bytes: &[u8]) -> io::Result<Self> {
+        let (mut contents, mut index) = (Self::default(), IndexBuilder::default());
+        for (frame, lines) in packed::frames(bytes) {
+            let lines = lines.unwrap_or_default();
+            contents.add(&lines);
+            index.add(&lines, frame);
         }
+        contents.has_wrong_index =
+            unless_missing(fs::read(files.index()))? != Some(index.finish(journal)?);
         Ok(contents)
     }
 

@@ -58,15 +58,21 @@ impl<'a> Verification<'a> {
         logs: &[(LogName, &Path, Option<Boundary>)],
         deadline: Instant,
     ) -> io::Result<Report> {
-        for &(log, dir, boundary) in logs {
+        for &(log, dir, ref boundary) in logs {
             if log < self.progress.log {
                 continue;
             }
             if log > self.progress.log {
                 self.progress = Progress { log, ..Progress::default() };
             }
-            let Boundary { sequence: last, bytes } =
-                boundary.unwrap_or(Boundary { sequence: u64::MAX, bytes: u64::MAX });
+            let (last, bytes) =
+                boundary.as_ref().map_or((u64::MAX, u64::MAX), |end| (end.sequence, end.bytes));
+            let previous =
+                self.progress.next_segment.checked_sub(1).map(|last| SegmentFiles::new(dir, last));
+            if previous.is_some_and(|files| !files.journal().exists()) {
+                // Retention has dropped the records since the last step, maybe with their signature.
+                self.progress.unsigned_since = None;
+            }
             for files in SegmentFiles::list(dir)? {
                 if files.sequence < self.progress.next_segment || files.sequence > last {
                     continue;
@@ -131,7 +137,11 @@ impl<'a> Verification<'a> {
                     "its records do not have the length in its journal",
                 );
             } else if contents.has_wrong_index {
-                self.add(FindingKind::Damaged, 0..0, "its index does not fit its records");
+                self.add(
+                    FindingKind::Damaged,
+                    0..0,
+                    "its packed file or its index does not fit its records",
+                );
             }
         }
         self.progress.tree = Some((journal.header.origin.clone(), journal.tree().clone()));
@@ -152,10 +162,7 @@ impl<'a> Verification<'a> {
             return;
         }
         let first_kept = self.first_kept.get(origin).copied().unwrap_or_default();
-        if first_kept < previous.size {
-            self.report_unsigned(previous.size, "no later checkpoint covers them");
-        }
-        self.progress.unsigned_since = None;
+        self.report_unsigned(previous.size, "no later checkpoint covers them");
         if start.size <= previous.size {
             let detail = "the segment does not continue the tree of the one before it";
             self.add(FindingKind::Unproven, start.size..journal.tree().size, detail);

@@ -8,28 +8,35 @@ use keystead_audit_store::{Cursor, Field, Gap, Query, Record, Term};
 use keystead_region::clock;
 use keystead_region::paging::Paginator;
 use keystead_types::{AccountId, UnixMillis};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Fault;
+use crate::member::Reader;
 use crate::messages::Searched;
 use crate::service::CloudTrail;
 
 const MAX_RESULTS: i64 = 50;
 const MAX_VALUE_CHARS: usize = 2000;
 
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Input {
+    #[serde(skip_serializing_if = "Option::is_none")]
     lookup_attributes: Option<Vec<Attribute>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     start_time: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     end_time: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     event_category: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     max_results: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     next_token: Option<String>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Attribute {
     attribute_key: String,
@@ -62,7 +69,7 @@ pub(super) async fn respond(
             "The token is not of a request with these parameters.",
         )
     })?;
-    let Searched { page, failures } = service.search(query.clone(), true).await;
+    let Searched { page, failures } = service.search(query.clone(), Reader::Account).await;
     if !failures.is_empty() {
         let text = format!("The answer would lack records. {}", failures.join("; "));
         return Err(Error::new(ErrorCode::ServiceUnavailableException, text).into());

@@ -20,9 +20,10 @@ use keystead_audit::{Event, Parameters};
 use keystead_region::throttle::Class;
 use keystead_state::View;
 use keystead_types::AccountId;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::messages::Request;
+use crate::messages::SEARCH_OPERATION;
 use crate::service::CloudTrail;
 
 pub use fault::Fault;
@@ -31,8 +32,6 @@ pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";
 /// What the older SDKs put before `TARGET_PREFIX`.
 const NAMESPACE: &str = "com.amazonaws.cloudtrail.v20131101.";
 const EVENT_SOURCE: &str = "cloudtrail.amazonaws.com";
-/// Keystead's own operation, for `keystead audit` and `keystead key usage`.
-pub const SEARCH_OPERATION: &str = "KeysteadSearchEvents";
 const MAX_SEARCHES_PER_ACCOUNT: usize = 2;
 const MAX_BODY_BYTES: usize = 32 * 1024;
 
@@ -100,25 +99,39 @@ impl Handler<'_> {
         let account = caller.principal.account();
         service.region.throttle.charge_quota(account, Class::Lists)?;
         let _admitted = service.region.throttle.admit(account)?;
-        let input: serde_json::Value = self.decode()?;
-        event.set_parameters(Parameters::from_message(&input));
-        self.authorise(&view, &caller, event)?;
+        let call = (&*view, &caller);
         let output = match self.name {
-            "DescribeTrails" => trails::describe(service, account, &self.decode()?),
-            "ListPublicKeys" => trails::public_keys(&view),
+            "DescribeTrails" => trails::describe(service, account, &self.admit(call, event)?),
+            "ListPublicKeys" => {
+                self.authorise(&view, &caller, event)?;
+                trails::public_keys(&view)
+            }
             "LookupEvents" => {
-                let _turn = SearchTurn::take(service, account)?;
-                lookup_events::respond(service, account, &self.decode()?).await?
+                let (input, _turn) =
+                    (self.admit(call, event)?, SearchTurn::take(service, account)?);
+                lookup_events::respond(service, account, &input).await?
             }
             _ => {
-                let _turn = SearchTurn::take(service, account)?;
-                let answer = service.execute(self.decode::<Request>()?, Some(account)).await;
+                let (input, _turn) =
+                    (self.admit(call, event)?, SearchTurn::take(service, account)?);
+                let answer = service.execute(input, Some(account)).await;
                 return answer
                     .map(Bytes::from)
                     .map_err(|text| Fault::new("ValidationException", text));
             }
         };
         Ok(output.to_string().into())
+    }
+
+    /// Decodes, records and authorises the input. Only fields that the operation knows are recorded.
+    fn admit<T: DeserializeOwned + Serialize>(
+        &self,
+        (view, caller): (&View, &Caller),
+        event: &mut Event,
+    ) -> Result<T, Fault> {
+        let input = self.decode()?;
+        event.set_parameters(Parameters::from_message(&input));
+        self.authorise(view, caller, event).map(|()| input)
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<T, Fault> {

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_state::View;
 use keystead_types::AccountId;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::delivery::trail_name;
@@ -14,7 +14,7 @@ use crate::service::CloudTrail;
 /// The key does not expire, but the API needs a date: the end of the year 9999.
 const END_OF_TIME: u64 = 253_402_214_400;
 
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct DescribeInput {
     trail_name_list: Option<Vec<String>>,

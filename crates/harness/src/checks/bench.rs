@@ -34,16 +34,16 @@ const GRPC_PATH: &str = "/keystead.kms.v1.KeyManagementService/Encrypt";
 #[derive(Debug, Args)]
 pub struct Options {
     #[command(flatten)]
-    common: CommonArgs,
+    pub(super) common: CommonArgs,
     /// Number of concurrent connections.
     #[arg(long, default_value_t = 32)]
-    connections: usize,
+    pub(super) connections: usize,
     /// Number of rounds. Each round measures the bare server, AWS JSON and gRPC once.
     #[arg(long, default_value_t = 5)]
-    rounds: usize,
+    pub(super) rounds: usize,
     /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3)]
-    seconds: u64,
+    pub(super) seconds: u64,
     /// Minimum ratio of AWS JSON throughput to the bare server's (median of the rounds).
     #[arg(long, default_value_t = 0.4)]
     least: f64,
@@ -162,14 +162,14 @@ struct Round {
 }
 
 /// The Encrypt call that is measured.
-struct EncryptCall {
+pub(super) struct EncryptCall {
     target: Target,
     key: String,
     reply: Reply,
 }
 
 impl EncryptCall {
-    async fn prepare(target: &Target) -> Result<Self> {
+    pub(super) async fn prepare(target: &Target) -> Result<Self> {
         let mut client = Client::new(target.clone());
         let output = client.call_ok("CreateKey", &json!({})).await?;
         let key = output["KeyMetadata"]["Arn"].as_str().context("a key without ARN")?.to_owned();
@@ -181,7 +181,7 @@ impl EncryptCall {
     }
 
     /// Signs a request. The node and the bare server get the same request, for a fair comparison.
-    fn request(&self) -> Result<Request<Full<Bytes>>> {
+    pub(super) fn request(&self) -> Result<Request<Full<Bytes>>> {
         let input = json!({ "KeyId": self.key, "Plaintext": base64_plaintext() });
         self.target.signed_kms_request("Encrypt", Bytes::from(serde_json::to_vec(&input)?), &[])
     }
@@ -229,7 +229,7 @@ impl Drop for BareServer {
     }
 }
 
-async fn measure_http_rate(
+pub(super) async fn measure_http_rate(
     address: SocketAddr,
     request: &Request<Full<Bytes>>,
     options: &Options,

@@ -1,6 +1,9 @@
 //! The checks of `keystead-harness`. Each runs its own nodes and reports its measurements.
 
 pub mod audit;
+pub mod audit_cost;
+pub mod audit_flood;
+pub mod audit_size;
 pub mod bench;
 pub mod bench_cluster;
 pub mod chaos;

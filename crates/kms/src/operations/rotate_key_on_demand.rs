@@ -5,7 +5,8 @@ use keystead_state::proto;
 use keystead_types::{KeySpec, Origin};
 
 use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target, rotation_checks,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
+    rotation_checks,
 };
 use crate::propose;
 
@@ -41,6 +42,9 @@ impl Operation for RotateKeyOnDemand {
             _ => Some(call.region.generate_material_for_key(&call.view, key).await?),
         };
         let command = proto::RotateKey { key: Some(key.id.into()), material };
+        let expected =
+            kms::RotateKeyOnDemandResponse { key_id: Some(call.key_arn(key).to_string()) };
+        call.describe_change(|event| Self::audit_response(call, &expected, event));
         let result = propose::submit(call, command).await?;
         Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
@@ -53,5 +57,9 @@ impl Operation for RotateKeyOnDemand {
 
     fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
+    }
+
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.set_response(Parameters::new().text("keyId", &output.key_id));
     }
 }

@@ -7,7 +7,7 @@ use futures::stream::BoxStream;
 use keystead_admin_api::proto::admin_server::Admin;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
-use keystead_cloudtrail::SEARCH_OPERATION;
+use keystead_cloudtrail::messages;
 use keystead_iam::declared::PlanRun;
 use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
@@ -481,12 +481,12 @@ impl Admin for AdminService {
         request: Request<proto::AuditRequest>,
     ) -> Result<Response<proto::AuditResponse>, Status> {
         let input = request.get_ref();
-        let call = self
-            .call(&request, SEARCH_OPERATION, &input.region)
-            .with("request", String::from_utf8_lossy(&input.json));
+        let asked = serde_json::from_slice::<messages::Request>(&input.json);
+        let name = asked.as_ref().map_or("Unknown", messages::Request::event_name);
+        let call = self.call(&request, name, &input.region);
+        let call = call.with("request", String::from_utf8_lossy(&input.json));
         call.read(async {
-            let asked = serde_json::from_slice(&input.json)
-                .map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let asked = asked.map_err(|error| Status::invalid_argument(error.to_string()))?;
             let answer = self.served_region(&input.region)?.cloudtrail.execute(asked, None).await;
             Ok(proto::AuditResponse { json: answer.map_err(Status::failed_precondition)? })
         })

@@ -1,6 +1,7 @@
 //! Tests of the state through its public API. They share one binary, which is linked only once.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod audit;
 mod aws_policies;
 mod ca_rotation;
 mod common;

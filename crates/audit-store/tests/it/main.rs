@@ -1,0 +1,6 @@
+#![allow(clippy::unwrap_used)]
+
+mod alterations;
+mod fixture;
+mod restarts;
+mod searches;
