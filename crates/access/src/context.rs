@@ -100,16 +100,17 @@ impl RequestContext {
     }
 
     /// Starts the audit event of this request. `source` is the `eventSource` of the service.
+    /// It is boxed, because each future that holds it would be copied with it.
     pub fn audit_event(
         &self,
         source: &'static str,
         operation: &'static str,
         region: &Region,
-    ) -> Event {
+    ) -> Box<Event> {
         let agent = self.client.user_agent.as_deref().unwrap_or_default();
         let end = agent.char_indices().nth(MAX_USER_AGENT_CHARS).map_or(agent.len(), |(at, _)| at);
         let address = SourceAddress::Ip(self.client.address);
-        Event {
+        Box::new(Event {
             aws_region: Some(AsText(region.clone())),
             user_agent: Some(agent[..end].to_owned()),
             request_parameters: Some(Parameters::new()),
@@ -119,7 +120,7 @@ impl RequestContext {
             resources: Some(Vec::new()),
             tls_details: self.client.tls.clone(),
             ..Event::new(source, operation, self.event_id, self.arrived_at, address)
-        }
+        })
     }
 
     /// Returns the time for expiry checks: the later of `arrived_at` and the replicated clock.

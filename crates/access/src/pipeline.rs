@@ -142,7 +142,7 @@ pub async fn run<H: RequestHandler>(
     region: &RegionServer,
     audit: &AuditTrail,
     request: &RequestContext,
-    mut event: Event,
+    mut event: Box<Event>,
 ) -> Reply<H::Response, H::Fault> {
     // A node that cannot record must not change anything.
     let result = match audit.check_after_failure().await {
@@ -153,7 +153,7 @@ pub async fn run<H: RequestHandler>(
     let leader = region.node().leader().map(|(_, member)| member.name);
     if event.read_only == Some(false) {
         // If this fails, the record of the change is still safe in the replicated state.
-        let _ = audit.record_changes(region.node().id(), region.view()).await;
+        let _ = Box::pin(audit.record_changes(region.node().id(), region.view())).await;
     }
     let audited = audit_and_finish(audit, request, event, result.as_ref().err()).await;
     Reply { result: audited.and(result), log_index: index, leader }
@@ -164,7 +164,7 @@ pub async fn run<H: RequestHandler>(
 pub async fn reject<F: ServiceError>(
     audit: &AuditTrail,
     request: &RequestContext,
-    event: Event,
+    event: Box<Event>,
     error: F,
 ) -> F {
     audit_and_finish(audit, request, event, Some(&error)).await.err().unwrap_or(error)
@@ -178,10 +178,10 @@ async fn run_attempts<H: RequestHandler>(
     event: &mut Event,
 ) -> Result<H::Response, H::Fault> {
     if let Some(faults) = &region.settings.dev_faults {
-        faults.inject(event.event_name).await?;
+        Box::pin(faults.inject(event.event_name)).await?;
     }
     if let Credentials::OidcToken { token, .. } = &request.credentials {
-        region.settings.issuers.wait_for_key(token).await;
+        Box::pin(region.settings.issuers.wait_for_key(token)).await;
     }
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let mut attempts = 0;
@@ -254,7 +254,7 @@ fn record_identity_use(
 async fn audit_and_finish<F: ServiceError>(
     audit: &AuditTrail,
     request: &RequestContext,
-    mut event: Event,
+    mut event: Box<Event>,
     error: Option<&F>,
 ) -> Result<(), F> {
     let (service, operation) = (event.service_name(), event.event_name);
@@ -269,7 +269,7 @@ async fn audit_and_finish<F: ServiceError>(
     }
     let written = match is_recorded {
         true => Ok(()),
-        false => audit.record(event).await.map_err(|_| F::audit_write_error()),
+        false => audit.record(&mut event).await.map_err(|_| F::audit_write_error()),
     };
     let error = written.as_ref().err().or(error);
     if error.is_some_and(F::is_denial) {

@@ -1,6 +1,7 @@
 //! Reads the fields of a record by which it can be found.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::sync::LazyLock;
 
 use keystead_types::{RequestId, UnixMillis};
@@ -240,18 +241,26 @@ impl<'a> Record<'a> {
 }
 
 pub(crate) fn last_segment(name: &str) -> &str {
-    name.rsplit('/').next().unwrap_or(name)
+    &name[memchr::memrchr(b'/', name.as_bytes()).map_or(0, |at| at + 1)..]
 }
 
 /// Returns `eventTime` in seconds, usually without parsing the line. No object that a client can
 /// fill comes before this field.
 pub(crate) fn time_of(line: &[u8]) -> Option<u64> {
     static FIELD: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""eventTime":""#));
-    let time = match FIELD.find(line) {
-        Some(at) => string_at(line, at + FIELD.needle().len())?.parse(),
-        None => Record::parse(line)?.event_time.parse(),
-    };
-    time.ok().map(UnixMillis::seconds)
+    thread_local! {
+        /// Neighbouring records mostly have the same time.
+        static LAST: RefCell<(String, Option<u64>)> = RefCell::default();
+    }
+    let parse = |text: &str| text.parse().ok().map(UnixMillis::seconds);
+    let Some(at) = FIELD.find(line) else { return parse(&Record::parse(line)?.event_time) };
+    let text = string_at(line, at + FIELD.needle().len())?;
+    LAST.with_borrow_mut(|last| {
+        if last.0 != text {
+            *last = (text.to_owned(), parse(text));
+        }
+        last.1
+    })
 }
 
 /// Returns `eventID`, usually without parsing the line. No object that a client can fill comes

@@ -328,7 +328,7 @@ impl Event {
     }
 
     /// Returns the event and its copies as lines of JSON. This applies the limits on their size.
-    pub(crate) fn into_lines(mut self) -> Vec<u8> {
+    pub(crate) fn finish_lines(&mut self) -> Vec<u8> {
         let mut lines = Vec::with_capacity(LINE_CAPACITY);
         if self.is_unauthenticated() {
             let texts = [&mut self.user_agent, &mut self.error_message].into_iter().flatten();
@@ -336,14 +336,14 @@ impl Event {
             self.limit_parameters(|all| all.truncate_to(MAX_STRANGER_PARAMETER_BYTES));
         }
         let copies = self.owner_copies();
-        push_line(&mut lines, &self);
+        push_line(&mut lines, self);
         if lines.len() > MAX_PARAMETER_BYTES {
             lines.clear();
             self.limit_parameters(Parameters::without_white_space);
             if self.commit != Commit::Unreplicated {
                 self.limit_parameters(|all| all.truncate_to(MAX_PARAMETER_BYTES));
             }
-            push_line(&mut lines, &self);
+            push_line(&mut lines, self);
         }
         for copy in copies {
             push_line(
@@ -360,7 +360,7 @@ impl Event {
         // A member adds the log index, and sets the fields of the response that `apply` decides.
         self.additional_data_mut();
         self.response_elements.get_or_insert_default();
-        self.into_lines().split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
+        self.finish_lines().split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
     }
 
     fn limit_parameters(&mut self, limit: impl FnOnce(Parameters) -> Parameters) {

@@ -10,6 +10,7 @@ use tokio::sync::SetOnce;
 
 /// A request fails if its record is not written within this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_SPARE_BYTES: usize = 256 * 1024;
 const MAX_QUEUED_BYTES: usize = 32 << 20;
 
 type BatchResult = Arc<SetOnce<Result<(), Arc<str>>>>;
@@ -97,13 +98,16 @@ impl Queue {
         written.map_or_else(|_| Err("its disk does not answer in time".into()), Clone::clone)
     }
 
-    /// For the writer: waits for the next batch. After `timeout` it may be empty.
-    pub fn next_batch(&self, timeout: Duration) -> Batch {
+    /// For the writer: waits for the next batch. After `timeout` it may be empty. The batch after it
+    /// uses the buffer `spare`.
+    pub fn next_batch(&self, timeout: Duration, mut spare: Vec<u8>) -> Batch {
+        spare.clear();
+        spare.shrink_to(MAX_SPARE_BYTES);
         let mut state = self.lock();
         state.writing_since = None;
         let waited = self.has_work.wait_timeout_while(state, timeout, |state| !state.has_work);
         let mut state = waited.unwrap_or_else(PoisonError::into_inner).0;
         (state.has_work, state.writing_since) = (false, Some(Instant::now()));
-        std::mem::take(&mut state.batch)
+        std::mem::replace(&mut state.batch, Batch { lines: spare, ..Batch::default() })
     }
 }

@@ -110,19 +110,19 @@ impl AuditTrail {
     }
 
     /// Writes an event, and its copies for other accounts.
-    pub async fn record(&self, event: Event) -> Result<(), NotRecorded> {
-        if event.is_unauthenticated() && !lock(&self.shared.strangers).admit(&event) {
+    pub async fn record(&self, event: &mut Event) -> Result<(), NotRecorded> {
+        if event.is_unauthenticated() && !lock(&self.shared.strangers).admit(event) {
             return Ok(());
         }
         let is_change = event.is_local_change();
-        let lines = event.into_lines();
+        let lines = event.finish_lines();
         self.submit(|batch| add_lines(batch, &lines, is_change)).await
     }
 
     /// Writes an event without waiting for the result.
-    pub fn record_later(&self, event: Event) {
+    pub fn record_later(&self, mut event: Event) {
         let is_change = event.is_local_change();
-        let lines = event.into_lines();
+        let lines = event.finish_lines();
         self.shared.queue.push(|batch| add_lines(batch, &lines, is_change));
     }
 
@@ -130,7 +130,7 @@ impl AuditTrail {
     pub async fn record_operator(&self, mut event: Event) -> Result<(), NotRecorded> {
         event.aws_region.get_or_insert_with(|| AsText(self.shared.region.clone()));
         let (is_read_only, is_change) = (event.read_only == Some(true), event.is_local_change());
-        let lines = event.into_lines();
+        let lines = event.finish_lines();
         let written = self.submit(|batch| {
             add_lines(batch, &lines, is_change);
             batch.syncs |= is_change;
@@ -165,7 +165,7 @@ impl AuditTrail {
 
     /// Checks the files only if the last write failed.
     pub async fn check_after_failure(&self) -> Result<(), NotRecorded> {
-        if self.has_failed() { self.check().await } else { Ok(()) }
+        if self.has_failed() { Box::pin(self.check()).await } else { Ok(()) }
     }
 
     pub fn has_failed(&self) -> bool {

@@ -45,7 +45,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Shared {
     /// Returns the line of an event about the trail itself.
     fn trail_event(&self, name: &'static str, details: Parameters) -> Vec<u8> {
-        Event::of_node(name, &self.region, (self.clock)(), details).into_lines()
+        Event::of_node(name, &self.region, (self.clock)(), details).finish_lines()
     }
 }
 
@@ -96,9 +96,9 @@ fn sync(shared: &Shared, requests: &Receiver<()>) {
 
 impl Writer {
     fn run(mut self) {
-        let mut has_reserved_lines = true;
+        let (mut has_reserved_lines, mut spare) = (true, Vec::new());
         loop {
-            let mut batch = self.shared.queue.next_batch(IDLE_INTERVAL);
+            let mut batch = self.shared.queue.next_batch(IDLE_INTERVAL, spare);
             batch.checks |= has_reserved_lines;
             let result = self.write(&mut batch);
             has_reserved_lines &= result.is_err();
@@ -117,6 +117,7 @@ impl Writer {
             if batch.is_last {
                 return;
             }
+            spare = batch.lines;
         }
     }
 

@@ -9,6 +9,7 @@ use keystead_access::context::RequestContext;
 use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_api::{Error, Message, Wire};
 use keystead_audit::{Commit, Event, KMS_SOURCE};
+use keystead_region::throttle;
 use keystead_state::View;
 
 use crate::call::Call;
@@ -133,6 +134,9 @@ where
         };
         O::audit_response(&call, &output, event);
         request_steps::complete_audit_event(&call, unsafe_use, event);
+        if O::RULES.required_usage.is_some() {
+            throttle::waive_further_turns();
+        }
         Ok(output)
     }
 }

@@ -162,7 +162,7 @@ async fn create_missing_managed_keys(
         };
         let key = match dry_run {
             true => pending.key.clone(),
-            false => managed_keys::create(call, pending).await?,
+            false => Box::pin(managed_keys::create(call, pending)).await?,
         };
         let arn = call.key_arn(&key);
         event.add_resource(arn.account, &arn);
@@ -196,7 +196,7 @@ pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Fai
 async fn wait_for_peer_sync(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
     for key in call.keys().filter(|key| key.multi_region.is_some()) {
         let peers = &call.region.peer_tracker;
-        if peers.wait_for_peers(&call.view, key).await {
+        if Box::pin(peers.wait_for_peers(&call.view, key)).await {
             return Err(Failure::Stale);
         }
         let unsure =

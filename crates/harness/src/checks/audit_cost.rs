@@ -11,6 +11,7 @@ use crate::node::{Mode, Node};
 
 /// Arguments of `audit-cost`. `--least` is not used.
 #[derive(Debug, Args)]
+#[group(skip)]
 pub struct Options {
     #[command(flatten)]
     load: bench::Options,

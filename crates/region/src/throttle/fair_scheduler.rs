@@ -6,6 +6,7 @@
 
 use super::fair_semaphore::FairSemaphore;
 use keystead_types::AccountId;
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -13,6 +14,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::thread::available_parallelism;
+
+thread_local! {
+    static NEEDS_TURNS: Cell<bool> = const { Cell::new(true) };
+}
+
+/// Lets the request that is being polled run to its end without further turns. This is for one that
+/// only waits for its audit record, and then sends a short response: a turn would cost more.
+pub fn waive_further_turns() {
+    NEEDS_TURNS.set(false);
+}
 
 /// Shares the processors fairly between accounts.
 #[derive(Debug)]
@@ -78,11 +89,16 @@ impl FairScheduler {
                 // tasks queue for a permit before this poll starts.
                 yield_to_ready_tasks().await;
             }
+            NEEDS_TURNS.set(true);
             if let Poll::Ready(answer) = futures::poll!(&mut answering) {
                 return answer;
             }
+            let needs_turns = NEEDS_TURNS.get();
             drop(turn);
             futures::pending!();
+            if !needs_turns {
+                return answering.await;
+            }
         }
     }
 }

@@ -21,7 +21,7 @@ use keystead_types::AccountId;
 use quick_cache::sync::Cache;
 
 pub use class::Class;
-pub use fair_scheduler::{Connection, FairScheduler};
+pub use fair_scheduler::{Connection, FairScheduler, waive_further_turns};
 pub use fair_semaphore::FairSemaphore;
 
 /// The maximum number of concurrent requests, including unauthenticated ones.

@@ -37,7 +37,7 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
     let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
     let found = body.and_then(|body| Ok((front.registry.find(operation)?, body)));
     let Reply { result, log_index: index, leader } = match found {
-        Err(error) => Err(region.kms.reject(&context, error).await).into(),
+        Err(error) => Err(Box::pin(region.kms.reject(&context, error)).await).into(),
         Ok((invoke, body)) => {
             let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
             context.credentials = Credentials::Signature(Box::new(signed));

@@ -14,12 +14,13 @@ mod run_to_completion;
 mod sealed;
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_api::{Error, ErrorCode};
@@ -140,7 +141,7 @@ impl Service for Frontend {
             let deadline =
                 is_grpc(request.headers()).then(|| grpc::parse_timeout(request.headers()));
             let detached = self.detached_requests.clone();
-            let answering = async move {
+            let answering = pin!(async move {
                 // Read the body before waiting for a permit or for the scheduler. Otherwise the
                 // connection's buffers would fill up while the request waits.
                 if grpc_standard::is_standard_service(&request)
@@ -155,7 +156,7 @@ impl Service for Frontend {
                 let answering = async move {
                     let _permit = permit;
                     let (head, _) = request.into_parts();
-                    let answering = self.route(head, body, &info);
+                    let answering = pin!(self.route(head, body, &info));
                     let mut response =
                         self.scheduler.run(&info.throttle_connection, answering).await;
                     // If this node's state has diverged, make the client reconnect. Load balancers
@@ -166,7 +167,7 @@ impl Service for Frontend {
                     response
                 };
                 RunToCompletion::new(answering, &detached).await
-            };
+            });
             match deadline.flatten() {
                 None => answering.await,
                 Some(deadline) => {
@@ -210,10 +211,11 @@ impl Frontend {
             Route::Query | Route::AwsJson => body,
         };
         match (route, HttpRequest::new(head, body, info, &self.proxies)) {
-            (Route::Grpc, Ok(request)) => grpc::serve(self, request, info).await,
+            // Each protocol has a box of its own, so that a request copies only the future that it needs.
+            (Route::Grpc, Ok(request)) => Box::pin(grpc::serve(self, request, info)).await,
             (Route::Grpc, Err(error)) => grpc::error_to_status(&error, None).into_http(),
-            (Route::Query, Ok(request)) => query::serve(self, request).await,
-            (_, Ok(request)) => json::serve(self, request).await,
+            (Route::Query, Ok(request)) => Box::pin(query::serve(self, request)).await,
+            (_, Ok(request)) => Box::pin(json::serve(self, request)).await,
             (_, Err(error)) => json::error_response(&error, None),
         }
     }
@@ -240,10 +242,13 @@ fn serialization_error(text: &'static str) -> Error {
 /// Adds headers that name the leader and the log index of the View that the request used.
 fn add_index_and_leader_headers(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
     if let Some(index) = index {
-        headers.insert("x-keystead-index", HeaderValue::from(index));
+        headers.insert(
+            const { HeaderName::from_static("x-keystead-index") },
+            HeaderValue::from(index),
+        );
     }
     if let Some(leader) = leader.and_then(|leader| HeaderValue::from_str(leader).ok()) {
-        headers.insert("x-keystead-leader", leader);
+        headers.insert(const { HeaderName::from_static("x-keystead-leader") }, leader);
     }
 }
 
@@ -256,7 +261,7 @@ fn add_common_headers(response: &mut Response<Body>, request_id: Option<RequestI
     headers.insert(header::PRAGMA, HeaderValue::from_static("no-cache"));
     let id = request_id.and_then(|id| HeaderValue::from_str(&id.to_string()).ok());
     if let Some(id) = id {
-        headers.insert("x-amzn-requestid", id);
+        headers.insert(const { HeaderName::from_static("x-amzn-requestid") }, id);
     }
 }
 

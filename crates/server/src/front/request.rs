@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::HeaderMap;
+use http::header::{self, AsHeaderName, HeaderName};
 use http::request::Parts;
 use keystead_access::context::{ClientInfo, Invocation, RequestContext};
 use keystead_api::Error;
@@ -74,22 +75,27 @@ impl HttpRequest {
         // cancelled request keeps running and must not keep the reservation.
         head.extensions.clear();
         let headers = &head.headers;
-        let text = |name| header_text(headers, name).map(str::to_owned);
+        let text = |name: HeaderName| header_text(headers, name).map(str::to_owned);
         let origin = proxies.client(info.remote_ip, headers);
         let client = ClientInfo {
             address: origin.address,
             is_secure: origin.used_tls.unwrap_or(info.tls.is_some()),
             tls: info.tls.clone(),
-            user_agent: text("user-agent"),
-            referer: text("referer"),
-            source_arn: text("x-amz-source-arn"),
-            source_account: text("x-amz-source-account"),
+            user_agent: text(header::USER_AGENT),
+            referer: text(header::REFERER),
+            source_arn: text(const { HeaderName::from_static("x-amz-source-arn") }),
+            source_account: text(const { HeaderName::from_static("x-amz-source-account") }),
         };
-        let trace = RequestTrace::start(header_text(headers, TRACEPARENT_HEADER));
+        let trace = RequestTrace::start(header_text(
+            headers,
+            const { HeaderName::from_static(TRACEPARENT_HEADER) },
+        ));
         let mut context = RequestContext::new(client, info.throttle_connection.clone(), trace)?;
-        if let (Some(id), Ok(body)) =
-            (text(INVOCATION_ID_HEADER).or_else(|| text(GRPC_REQUEST_ID_HEADER)), &body)
-        {
+        if let (Some(id), Ok(body)) = (
+            text(const { HeaderName::from_static(INVOCATION_ID_HEADER) })
+                .or_else(|| text(const { HeaderName::from_static(GRPC_REQUEST_ID_HEADER) })),
+            &body,
+        ) {
             let query = head.uri.query().unwrap_or_default().to_owned();
             context.invocation = Some(Invocation { id, body: body.clone(), query });
         }
@@ -97,7 +103,7 @@ impl HttpRequest {
     }
 }
 
-pub(super) fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub(super) fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 

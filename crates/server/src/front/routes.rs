@@ -47,7 +47,7 @@ pub(super) fn is_form(headers: &HeaderMap) -> bool {
 }
 
 fn has_content_type(headers: &HeaderMap, prefix: &str) -> bool {
-    header_text(headers, "content-type").is_some_and(|given| given.starts_with(prefix))
+    header_text(headers, http::header::CONTENT_TYPE).is_some_and(|given| given.starts_with(prefix))
 }
 
 fn has_action_in_url(head: &Parts) -> bool {
