@@ -274,6 +274,16 @@ def test_verify_names_a_cut_end(how):
             assert done.returncode == 1 and len(records_in(done.stdout)) == 1
 
 
+def test_verify_refuses_the_checkpoints_of_another_member(cluster, key):
+    node, other, _ = cluster.nodes
+    file = cluster.folder / "checkpoints"
+    eventually(lambda: other.run("audit", "checkpoints").returncode == 0, 30, cluster.describe)
+    file.write_text(other.run("audit", "checkpoints").stdout)
+    done = node.run("audit", "verify", "--node", node.name, "--checkpoints", file)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert f"those of the member {other.name}" in done.stderr
+
+
 def test_a_recovery_has_a_record():
     with running() as cluster:
         survivor = cluster.await_leader()
@@ -355,3 +365,21 @@ def test_an_upgrade_keeps_every_record():
         found = [record["requestID"] for page in lookup(old[0], key) for record in page]
         assert sorted(found) == sorted(requests)
         assert findings(new) == {}
+
+
+@pytest.mark.release
+def test_the_records_of_a_rollback_can_be_searched():
+    with unformed() as cluster:
+        for node in cluster.nodes:
+            node.program = WITHOUT_SEARCH.program()
+        node, requests = cluster.form().nodes[0], []
+        for program in (None, WITHOUT_SEARCH.program(), None, None):
+            requests.append(request_id(node.client().list_keys()))
+            with stopped(node):
+                node.program = program
+
+        def found():
+            records = records_in(node.run("audit", "export", "--operation", "ListKeys").stdout)
+            return sorted(record["requestID"] for record in records)
+
+        eventually(lambda: found() == sorted(requests), PATIENCE_SECONDS, found)

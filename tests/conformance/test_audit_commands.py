@@ -9,6 +9,7 @@ import io
 import json
 import pathlib
 import re
+import shutil
 import subprocess
 import types
 
@@ -300,6 +301,12 @@ class TestAwsCredentials:
         earlier = keystead(*usage, "--until", "1d", env=server.shell())
         assert output(earlier) == "" and f"no use of {ALIAS}" in earlier.stderr
 
+    @pytest.mark.parametrize("name", ["alias/paymnets", "payments", ABSENT_ID])
+    def test_key_usage_refuses_a_name_that_no_key_has(self, server, story, name):
+        done = keystead("key", "usage", name, env=server.shell())
+        assert (done.returncode, done.stdout) == (1, "")
+        assert f"no key has the name {name}" in done.stderr
+
 
 @pytest.mark.skipif(
     pathlib.Path("/etc/keystead/keystead.toml").exists(),
@@ -347,6 +354,13 @@ class TestFiles:
         directory = ["--directory", server.folder / "audit.json.d"]
         done = keystead("audit", "export", *directory, "--key", story.key["KeyId"])
         assert names(story, parse_lines(output(done))) == " ".join(story.calls)
+
+    def test_a_copy_without_requests_is_not_taken_for_whole(self, server, story, tmp_path):
+        shutil.copytree(server.folder / "audit.json.d" / "changes", tmp_path / "changes")
+        key = output(audit(server, "key")).strip()
+        for command in (["search"], ["verify", "--verifier-key", key]):
+            done = keystead("audit", *command, "--directory", tmp_path)
+            assert done.returncode == 1 and "`requests`" in done.stderr
 
     @pytest.mark.parametrize("option", ["--file", "--directory"])
     @pytest.mark.parametrize("name", ["absent", "folder", "text"])

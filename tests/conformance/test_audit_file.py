@@ -152,6 +152,20 @@ def test_the_oldest_requests_are_dropped_at_the_limit(tmp_path):
         assert "as they were written" in output(server.run("audit", "verify"))
 
 
+def test_a_foreign_file_with_the_name_of_a_segment_stays(tmp_path):
+    foreign = tmp_path / "audit.json.d" / "requests" / "000000000001.jsonl"
+    foreign.parent.mkdir(parents=True)
+    foreign.write_text("This is no record.\n")
+    with serving(tmp_path, {"audit": {"max_size": "1MiB"}}) as server:
+        kms = server.client()
+        key = new_key(kms)
+        for _ in range(280):
+            use(kms, key)
+        dropped = 'keystead_audit_dropped_total{reason="size"}'
+        eventually(lambda: metric(server, dropped) > 0, 30, server.output)
+    assert foreign.read_text() == "This is no record.\n"
+
+
 def test_a_node_stops_at_the_limit_until_it_is_raised(tmp_path):
     with serving(tmp_path, {"audit": {"max_size": "1MiB", "when_full": "stop"}}) as server:
         kms, answered = server.client(), []

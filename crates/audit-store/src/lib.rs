@@ -35,7 +35,7 @@ pub use log::{Log, LogName, Position};
 pub use note::{Checkpoint, Signer, Verifier};
 pub use proof::Proof;
 pub use query::{Cursor, Found, Gap, Page, Query};
-pub use record::{Field, Record, Term, last_change, split_lines};
+pub use record::{Field, Record, Term, is_of_earlier_release, last_change, split_lines};
 pub use retention::{DropReason, Dropped, Retention};
 pub use search::{Redaction, Search};
 pub use store::{Anchor, Store};

@@ -273,6 +273,12 @@ pub(crate) fn event_id_of(line: &[u8]) -> Option<RequestId> {
     }
 }
 
+/// Tells by the version of the event id: releases before 0.3.0 wrote UUIDs of version 4. A line without
+/// an id is not known to be of this release either.
+pub fn is_of_earlier_release(line: &[u8]) -> bool {
+    event_id_of(line).is_none_or(|id| id.bytes()[6] >> 4 != 7)
+}
+
 fn string_at(line: &[u8], start: usize) -> Option<&str> {
     let rest = &line[start..];
     std::str::from_utf8(&rest[..memchr::memchr(b'"', rest)?]).ok()

@@ -104,9 +104,6 @@ impl DropNote {
     }
 
     fn add(&mut self, segment: &Segment) {
-        if segment.origin.is_empty() {
-            return;
-        }
         self.first_kept.retain(|(origin, _)| *origin != segment.origin);
         self.first_kept.push((segment.origin.clone(), segment.contents().end));
         self.first_kept.drain(..self.first_kept.len().saturating_sub(MAX_TREES_IN_NOTE));
@@ -124,7 +121,7 @@ pub(crate) fn enforce(
     for reason in [DropReason::Age, DropReason::Size] {
         for log in logs {
             let (segments, too_old) =
-                (log.segments(), now.saturating_sub(retention.keep_for(log.name)));
+                (log.own_segments(), now.saturating_sub(retention.keep_for(log.name)));
             for (at, segment) in segments.iter().enumerate() {
                 let is_due = match reason {
                     DropReason::Age => latest_time(&segments[at..]) < too_old,

@@ -48,7 +48,8 @@ pub struct Store {
     maintenance: Mutex<Option<Import>>,
     is_importing: AtomicBool,
     adopted: Vec<(LogName, Range<u64>)>,
-    _lock: Option<File>,
+    /// `None` if the store is only read.
+    lock: Option<File>,
 }
 
 impl Store {
@@ -62,7 +63,7 @@ impl Store {
             return Err(io::Error::other("another node uses this directory"));
         }
         LogName::ALL.iter().try_for_each(|log| remove_empty_end(&dir.join(log.as_str())))?;
-        let mut store = Self { _lock: Some(lock), ..Self::load(dir, retention)? };
+        let mut store = Self { lock: Some(lock), ..Self::load(dir, retention)? };
         for log in &store.logs {
             let adopted = log.resume()?;
             store.adopted.extend((!adopted.is_empty()).then_some((log.name, adopted)));
@@ -106,7 +107,7 @@ impl Store {
             maintenance: Mutex::new(None),
             is_importing: AtomicBool::new(false),
             adopted: Vec::new(),
-            _lock: None,
+            lock: None,
         })
     }
 
@@ -133,7 +134,7 @@ impl Store {
     }
 
     pub fn bytes_on_disk(&self) -> u64 {
-        let segments = self.logs.iter().flat_map(Log::segments);
+        let segments = self.logs.iter().flat_map(Log::own_segments);
         segments.map(|segment| segment.contents().bytes_on_disk).sum()
     }
 
@@ -247,7 +248,7 @@ impl Store {
                 contents.is_finished && contents.plain.is_some()
             };
             for segment in
-                log.segments().into_iter().filter(is_ready).take(SEGMENTS_PER_STORE as usize)
+                log.own_segments().into_iter().filter(is_ready).take(SEGMENTS_PER_STORE as usize)
             {
                 segment.pack()?;
                 has_packed = true;
@@ -259,7 +260,12 @@ impl Store {
     /// Builds each missing index again.
     pub fn restore_indexes(&self) -> io::Result<()> {
         let _alone = lock(&self.maintenance);
-        self.logs.iter().flat_map(Log::segments).try_for_each(|segment| segment.restore_index())
+        self.logs.iter().flat_map(Log::own_segments).try_for_each(|segment| segment.restore_index())
+    }
+
+    /// A node starts a segment of requests when it starts, and never drops the last one.
+    pub fn is_copy_without_requests(&self) -> bool {
+        self.lock.is_none() && self.log(LogName::Requests).segments().is_empty()
     }
 
     /// Returns the records that should exist by their numbers, but are in no segment.
@@ -275,6 +281,9 @@ impl Store {
                 (0, u64::MAX),
                 "the file of the earlier release is still being read",
             );
+        }
+        if self.is_copy_without_requests() {
+            add(LogName::Requests, (0, u64::MAX), "their files are missing");
         }
         let note = lock(&self.drop_note);
         for log in &self.logs {

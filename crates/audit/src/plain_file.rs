@@ -7,8 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use keystead_audit_store::{ChangeId, Record, last_change};
-use keystead_types::{RequestId, UnixMillis};
+use keystead_audit_store::{ChangeId, is_of_earlier_release, last_change};
+use keystead_types::UnixMillis;
 
 use crate::io_error::at;
 
@@ -137,12 +137,10 @@ impl PlainFile {
     }
 }
 
-/// Tells by the version of the event id: releases before 0.3.0 wrote UUIDs of version 4.
 fn begins_with_own_record(path: &Path) -> io::Result<bool> {
     let mut line = Vec::new();
     BufReader::new(File::open(path)?.take(TAIL_BYTES)).read_until(b'\n', &mut line)?;
-    let id = Record::parse(&line).and_then(|record| record.event_id.parse::<RequestId>().ok());
-    Ok(id.is_some_and(|id| id.bytes()[6] >> 4 == 7))
+    Ok(!is_of_earlier_release(&line))
 }
 
 impl OpenFile {

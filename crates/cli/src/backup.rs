@@ -332,7 +332,7 @@ async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<(
     let seal = opening.secrets.open_seal(&config.seals, &about.wrapped_root_keys, about.cluster)?;
     let source = RecoverySource::from_backup(backup, &[seal])?;
     ensure_members_stopped(&config, &source).await?;
-    print_recovery_notice(&source, "the backup");
+    print_recovery_notice(&config, &source, "the backup");
     eprint_line(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
     );
@@ -356,7 +356,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     let seal = opening.secrets.open_seal(&config.seals, roots, format.cluster_id)?;
     let source = RecoverySource::from_data_dir(&config.data_dir, &format, &[seal])?;
     ensure_members_stopped(&config, &source).await?;
-    print_recovery_notice(&source, "this node");
+    print_recovery_notice(&config, &source, "this node");
     eprint_line(
         "Continue only if the disks of a majority of the nodes are lost. Other nodes can join",
     );
@@ -379,7 +379,7 @@ async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Res
 }
 
 /// Prints the last log index of the recovered state, and which kinds of newer changes are lost.
-fn print_recovery_notice(source: &RecoverySource, what: &str) {
+fn print_recovery_notice(config: &Config, source: &RecoverySource, what: &str) {
     let view = source.view();
     let (index, clock) = (view.applied_index(), view.clock());
     eprint_line(&format!("The state of {what} ends at log index {index}, {clock}."));
@@ -392,8 +392,17 @@ fn print_recovery_notice(source: &RecoverySource, what: &str) {
         "Later revocations are lost: disabled keys, scheduled deletions, narrowed policies,",
         "revoked grants, deleted access keys and removed seals. Repeat them from the audit trails.",
         "All sessions end now. Keys that are pending deletion are kept for at least 7 days.",
+        "Searches no longer reach the audit directories of the other members. Keep a copy of each.",
     ];
     forgotten.into_iter().for_each(eprint_line);
+    if view.audit().checkpoint_key().is_none()
+        && let Some(dir) = config.audit.directories(&config.data_dir).iter().find(|d| d.is_dir())
+    {
+        eprint_line(&format!(
+            "This state has no key for the audit trail. If {} was signed, move it aside first.",
+            dir.display()
+        ));
+    }
     eprint_line("");
 }
 

@@ -84,7 +84,8 @@ impl CloudTrail {
         }
         let request = to_json(&question)?.into();
         let response = node.call_member((member.id, &member.member), request, MEMBER_TIMEOUT).await;
-        serde_json::from_slice(&response.map_err(text)?).map_err(text)?
+        let explain = |error| format!("no answer; it may be down or sealed: {error}");
+        serde_json::from_slice(&response.map_err(explain)?).map_err(text)?
     }
 
     /// Returns the answers of the members, and a sentence for each that gave none.

@@ -68,6 +68,10 @@ pub fn read_audit(read: &SettingsReader) -> Result<AuditConfig> {
     if directory.is_none() && plain_file.is_none() {
         bail!("audit.directory is missing; a node needs it or audit.path");
     }
+    ensure!(
+        directory != plain_file,
+        "audit.path is a file, so it must differ from audit.directory"
+    );
     let keep_for = read.parse_with("audit", "keep_for", parse_retention)?.unwrap_or(90 * DAY);
     let keep_changes_for = read.parse_with("audit", "keep_changes_for", parse_retention)?;
     let keep_changes_for = keep_changes_for.unwrap_or(keep_for.max(3650 * DAY));

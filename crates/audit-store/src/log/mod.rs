@@ -218,6 +218,12 @@ impl Log {
         lock(&self.segments).values().cloned().collect()
     }
 
+    /// Returns the segments that a journal or an index shows to be a node's. Only these are ever packed
+    /// or dropped.
+    pub(crate) fn own_segments(&self) -> Vec<Arc<Segment>> {
+        lock(&self.segments).values().filter(|one| !one.origin.is_empty()).cloned().collect()
+    }
+
     pub(crate) fn remove(&self, segment: &Segment) -> io::Result<()> {
         lock(&self.segments).remove(&segment.files.sequence);
         segment.files.remove()

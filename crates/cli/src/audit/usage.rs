@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
 use keystead_audit_store::Record;
-use keystead_aws_client::Client;
+use keystead_aws_client::{Client, error_code};
 use keystead_cloudtrail::Filter;
+use keystead_cloudtrail::messages::Search;
 use keystead_types::CryptographicOperation;
 use serde_json::{Value, json};
 
@@ -60,7 +61,11 @@ pub async fn run(
         }
         Ok(())
     };
-    let end = Source::Account(client).search(search, usize::MAX, count).await?;
+    let mut source = Source::Account(client);
+    let end = source.search(search, usize::MAX, count).await?;
+    if callers.is_empty() {
+        require_known(&mut source, &key).await?;
+    }
     let mut callers = Vec::from_iter(callers);
     callers.sort_by(|(_, a), (_, b)| b.last_used.cmp(&a.last_used));
     let rows: Vec<_> = callers.iter().map(|(caller, usage)| row(caller, usage, json)).collect();
@@ -74,6 +79,28 @@ pub async fn run(
         output::print_table(&COLUMNS, &rows)?;
     }
     end.require_complete()
+}
+
+/// Fails for a name that no key has had. After a typing error, "no use" would invite a deletion.
+async fn require_known(source: &mut Source, key: &str) -> Result<()> {
+    let result = Some("Success".to_owned());
+    let filter = Filter { key: Some(key.to_owned()), result, ..Filter::default() };
+    let mut is_known = false;
+    let note = |_: &str| {
+        is_known = true;
+        Ok(())
+    };
+    source.search(Search { filter, ..Search::default() }, 1, note).await?;
+    if let (false, Source::Account(client)) = (is_known, source) {
+        // A caller who may not describe keys gets another error, which says nothing about the name.
+        let described = client.call("DescribeKey", &json!({ "KeyId": key })).await;
+        ensure!(
+            !described.is_err_and(|error| error_code(&error) == Some("NotFoundException")),
+            "no key has the name {}, neither now nor in the audit trail; an alias begins with `alias/`",
+            cell(key)
+        );
+    }
+    Ok(())
 }
 
 fn row([principal, account, via]: &[String; 3], usage: &Usage, json: bool) -> Value {

@@ -104,14 +104,17 @@ async fn verify_members(
 ) -> Result<Vec<Verified>> {
     let mut source = Source::operator(region).await?;
     let status: Status = source.ask(&Request::Status).await?;
-    open_checkpoints(&notes, &status.verifier_key.parse().map_err(anyhow::Error::msg)?)?;
-    let mut members = status.members;
+    let kept = open_checkpoints(&notes, &status.verifier_key.parse().map_err(anyhow::Error::msg)?)?;
+    let mut members = status.members.clone();
     members.retain(|(id, name)| node.as_ref().is_none_or(|node| node == id || node == name));
     ensure!(!members.is_empty(), "{:?} is no member", node.unwrap_or_default());
     ensure!(
         notes.is_empty() || members.len() == 1,
         "--checkpoints needs --node, the member that they are of"
     );
+    if let Some(owner) = kept.iter().find_map(|checkpoint| owner_of(checkpoint, &status)) {
+        ensure!(members.contains(owner), "--checkpoints has those of the member {}", owner.1);
+    }
     let mut results = Vec::new();
     for (member, name) in members {
         let (mut verified, mut next) =
@@ -136,10 +139,23 @@ async fn verify_members(
     Ok(results)
 }
 
+/// Returns the id and name of the member that has anchored the checkpoint's tree.
+fn owner_of<'a>(checkpoint: &Checkpoint, status: &'a Status) -> Option<&'a (String, String)> {
+    let is_same_tree =
+        |note: &str| Checkpoint::parse(note).is_some_and(|one| one.origin == checkpoint.origin);
+    let (owner, _) = status.checkpoints.iter().find(|(_, note)| is_same_tree(note))?;
+    status.members.iter().find(|(id, _)| id == owner)
+}
+
 fn verify_directory(dir: &Path, verifier: &Verifier, notes: &[String]) -> Result<Verified> {
     let read = || format!("read {}", dir.display());
     let (store, anchors) =
         (Store::open_read_only(dir).with_context(read)?, open_checkpoints(notes, verifier)?);
+    ensure!(
+        !anchors.is_empty() || !store.is_copy_without_requests(),
+        "{} is not a whole audit trail: the files of `requests` are missing",
+        dir.display()
+    );
     if anchors.is_empty() {
         eprint_line("Without --checkpoints, a trail whose end was cut off looks whole.");
     }
@@ -220,8 +236,10 @@ fn read_text(path: &Path) -> Result<String> {
 }
 
 fn read_verifier(key: &str) -> Result<Verifier> {
-    let text = if Path::new(key).exists() { read_text(Path::new(key))? } else { key.to_owned() };
-    text.parse().map_err(|why| anyhow!("--verifier-key: {why}"))
+    if Path::new(key).exists() {
+        return read_text(Path::new(key))?.parse().map_err(|why| anyhow!("--verifier-key: {why}"));
+    }
+    key.parse().map_err(|why| anyhow!("--verifier-key is neither a file nor a key: {why}"))
 }
 
 /// Splits a file into signed notes. Each ends with its lines of signatures.
