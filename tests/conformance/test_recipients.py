@@ -68,6 +68,22 @@ def test_the_forms_that_nitro_writes(kms, blob, enclave):
         assert opened(deliver(kms, blob, document)) == b"secret"
 
 
+@pytest.mark.parametrize("ahead", [20, 240, -240])
+def test_the_tolerance_for_clocks_covers_the_certificates(kms, blob, backends, ahead):
+    """The enclave's clock is `ahead` seconds ahead. The chain is not valid at the node's time."""
+
+    def document(seconds):
+        hours = ((seconds - 3) / 3600, (seconds + 60) / 3600)
+        instance = Certified("instance", backends.nitro.root, 0, hours=hours)
+        enclave = Certified("enclave", instance, hours=hours)
+        return enclave.document(timestamp=int(time.time() + seconds) * 1000)
+
+    enclave_key(2048)  # Its creation takes time.
+    assert opened(deliver(kms, blob, document(ahead))) == b"secret"
+    with refused_saying("ValidationException", "five minutes"):
+        deliver(kms, blob, document(ahead * 30))
+
+
 def test_signed_documents_that_do_not_count(kms, blob, backends, enclave):
     instance, now = backends.nitro.instance, int(time.time() * 1000)
     expired_ca = Certified("expired", backends.nitro.root, 0, hours=(-2, -1))

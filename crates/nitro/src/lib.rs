@@ -59,12 +59,17 @@ impl TrustedCas {
     pub fn verify(&self, bytes: &[u8], now: UnixMillis) -> Result<Attestation, Rejection> {
         let document = UnverifiedDocument::parse(bytes)
             .map_err(|error| Rejection::Malformed(error.to_string()))?;
-        let signer = self.verify_certificate(&document, now).map_err(|error| match error {
-            webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. } => {
-                Rejection::Expired
-            }
-            _ => Rejection::Untrusted,
-        })?;
+        // Nitro's certificates begin seconds before the timestamp, and this clock may be behind. So
+        // the chain may be valid at the timestamp instead, which must be close to `now` (see below).
+        let signer = self
+            .verify_certificate(&document, now)
+            .or_else(|_| self.verify_certificate(&document, UnixMillis(document.timestamp_ms)))
+            .map_err(|error| match error {
+                webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. } => {
+                    Rejection::Expired
+                }
+                _ => Rejection::Untrusted,
+            })?;
         let signed = |key: JwsKey| {
             key.is_valid_signature(JwsAlgorithm::Es384, &document.signed_bytes, document.signature)
         };
@@ -84,17 +89,17 @@ impl TrustedCas {
         })
     }
 
-    /// Verifies the document's certificate and returns its public key.
+    /// Verifies the document's certificate for the given time, and returns its public key.
     fn verify_certificate(
         &self,
         document: &UnverifiedDocument<'_>,
-        now: UnixMillis,
+        time: UnixMillis,
     ) -> Result<Vec<u8>, webpki::Error> {
         let certificate = CertificateDer::from(document.certificate);
         let certificate = EndEntityCert::try_from(&certificate)?;
         let bundle: Vec<_> = document.cabundle.iter().copied().map(CertificateDer::from).collect();
         let algorithms = [webpki::aws_lc_rs::ECDSA_P384_SHA384];
-        let now = UnixTime::since_unix_epoch(Duration::from_millis(now.0));
+        let time = UnixTime::since_unix_epoch(Duration::from_millis(time.0));
         // Nitro certificates have no extended key usage. If a certificate has one, require
         // anyExtendedKeyUsage, which rejects TLS and code signing certificates.
         let any_purpose = KeyUsage::required_if_present(&[0x55, 0x1D, 0x25, 0x00]);
@@ -102,7 +107,7 @@ impl TrustedCas {
             &algorithms,
             &self.0,
             &bundle,
-            now,
+            time,
             any_purpose,
             None,
             None,
