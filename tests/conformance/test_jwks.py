@@ -57,6 +57,42 @@ def test_a_token_verifies(node, kms, spec, algorithm, alg, width):
     assert jwt.decode(token, jwt.PyJWK(jwk).key, [alg]) == {"sub": "alice"}
 
 
+def jwk_of(node, key):
+    [jwk] = [each for each in get(node).json()["keys"] if each["kid"] == key]
+    return jwk
+
+
+@pytest.mark.parametrize("bits", [256, 384, 512])
+@pytest.mark.parametrize(("family", "padding"), [("PS", "PSS"), ("RS", "PKCS1_V1_5")])
+def test_an_alias_chooses_the_algorithm(node, kms, family, padding, bits):
+    """PyJWT binds a key to its `alg`, and takes RS256 for an RSA key that has none."""
+    alg = f"{family}{bits}"
+    key = publish(kms, "RSA_2048", alias=f"{PREFIX}alg/{alg}/{uuid.uuid4()}")
+    parts = [{"alg": alg, "kid": key}, {"sub": "alice"}]
+    signed = b".".join(base64url_encode(json.dumps(part).encode()) for part in parts)
+    reply = kms.sign(KeyId=key, Message=signed, SigningAlgorithm=f"RSASSA_{padding}_SHA_{bits}")
+    token = signed + b"." + base64url_encode(reply["Signature"])
+    jwk = jwk_of(node, key)
+    assert jwk["alg"] == alg
+    assert jwt.decode(token, jwt.PyJWK(jwk), [alg]) == {"sub": "alice"}
+
+
+def test_only_one_fitting_choice_counts(node, kms):
+    key = publish(kms, "RSA_2048")
+    for name, alg in [
+        ("PS256", None),
+        ("alg/ES256", None),
+        ("alg/none", None),
+        ("alg/PS256", "PS256"),
+        ("alg/PS256/again", "PS256"),
+        ("alg/RS256", None),
+    ]:
+        kms.create_alias(AliasName=f"{PREFIX}{name}/{key}", TargetKeyId=key)
+        assert jwk_of(node, key).get("alg") == alg, name
+    curve = publish(kms, alias=f"{PREFIX}alg/PS256/{uuid.uuid4()}")
+    assert jwk_of(node, curve)["alg"] == "ES256"
+
+
 def test_a_key_is_withdrawn_at_once(node, kms):
     disabled, doomed, unnamed, kept = keys = [publish(kms) for _ in range(4)]
     assert set(keys) <= set(published(node))

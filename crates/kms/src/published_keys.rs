@@ -4,7 +4,7 @@
 //! has two benefits. Policies can restrict publishing by alias name. And aliases are stored sorted,
 //! so an unauthenticated request for the JWK Set reads one range and never scans all keys.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,9 @@ use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
 const ALIAS_PREFIX: &str = "alias/well-known/jwks/";
+/// An alias chooses the `alg` of an RSA key if its name is this prefix, the `alg`, `/` and a name.
+const ALGORITHM_PREFIX: &str = "alias/well-known/jwks/alg/";
+const RSA_ALGORITHMS: [&str; 6] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"];
 /// The maximum number of aliases under `ALIAS_PREFIX` that are read for one account.
 const MAX_ALIASES: usize = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,10 +46,12 @@ pub async fn jwk_set(region: &RegionServer, account: AccountId) -> Result<Value,
     let _in_flight = region.throttle.begin_request()?;
     let view = region.barrier(Instant::now() + REQUEST_TIMEOUT).await?;
     let now = clock::now().max(view.clock());
-    let counted = jwks_aliases(&view, account).take(MAX_ALIASES);
-    let ids: BTreeSet<KeyId> = counted.map(|alias| alias.target).collect();
+    let mut algorithms: BTreeMap<KeyId, BTreeSet<&str>> = BTreeMap::new();
+    for alias in jwks_aliases(&view, account).take(MAX_ALIASES) {
+        algorithms.entry(alias.target).or_default().extend(chosen_algorithm(&alias.name));
+    }
     let mut keys = Vec::new();
-    for key in ids.iter().filter_map(|id| view.key_as_of(id, now)) {
+    for key in algorithms.keys().filter_map(|id| view.key_as_of(id, now)) {
         let is_usable = matches!(key.state, KeyState::Enabled | KeyState::Updating);
         if is_usable && key.usage == KeyUsage::SignVerify {
             let current = key.current_material().ok_or_else(messages::internal)?;
@@ -55,15 +60,25 @@ pub async fn jwk_set(region: &RegionServer, account: AccountId) -> Result<Value,
                 material
                     .public_key()
                     .and_then(Jwk::from_public_key)
-                    .map(|jwk| to_json(key.id, jwk)),
+                    .map(|jwk| to_json(key.id, jwk, &algorithms[&key.id])),
             );
         }
     }
     Ok(json!({ "keys": keys }))
 }
 
-fn to_json(id: KeyId, jwk: Jwk<'_>) -> Value {
+/// Returns the `alg` that an alias chooses for an RSA key.
+fn chosen_algorithm(name: &AliasName) -> Option<&'static str> {
+    let (chosen, _) = name.as_str().strip_prefix(ALGORITHM_PREFIX)?.split_once('/')?;
+    RSA_ALGORITHMS.into_iter().find(|algorithm| *algorithm == chosen)
+}
+
+fn to_json(id: KeyId, jwk: Jwk<'_>, chosen_algorithms: &BTreeSet<&str>) -> Value {
     let mut members = json!({ "kid": id.to_string(), "use": "sig" });
+    if chosen_algorithms.len() == 1 {
+        // A key that is not RSA has only one `alg`, which replaces this one below.
+        members["alg"] = json!(chosen_algorithms.first());
+    }
     for (name, text) in jwk.string_members {
         members[name] = text.into();
     }
