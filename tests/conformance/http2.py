@@ -23,9 +23,9 @@ class Frame(NamedTuple):
 class Connection:
     """A connection that sends frames as it is told. It answers settings and nothing else."""
 
-    def __init__(self, node):
+    def __init__(self, node, connected=None):
         self.node = node
-        self.socket = socket.create_connection((node.host, node.port), 30)
+        self.socket = connected or socket.create_connection((node.host, node.port), 30)
         self.reader = self.socket.makefile("rb")
         self.socket.sendall(PREFACE)
         self.send(SETTINGS)

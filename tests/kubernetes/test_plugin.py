@@ -1,16 +1,18 @@
 """The plugin API, against three nodes. test_api_server.py has a real API server as the client."""
 
 import contextlib
+import socket
 import stat
 import subprocess
 
 import grpc
+import http2
 import pytest
 from certificates import DAY
 from cluster import running
 from node import clean_environment, eventually
 from people import iam_of
-from plugin import Plugin
+from plugin import Plugin, messages
 
 SEED = bytes(range(32))
 
@@ -148,6 +150,40 @@ def test_new_credentials_need_no_restart(prepared):
         decrypt(prepared, encrypted)
     prepared.use_certificate()
     assert decrypt(prepared, encrypted) == SEED
+
+
+STATUS = "/v2.KeyManagementService/Status"
+
+
+def test_the_authority_may_be_the_path_of_the_socket(prepared):
+    """Kubernetes before 1.32 sends the path; newer versions of grpc-go encode its slashes."""
+    prepared.start()
+    path = str(prepared.socket)
+    for authority in (path, path.replace("/", "%2F"), "/a" * 200):
+        options = [("grpc.default_authority", authority), ("grpc.use_local_subchannel_pool", 1)]
+        with grpc.insecure_channel(f"unix://{path}", options) as channel:
+            # Later calls refer to earlier headers. The metadata pushes these out of the table.
+            for number in range(12):
+                metadata = [("filler", f"{number}" * 300)]
+                reply = channel.unary_unary(STATUS)(b"", timeout=60, metadata=metadata)
+                assert messages()["v2.StatusResponse"].FromString(reply).healthz == "ok"
+
+
+def test_an_authority_as_go_encodes_it(prepared):
+    """Go names `:authority` by its index, and refers to the whole field in later requests."""
+    prepared.start()
+    with socket.socket(socket.AF_UNIX) as client:
+        client.settimeout(60)
+        client.connect(str(prepared.socket))
+        with http2.Connection(None, client) as connection:
+            start = b"\x83\x86\x04" + http2.text(STATUS)
+            end = b"\0" + http2.text("content-type") + http2.text("application/grpc")
+            path = b"\x41" + http2.text("%2Frun%2Fkeystead-kms%2Fkms.sock")
+            for stream, authority in [(1, path), (3, b"\xbe")]:
+                connection.send(http2.HEADERS, http2.END_HEADERS, stream, start + authority + end)
+                connection.end(stream)
+                reply = connection.receive(http2.DATA, http2.RST_STREAM, stream=stream)
+                assert prepared.key.encode() in reply.payload
 
 
 def test_mistakes_stop_the_start_and_disturb_nothing(prepared):

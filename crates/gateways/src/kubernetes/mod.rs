@@ -2,6 +2,7 @@
 //!
 //! The plugin is an ordinary client of a Keystead cluster, and keeps neither keys nor state.
 
+mod any_authority;
 mod credentials;
 mod failover_client;
 mod plugin;

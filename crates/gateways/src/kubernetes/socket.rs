@@ -12,6 +12,8 @@ use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tonic::service::Routes;
 use tonic::transport::Server;
 
+use super::any_authority::AnyAuthority;
+
 /// The longest socket path on Linux.
 const MAX_PATH_BYTES: usize = 107;
 
@@ -57,7 +59,7 @@ pub async fn serve(
     grace: Duration,
 ) -> Result<()> {
     let incoming = stream::unfold(listener, |listener| async {
-        let accepted = listener.accept().await.map(|(stream, _)| stream);
+        let accepted = listener.accept().await.map(|(stream, _)| AnyAuthority::new(stream));
         if accepted.is_err() {
             // Back off: the process has most likely run out of file descriptors.
             tokio::time::sleep(Duration::from_millis(100)).await;
