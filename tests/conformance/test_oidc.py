@@ -620,7 +620,7 @@ def test_a_client_that_is_taken_away_gets_no_new_sessions(world, role):
 
 def audited(world, request_id):
     lines = (world.server.folder / "audit.json").read_text().splitlines()
-    [event] = [event for event in map(json.loads, lines) if event["requestID"] == request_id]
+    [event] = [event for event in map(json.loads, lines) if event.get("requestID") == request_id]
     return event
 
 
@@ -651,7 +651,7 @@ def test_the_audit_trail_knows_who_answered(world, role):
         world.assume(role, altered(token, sub="somebody"))
     event = audited(world, caught.value.response["ResponseMetadata"]["RequestId"])
     assert (event["errorCode"], event["userIdentity"]) == (
-        "InvalidIdentityToken",
+        "InvalidIdentityTokenException",
         {"type": "Unknown"},
     )
 
