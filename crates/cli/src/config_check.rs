@@ -11,7 +11,6 @@ use keystead_config::Config;
 use keystead_lifecycle::seals::AutomaticSeals;
 use keystead_node::setup::{load_operator_tls, load_tls, read_join_credential};
 use keystead_oidc::{IssuerConfig, Issuers};
-use keystead_telemetry::OtlpSettings;
 
 use crate::output::print_line;
 use crate::secret::{eprint_line, warn};
@@ -46,7 +45,7 @@ pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     secret.map(read_join_credential).transpose()?;
     Issuers::new(&config.oidc_issuers)?;
     config.oidc_issuers.iter().try_for_each(IssuerConfig::check_key_file)?;
-    config.otlp.iter().try_for_each(OtlpSettings::check_files)?;
+    config.otlp.check_files()?;
     config.external.key_store_backends(&config.region)?;
     config.external.load_attestation_cas()?;
     warn(config.warnings());

@@ -1,7 +1,5 @@
 //! The `[otlp]` section: the OpenTelemetry collector that receives metrics and traces.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use http::Uri;
 use keystead_oidc::parse_secure_url;
@@ -9,17 +7,22 @@ use keystead_telemetry::OtlpSettings;
 
 use super::read::{SettingsReader, parse_duration};
 
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
-const DEFAULT_TRACE_ONE_IN: usize = 100;
-
-/// Reads `[otlp]`. Returns `None` if it has no endpoint.
-pub fn read_otlp(read: &SettingsReader) -> Result<Option<OtlpSettings>> {
+pub fn read_otlp(read: &SettingsReader) -> Result<OtlpSettings> {
     let (ca_file, headers_file) =
         (read.path("otlp", "ca_file")?, read.path("otlp", "headers_file")?);
-    let interval = read.parse_with("otlp", "interval", parse_duration)?.unwrap_or(DEFAULT_INTERVAL);
-    ensure!((1..=3600).contains(&interval.as_secs()), "otlp.interval must be between 1s and 1h");
-    let trace_one_in = read.number("otlp", "trace_one_in")?.unwrap_or(DEFAULT_TRACE_ONE_IN);
-    let Some(endpoint) = read.text("otlp", "endpoint")? else { return Ok(None) };
+    let interval = read.parse_with("otlp", "interval", parse_duration)?;
+    ensure!(
+        interval.is_none_or(|interval| (1..=3600).contains(&interval.as_secs())),
+        "otlp.interval must be between 1s and 1h"
+    );
+    let trace_one_in = read.number("otlp", "trace_one_in")?;
+    let endpoint = read.text("otlp", "endpoint")?;
+    let endpoint =
+        endpoint.map(|text| parse_endpoint(&text, headers_file.is_some())).transpose()?;
+    Ok(OtlpSettings { endpoint, ca_file, headers_file, interval, trace_one_in })
+}
+
+fn parse_endpoint(endpoint: &str, has_headers: bool) -> Result<String> {
     // This error does not quote the endpoint, which may contain a password.
     ensure!(
         !endpoint.contains(['@', '?', '#']),
@@ -31,10 +34,9 @@ pub fn read_otlp(read: &SettingsReader) -> Result<Option<OtlpSettings>> {
         "otlp.endpoint = {endpoint:?} is not a URL such as http://collector:4318"
     );
     ensure!(
-        headers_file.is_none() || parse_secure_url(endpoint).is_some(),
+        !has_headers || parse_secure_url(endpoint).is_some(),
         "otlp.headers_file requires an otlp.endpoint with https, or http on the loopback address"
     );
     // Other programs take a URL that ends in `/v1/traces` or `/v1/metrics`, so accept those too.
-    let endpoint = endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into();
-    Ok(Some(OtlpSettings { endpoint, ca_file, headers_file, interval, trace_one_in }))
+    Ok(endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into())
 }

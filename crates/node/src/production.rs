@@ -40,9 +40,8 @@ pub async fn run(
     let closing = gate.subscribe_to_sealing();
     let audit = open_audit(config)?;
     tokio::spawn(reopen_on_sighup(hangups, audit.clone()));
-    let exporters =
-        config.otlp.as_ref().map(|otlp| otlp.start(&config.name, config.region.as_str()));
-    let (exporters, signals) = (exporters.transpose()?, signals.with_stop_request(closing.clone()));
+    let exporters = config.otlp.start(&config.name, config.region.as_str())?;
+    let signals = signals.with_stop_request(closing.clone());
     let ran = run_node((config, file), signals, (gate, audit.clone()), exporters.as_ref()).await;
     // A node that served has closed the trail already.
     let _ = audit.close().await;

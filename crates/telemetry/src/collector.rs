@@ -3,18 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use keystead_net::cause::innermost_message;
-use keystead_net::{client, trusted_cas};
+use keystead_net::{client, tls, trusted_cas};
 use opentelemetry_http::hyper::HyperClient;
 use opentelemetry_http::{HttpClient, HttpError};
+use rustls::sign::SingleCertAndKey;
 use tokio::runtime::Handle;
 
-/// The timeout for sending one batch to the collector.
-const TIMEOUT: Duration = Duration::from_secs(5);
+use crate::plan::Destination;
+use crate::reply::{self, PartialSuccess};
 
 /// Why the connection to a collector cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +29,8 @@ pub enum CollectorError {
     MalformedHeader(PathBuf, usize),
     #[error("cannot set up TLS for the OTLP collector")]
     Tls(#[from] rustls::Error),
+    #[error("cannot load the client certificate for the OTLP collector")]
+    Identity(#[from] keystead_net::tls_error::TlsError),
     #[error("cannot set up OTLP; check the variables that begin with OTEL_")]
     Exporter(#[from] opentelemetry_otlp::ExporterBuildError),
 }
@@ -41,20 +43,28 @@ pub(crate) struct CollectorClient {
     headers: HeaderMap,
     runtime: Handle,
     is_failing: AtomicBool,
+    /// Whether the log already has a partial success. A collector may answer so to every export.
+    has_objected: AtomicBool,
 }
 
 impl CollectorClient {
-    /// Reads the CA and headers files. The client connects when it has something to send.
-    pub(crate) fn new(ca: Option<&Path>, headers: Option<&Path>) -> Result<Self, CollectorError> {
+    /// Reads the destination's files. The client connects when it has something to send.
+    pub(crate) fn new(to: &Destination) -> Result<Self, CollectorError> {
+        let (ca, headers) = (to.ca_file.as_deref(), to.headers_file.as_deref());
         let from_file =
             |path| trusted_cas::from_file(path).ok_or(CollectorError::CaFile(path.into()));
         let roots = ca.map(from_file).transpose()?.unwrap_or_else(trusted_cas::from_system);
-        let connector = client::connector(trusted_cas::client_config(roots)?);
+        let mut config = trusted_cas::client_config(roots)?;
+        if let Some((chain, key)) = &to.identity {
+            let own = tls::load_certified_key(chain, key, &tls::provider())?;
+            config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
+        }
         Ok(Self {
-            client: Arc::new(HyperClient::new(connector, TIMEOUT, None)),
+            client: Arc::new(HyperClient::new(client::connector(config), to.timeout, None)),
             headers: headers.map(read_headers).transpose()?.unwrap_or_default(),
             runtime: Handle::current(),
             is_failing: AtomicBool::new(false),
+            has_objected: AtomicBool::new(false),
         })
     }
 }
@@ -66,8 +76,20 @@ impl HttpClient for CollectorClient {
         let (client, url) = (self.client.clone(), request.uri().clone());
         let response = self.runtime.spawn(async move { client.send_bytes(request).await }).await?;
         let failure = match &response {
-            Ok(response) if response.status().is_success() => None,
-            Ok(response) => Some(format!("status {}", response.status())),
+            Ok(response) if response.status().is_success() => {
+                let objection = reply::partial_success(response);
+                let is_repeated = self.has_objected.swap(objection.is_some(), Ordering::Relaxed);
+                if let Some(PartialSuccess { rejected, message }) = objection
+                    && !is_repeated
+                {
+                    tracing::warn!(
+                        %url, rejected, reason = message,
+                        "the OTLP collector objects to a part of the data"
+                    );
+                }
+                None
+            }
+            Ok(response) => Some(reply::refusal(response)),
             Err(error) => Some(innermost_message(&**error)),
         };
         match (self.is_failing.swap(failure.is_some(), Ordering::Relaxed), failure) {

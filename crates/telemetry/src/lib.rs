@@ -4,14 +4,18 @@
 mod buckets;
 mod collector;
 mod otlp;
+mod plan;
 mod recorder;
+mod reply;
 mod trace;
+mod variables;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use metrics_util::layers::FanoutBuilder;
 
 pub use collector::CollectorError;
-pub use otlp::{Exporters, OtlpSettings};
+pub use otlp::Exporters;
+pub use plan::OtlpSettings;
 pub use trace::{RequestTrace, TRACEPARENT_HEADER};
 
 /// The metrics of this process.
@@ -32,12 +36,11 @@ impl Metrics {
             .expect("invariant: there are buckets")
             .build_recorder();
         let prometheus = recorder.handle();
-        match exporters {
+        match exporters.and_then(Exporters::recorder) {
             None => metrics::set_global_recorder(recorder).ok()?,
-            Some(exporters) => {
+            Some(otlp) => {
                 let both = FanoutBuilder::default().add_recorder(recorder);
-                metrics::set_global_recorder(both.add_recorder(exporters.recorder()).build())
-                    .ok()?;
+                metrics::set_global_recorder(both.add_recorder(otlp).build()).ok()?;
             }
         }
         let process = metrics_process::Collector::default();
