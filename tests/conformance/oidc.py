@@ -150,7 +150,7 @@ class Site:
                 self.wfile.write(body)
 
             def do_POST(self):
-                form = self.rfile.read(int(self.headers["Content-Length"])).decode()
+                form = self.rfile.read(int(self.headers["Content-Length"])).decode(errors="replace")
                 form = dict(urllib.parse.parse_qsl(form, keep_blank_values=True))
                 answer = site.forms.get(self.path, lambda _: (404, {}))
                 status, said = answer(form)

@@ -7,6 +7,7 @@ mod audit;
 mod backup;
 mod break_glass;
 mod cluster;
+mod cluster_creation;
 mod completions_and_man;
 mod config_check;
 mod credentials;
@@ -39,7 +40,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_aws_client::ServiceError;
-use keystead_config::redact;
+use keystead_config::{outbound_proxy_from_env, redact};
+use keystead_net::outbound::OutboundProxy;
 use keystead_server::build_info;
 use rustix::fs::Mode;
 use tokio::runtime::Builder;
@@ -165,6 +167,10 @@ pub fn run(commit: &'static str) -> ExitCode {
         _ => exit::FAILED,
     };
     let result = runtime.block_on(async {
+        // `diagnose` must work with invalid settings, and calls no other service.
+        if !matches!(arguments.command, Command::Diagnose(_)) {
+            OutboundProxy::set_current(outbound_proxy_from_env()?);
+        }
         match arguments.command {
             Command::Explain(arguments) => {
                 let allowed = explain::explain(arguments).await?;

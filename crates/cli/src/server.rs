@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use futures::FutureExt;
 use keystead_config::{Config, LOCAL_CONFIG, SYSTEM_CONFIG, path_exists};
+use keystead_net::outbound::OutboundProxy;
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
 
 use crate::logging;
@@ -32,7 +33,13 @@ impl ConfigArguments {
     pub fn harden_and_load(&self) -> Result<Config> {
         logging::install(false);
         harden_process();
-        Config::load(self.path())
+        self.load_and_set_proxy()
+    }
+
+    fn load_and_set_proxy(&self) -> Result<Config> {
+        let config = Config::load(self.path())?;
+        OutboundProxy::set_current(config.outbound_proxy.clone());
+        Ok(config)
     }
 }
 
@@ -43,7 +50,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     let (signals, mut late, hangups) =
         (ShutdownSignals::watch()?, ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
-    let config = Config::load(arguments.path())?;
+    let config = arguments.load_and_set_proxy()?;
     let sealed =
         keystead_node::production::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.recv().now_or_never().is_some();

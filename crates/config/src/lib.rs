@@ -8,8 +8,10 @@ mod audit;
 mod client_ca;
 pub mod declared;
 mod external;
+mod listen;
 mod oidc;
 mod otlp;
+mod outbound;
 mod proxies;
 mod quotas;
 mod read;
@@ -28,6 +30,7 @@ use anyhow::{Context, Result, bail};
 use keystead_lifecycle::backup::CopyDestination;
 use keystead_lifecycle::seals::AutomaticSeals;
 use keystead_net::client_certificate::ClientCaConfig;
+use keystead_net::outbound::OutboundProxy;
 use keystead_net::proxies::ProxyOptions;
 use keystead_oidc::{IssuerConfig, parse_secure_url};
 use keystead_raft::ReadConsistency;
@@ -41,6 +44,7 @@ use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 pub use audit::AuditConfig;
 pub use external::ExternalConfig;
+pub use outbound::outbound_proxy_from_env;
 pub use read::{is_plausible_path, parse_duration};
 pub use redacted_config::RedactedConfig;
 
@@ -85,6 +89,8 @@ pub struct Config {
     /// The seals that the node opens automatically; empty if operators must unseal it.
     pub seals: AutomaticSeals,
     pub backups: Option<BackupConfig>,
+    /// The Region and the endpoint of the S3 storage that has backups.
+    pub backup_store: (Option<String>, Option<String>),
     pub audit: AuditConfig,
     /// How often the node writes to the replicated state when each key was last used.
     pub usage_report_interval: Duration,
@@ -101,7 +107,9 @@ pub struct Config {
     /// Security checks that are off by default, because earlier releases did not have them.
     pub security: SecuritySettings,
     /// The OpenTelemetry collector to which the node sends metrics and traces.
-    pub otlp: Option<OtlpSettings>,
+    pub otlp: OtlpSettings,
+    /// The HTTP proxy through which the node reaches other services.
+    pub outbound_proxy: Option<OutboundProxy>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: ExternalConfig,
 }
@@ -135,6 +143,8 @@ pub struct ClusterConfig {
     pub join_secret_file: Option<PathBuf>,
     /// The number of new nodes to wait for before a cluster is bootstrapped automatically.
     pub bootstrap_expect: Option<usize>,
+    /// Whether the new nodes also wait for `keystead cluster create`.
+    pub creates_on_request: bool,
     /// Whether to join as a learner, which does not vote.
     pub learner: bool,
     /// Whether this node issues tokens with which operators can unseal other members.
@@ -174,6 +184,7 @@ impl Config {
             warnings
                 .extend(keystead_net::tls::certificate_warnings(certificate).into_iter().flatten());
         }
+        warnings.extend(self.otlp.warnings());
         let unsafe_settings = self.security.unsafe_settings();
         warnings
             .extend(unsafe_settings.map(|off| format!("set {} = true: {}", off.setting, off.risk)));
@@ -184,7 +195,7 @@ impl Config {
         let read = SettingsReader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
         let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let tls = read_cert_and_key_paths(&read, "tls")?;
-        let clients = read.address("listen", "clients")?.unwrap_or_else(|| loopback(9470));
+        let clients = listen::read_address(&read, "listen", "clients")?.unwrap_or_else(|| loopback(9470));
         refuse_plain_http(clients, tls.is_some(), read.flag("listen", "allow_plain_http")?)?;
         let client_authorities = client_ca::read_client_cas(&read)?;
         if tls.is_none() && !client_authorities.is_empty() {
@@ -198,11 +209,10 @@ impl Config {
                 .parse_with("", "shutdown_grace", parse_duration)?
                 .unwrap_or(DEFAULT_SHUTDOWN_GRACE),
             client_addr: clients,
-            monitoring_addr: read
-                .address("listen", "operations")?
+            monitoring_addr: listen::read_address(&read, "listen", "operations")?
                 .unwrap_or_else(|| loopback(9472)),
-            member_addr: read.address("listen", "peers")?,
-            region_addr: read.address("listen", "regions")?,
+            member_addr: listen::read_address(&read, "listen", "peers")?,
+            region_addr: listen::read_address(&read, "listen", "regions")?,
             cluster: read_cluster(&read)?,
             read_consistency: read_consistency(&read)?,
             proxies: proxies::read_proxies(&read)?,
@@ -211,6 +221,7 @@ impl Config {
             client_cas: client_authorities,
             seals: seals::read_seals(&read)?,
             backups: read_backups(&read)?,
+            backup_store: read_backup_store(&read)?,
             audit: audit::read_audit(&read)?,
             usage_report_interval: read_duration_in_keys_section(
                 &read,
@@ -233,6 +244,7 @@ impl Config {
                 require_publish_permission: read.flag("security", "require_publish_permission")?,
             },
             otlp: otlp::read_otlp(&read)?,
+            outbound_proxy: outbound::read_proxy(&read)?,
             external: ExternalConfig::read(&read)?,
         })
     }
@@ -244,6 +256,14 @@ pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }
 
+fn read_backup_store(read: &SettingsReader) -> Result<(Option<String>, Option<String>)> {
+    let endpoint = read.text("backup", "s3_endpoint")?;
+    if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
+        bail!("backup.s3_endpoint = {url:?} must use https, or http on the loopback address");
+    }
+    Ok((read.text("backup", "s3_region")?, endpoint))
+}
+
 fn read_backups(read: &SettingsReader) -> Result<Option<BackupConfig>> {
     let every =
         read.parse_with("backup", "every", parse_duration)?.unwrap_or(DEFAULT_BACKUP_INTERVAL);
@@ -252,11 +272,7 @@ fn read_backups(read: &SettingsReader) -> Result<Option<BackupConfig>> {
         bail!("backup.every and backup.keep must be greater than zero");
     }
     let folder = read.path("backup", "folder")?;
-    let (region, endpoint) =
-        (read.text("backup", "s3_region")?, read.text("backup", "s3_endpoint")?);
-    if let Some(url) = endpoint.as_ref().filter(|url| parse_secure_url(url).is_none()) {
-        bail!("backup.s3_endpoint = {url:?} must use https, or http on the loopback address");
-    }
+    let (region, endpoint) = read_backup_store(read)?;
     let place = |text: String| {
         let text = if text.starts_with("s3://") {
             text
@@ -291,6 +307,7 @@ fn read_cluster(read: &SettingsReader) -> Result<ClusterConfig> {
         seeds: read.string_list("cluster", "seeds")?,
         join_secret_file: read.path("cluster", "join_secret")?,
         bootstrap_expect: read.number("cluster", "expect")?,
+        creates_on_request: read.flag("cluster", "create_on_request")?,
         learner: read.flag("cluster", "learner")?,
         may_unseal_members: read.flag("cluster", "unseal_members")?,
     };
@@ -344,7 +361,7 @@ fn read_admin(
 ) -> Result<Option<AdminConfig>> {
     let (client_ca, own) =
         (read.path("admin", "client_ca")?, read_cert_and_key_paths(read, "admin")?);
-    let Some(listen) = read.address("admin", "listen")? else {
+    let Some(listen) = listen::read_address(read, "admin", "listen")? else {
         if client_ca.is_some() || own.is_some() {
             bail!("[admin] requires admin.listen, such as listen = \"0.0.0.0:9473\"");
         }

@@ -12,11 +12,17 @@ pub const SETTINGS: &[Setting] = &[
     ("listen", "operations", "address for health, readiness and metrics; default: 127.0.0.1:9472"),
     ("listen", "peers", "address for other members; required for a cluster of several nodes"),
     ("listen", "regions", "address for other Regions; default: none"),
+    ("listen", "dual_stack", "0.0.0.0 also takes IPv6, if the machine has it; default: false"),
     ("listen", "allow_plain_http", "accept clients on other machines without TLS; default: false"),
     ("cluster", "advertise", "host and port at which other members reach this node"),
     ("cluster", "seeds", "hosts and ports of members to join"),
     ("cluster", "join_secret", "file with at least 32 random characters, the same on all nodes"),
     ("cluster", "expect", "number of new nodes that create a cluster automatically"),
+    (
+        "cluster",
+        "create_on_request",
+        "with expect: create a cluster only after `keystead cluster create`; default: false",
+    ),
     ("cluster", "learner", "join without a vote; default: false"),
     (
         "cluster",
@@ -28,6 +34,8 @@ pub const SETTINGS: &[Setting] = &[
     ("proxies", "trusted", "addresses and CIDR ranges of trusted proxies"),
     ("proxies", "protocol", "trusted proxies send the PROXY protocol, version 2; default: false"),
     ("proxies", "forwarded", "trusted proxies send X-Forwarded-For; default: false"),
+    ("outbound", "proxy", "HTTP proxy for HTTPS connections to other services; default: none"),
+    ("outbound", "no_proxy", "domains, addresses and CIDR ranges that are reached without it"),
     ("tls", "certificate", "PEM file with the certificate chain for clients"),
     ("tls", "key", "PEM file with its private key"),
     (
@@ -70,7 +78,7 @@ pub const SETTINGS: &[Setting] = &[
     (
         "otlp",
         "endpoint",
-        "URL of a collector that gets metrics and traces by OTLP/HTTP; default: none",
+        "URL of a collector that gets metrics and traces by OTLP/HTTP; default: OTEL_EXPORTER_OTLP_ENDPOINT",
     ),
     (
         "otlp",
@@ -147,11 +155,12 @@ pub const TABLE_ARRAY_SETTINGS: &[Setting] = &[
     ("xks_proxy", "address", "host and port to connect to; default: the endpoint's host, port 443"),
     ("xks_proxy", "ca_file", "PEM file with the CA of its certificate; default: the system's"),
     ("xks_proxy", "vpc_endpoint_service", "XksProxyVpcEndpointServiceName that stands for it"),
-    ("xks_proxy", "timeout", "time for one call, 10ms to 5s; default: 250ms"),
+    ("xks_proxy", "timeout", "time for each of a call's two tries, 10ms to 5s; default: 250ms"),
     ("hsm", "cluster_id", "CloudHsmClusterId that stands for the token; required"),
     ("hsm", "accounts", "accounts that may use the token, or `*` for all; required"),
     ("hsm", "module", "PKCS#11 library of the token; required"),
     ("hsm", "token", "label of the token; required"),
+    ("hsm", "user", "user of a token whose PIN is `user:password`, such as CloudHSM"),
     ("hsm", "trust_anchor_file", "file that TrustAnchorCertificate must equal; default: any text"),
     (
         "hsm",

@@ -1,10 +1,13 @@
 //! The lifecycle of a node: start, seals, membership, backups, recovery and scheduled work.
 #![forbid(unsafe_code)]
 
+#[cfg(any(feature = "kms-seal", feature = "s3"))]
+mod aws_defaults;
 pub mod backup;
 pub mod backup_copies;
 pub mod backup_folder;
 mod backup_owner;
+pub mod backup_search;
 pub mod boot;
 pub mod cluster;
 mod diverged_state;

@@ -1,5 +1,5 @@
-//! The HTTP/1.1 client for calls to other services. It follows no redirects and uses no proxy.
-//! Callers set the timeouts.
+//! The HTTP/1.1 client for calls to other services. It follows no redirects, and uses only the
+//! proxy of `outbound`. Callers set the timeouts.
 
 use std::error::Error;
 use std::io;
@@ -9,7 +9,6 @@ use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
@@ -17,6 +16,7 @@ use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceExt};
 
 use crate::cause::innermost_message;
+use crate::outbound::TcpConnector;
 
 /// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ pub enum PooledRequestError {
 }
 
 #[derive(Clone)]
-pub struct PooledClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+pub struct PooledClient(Client<HttpsConnector<TcpConnector>, Full<Bytes>>);
 
 impl PooledClient {
     /// Creates a client. If `name` is set, certificates must match it instead of the URL's host.
@@ -52,7 +52,7 @@ impl PooledClient {
         }
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
-        Self(builder.build(connector.enable_http1().wrap_connector(tcp_connector())))
+        Self(builder.build(connector.enable_http1().wrap_connector(TcpConnector)))
     }
 
     /// Sends an idempotent request and returns the status and body. Fails if the body exceeds
@@ -106,15 +106,8 @@ pub async fn connect(
 }
 
 /// Returns a connector for `http` and `https` URLs.
-pub fn connector(tls: ClientConfig) -> HttpsConnector<HttpConnector> {
-    (tcp_connector(), tls).into()
-}
-
-fn tcp_connector() -> HttpConnector {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    tcp
+pub fn connector(tls: ClientConfig) -> HttpsConnector<TcpConnector> {
+    (TcpConnector, tls).into()
 }
 
 fn connect_error(error: &(dyn Error + 'static)) -> RequestError {

@@ -9,6 +9,7 @@ pub mod client_certificate;
 mod delegate_async_write;
 pub mod listener;
 mod metered;
+pub mod outbound;
 pub mod pem;
 pub mod proxies;
 pub mod read_timeout;

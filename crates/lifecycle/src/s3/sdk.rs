@@ -1,20 +1,31 @@
 //! The client, by the AWS SDK.
 
 use std::error::Error;
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
+use crate::aws_defaults::aws_defaults;
 use crate::backup::S3Location;
+use aws_config::Region;
 use aws_config::timeout::TimeoutConfig;
-use aws_config::{BehaviorVersion, Region};
 use aws_sdk_s3::Client;
 use aws_sdk_s3::config::{RequestChecksumCalculation, ResponseChecksumValidation};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::primitives::ByteStream;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use keystead_net::cause::root_cause;
+use md5::{Digest, Md5};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long one attempt waits for the store's answer. The SDK makes three, and itself ends a transfer
+/// that stalls.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// An upload also gets the time that it takes at this rate.
+const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
+/// Other stores than AWS's need some Region for the signature, but most do not care which.
+const DEFAULT_REGION: &str = "us-east-1";
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest object that S3 accepts in a single upload.
 const MAX_OBJECT_BYTES: u64 = 5 << 30;
@@ -32,21 +43,19 @@ impl Bucket {
     /// # Errors
     /// Never fails. It returns a `Result` because its stub in builds without the feature `s3` does.
     pub async fn open(place: &S3Location) -> io::Result<Self> {
-        let timeouts = TimeoutConfig::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .operation_timeout(OPERATION_TIMEOUT);
-        let mut found =
-            aws_config::defaults(BehaviorVersion::latest()).timeout_config(timeouts.build());
+        let mut found = aws_defaults().timeout_config(timeouts(0));
         if let Some(region) = &place.region {
             found = found.region(Region::new(region.clone()));
         }
-        let mut config = aws_sdk_s3::config::Builder::from(&found.load().await)
+        let found = found.load().await;
+        let mut config = aws_sdk_s3::config::Builder::from(&found)
             // Not every S3-compatible store supports the newer checksums.
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .response_checksum_validation(ResponseChecksumValidation::WhenRequired);
         if let Some(endpoint) = &place.endpoint {
             // Use path-style URLs, as not every S3-compatible store has a host name per bucket.
             config = config.endpoint_url(endpoint).force_path_style(true);
+            config = config.region(found.region().cloned().unwrap_or(Region::new(DEFAULT_REGION)));
         }
         let (bucket, prefix) = (place.bucket.clone(), place.prefix.clone());
         Ok(Self { client: Client::from_conf(config.build()), bucket, prefix })
@@ -54,8 +63,18 @@ impl Bucket {
 
     /// Lists the objects directly under the prefix.
     pub async fn list_names(&self) -> io::Result<Vec<String>> {
+        self.list(Some("/")).await
+    }
+
+    /// Lists all objects under the prefix, by their paths from there.
+    pub async fn list_paths(&self) -> io::Result<Vec<String>> {
+        self.list(None).await
+    }
+
+    async fn list(&self, delimiter: Option<&str>) -> io::Result<Vec<String>> {
         let listing = self.client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
-        let (mut pages, mut names) = (listing.delimiter("/").into_paginator().send(), Vec::new());
+        let listing = listing.set_delimiter(delimiter.map(str::to_owned));
+        let (mut pages, mut names) = (listing.into_paginator().send(), Vec::new());
         while let Some(page) = pages.next().await {
             let page = page.map_err(to_io_error)?;
             let keys = page.contents().iter().filter_map(|object| object.key());
@@ -78,21 +97,21 @@ impl Bucket {
         Ok(head)
     }
 
+    pub async fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        let request = self.client.get_object().bucket(&self.bucket).key(self.object_key(name));
+        let body = request.send().await.map_err(to_io_error)?.body;
+        Ok(body.collect().await.map_err(io::Error::other)?.to_vec())
+    }
+
     pub async fn put(&self, name: &str, from: &Path) -> io::Result<()> {
-        if tokio::fs::metadata(from).await?.len() > MAX_OBJECT_BYTES {
+        let (bytes, path) = (tokio::fs::metadata(from).await?.len(), from.to_owned());
+        if bytes > MAX_OBJECT_BYTES {
             return Err(io::Error::other("S3 takes no objects above 5 GiB in one piece"));
         }
+        let checksum = tokio::task::spawn_blocking(move || content_md5(std::fs::File::open(path)?));
+        let checksum = checksum.await.map_err(io::Error::other)??;
         let body = ByteStream::from_path(from).await.map_err(io::Error::other)?;
-        let (client, key) = (&self.client, self.object_key(name));
-        client
-            .put_object()
-            .bucket(&self.bucket)
-            .key(key)
-            .body(body)
-            .send()
-            .await
-            .map_err(to_io_error)?;
-        Ok(())
+        self.upload(name, (body, bytes, checksum), &[]).await
     }
 
     pub async fn put_bytes(
@@ -101,10 +120,22 @@ impl Bucket {
         bytes: Vec<u8>,
         metadata: &[(&str, &str)],
     ) -> io::Result<()> {
+        let (length, checksum) = (bytes.len() as u64, content_md5(&bytes[..])?);
+        self.upload(name, (bytes.into(), length, checksum), metadata).await
+    }
+
+    async fn upload(
+        &self,
+        name: &str,
+        (body, bytes, checksum): (ByteStream, u64, String),
+        metadata: &[(&str, &str)],
+    ) -> io::Result<()> {
         let request = self.client.put_object().bucket(&self.bucket).key(self.object_key(name));
         let request =
             metadata.iter().fold(request, |request, (name, value)| request.metadata(*name, *value));
-        request.body(bytes.into()).send().await.map(drop).map_err(to_io_error)
+        let config = aws_sdk_s3::config::Builder::default().timeout_config(timeouts(bytes));
+        let request = request.body(body).content_md5(checksum).customize().config_override(config);
+        request.send().await.map(drop).map_err(to_io_error)
     }
 
     pub async fn remove(&self, name: &str) -> io::Result<()> {
@@ -115,6 +146,27 @@ impl Bucket {
 
     fn object_key(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
+    }
+}
+
+/// Returns the timeouts of a request with a body of this size.
+fn timeouts(bytes: u64) -> TimeoutConfig {
+    TimeoutConfig::builder()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .read_timeout(ANSWER_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND))
+        .operation_timeout(OPERATION_TIMEOUT)
+        .build()
+}
+
+/// Returns the header `Content-MD5`. Buckets with Object Lock need a checksum, and all stores know
+/// this one.
+fn content_md5(mut contents: impl Read) -> io::Result<String> {
+    let (mut hash, mut buffer) = (Md5::new(), vec![0; 1 << 16]);
+    loop {
+        match contents.read(&mut buffer)? {
+            0 => return Ok(STANDARD.encode(hash.finalize())),
+            read => hash.update(&buffer[..read]),
+        }
     }
 }
 

@@ -6,8 +6,8 @@ use std::fmt::Display;
 use std::thread;
 use std::time::Duration;
 
+use aws_config::Region;
 use aws_config::timeout::TimeoutConfig;
-use aws_config::{BehaviorVersion, Region};
 use aws_sdk_kms::Client;
 use aws_sdk_kms::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_kms::primitives::Blob;
@@ -16,6 +16,8 @@ use keystead_net::cause::root_cause;
 use tokio::runtime::Builder;
 use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
+
+use crate::aws_defaults::aws_defaults;
 
 /// The encryption context entry that holds the seal's id, so that the other KMS logs the id.
 const ENCRYPTION_CONTEXT_KEY: &str = "keystead:seal";
@@ -78,9 +80,8 @@ impl KmsKey {
 
     async fn client(&self) -> Client {
         let timeouts = TimeoutConfig::builder().operation_timeout(OPERATION_TIMEOUT).build();
-        let found = aws_config::defaults(BehaviorVersion::latest())
-            .region(Region::new(self.region.clone()))
-            .timeout_config(timeouts);
+        let found =
+            aws_defaults().region(Region::new(self.region.clone())).timeout_config(timeouts);
         let mut config = aws_sdk_kms::config::Builder::from(&found.load().await);
         // Always set this, even to `None`: an endpoint from the environment may be this cluster.
         config.set_endpoint_url(self.endpoint.clone());
