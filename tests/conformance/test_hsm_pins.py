@@ -32,14 +32,14 @@ pytestmark = pytest.mark.skipif(not os.path.exists(MODULE), reason="SoftHSM is n
 
 
 @contextlib.contextmanager
-def sharing(folder, tries, **environment):
+def sharing(folder, tries, twin=None, **environment):
     """A node with two accounts, and a token that locks itself after so many wrong PINs."""
     module, source = folder / "token.so", pathlib.Path(__file__).with_name("counting_token.c")
     defined = {"TRIES": tries, "MODULE": MODULE, "COUNTER": str(folder / "wrong-pins")}
     flags = [f"-D{name}={json.dumps(value)}" for name, value in defined.items()]
     subprocess.run(["cc", "-shared", "-fPIC", *flags, "-o", module, source, "-ldl"], check=True)
     shared = ENTRY | {"module": str(module), "accounts": "*"}
-    entries = [shared, shared | {"cluster_id": TWIN}]
+    entries = [shared, shared | {"cluster_id": TWIN} | (twin or {})]
     entries.append(ENTRY | {"cluster_id": OTHER, "token": "other", "accounts": "*"})
     with (folder / "hsm.toml").open("w") as file:
         for entry in entries:
@@ -93,6 +93,13 @@ def test_a_disconnected_store_can_connect_again(tmp_path):
         assert results == [WRONG, REFUSED, REFUSED]
         # That login has reset the token's count.
         assert attempt(new_store(careless), PIN) == CONNECTED
+
+
+def test_the_login_of_another_user_allows_no_further_try(tmp_path):
+    with sharing(tmp_path, tries=5, twin={"user": "second"}) as (_, owner, careless):
+        new_store(owner).connect()
+        store = new_store(careless, TWIN)
+        assert [attempt(store, f"wrong-pin-{number}") for number in range(2)] == [WRONG, REFUSED]
 
 
 def test_a_move_to_the_token_is_a_try(tmp_path):

@@ -9,7 +9,7 @@ from expect import refused, refused_saying
 from key_stores import CLOSED, HASTY, MISNAMED, Store, decrypt, encrypt, external
 from node import serving
 from proxy_faults import check_failure, failing_calls
-from xks_proxy import ANY_CALL, as_json, fleet, replace
+from xks_proxy import ANY_CALL, Cut, as_json, fleet, replace, response
 
 FAULTS = {name: fault for name, (fault, _) in ANY_CALL.items()}
 UNREACHABLE = "XksProxyUriUnreachableException"
@@ -65,6 +65,45 @@ def test_a_proxy_that_cannot_be_asked(kms, backends):
     for endpoint, words in [(CLOSED, "refused"), (MISNAMED, "TLS"), (HASTY, "within 250 ms")]:
         with refused_saying(UNREACHABLE, words):
             Store(kms, external(XksProxyUriEndpoint=endpoint, XksProxyUriPath="/silent/kms/xks/v1"))
+    over.set()
+
+
+@pytest.mark.parametrize("how", ["silence", "half an answer"])
+def test_a_call_without_an_answer_gets_one_more_try(tmp_path, backends, how):
+    proxy, over, name = backends.proxy, threading.Event(), f"retry-{len(how)}"
+
+    def miss(key, count):
+        left = iter(range(count))
+
+        def fault(request, reply, last):
+            if next(left, None) is None:
+                return reply
+            if how == "silence":
+                return over.wait() and None
+            return Cut(response(200, as_json(reply))[:-5])
+
+        proxy.faults[key] = fault
+        proxy.requests[key].clear()
+
+    with serving(tmp_path, {"xks_proxy": [proxy.setting(HASTY, timeout="1s")]}) as server:
+        kms, asked = server.client(), external(XksProxyUriEndpoint=HASTY)
+        miss(asked["CustomKeyStoreName"], 1)
+        store = Store(kms, asked).connect()
+        miss(name, 1)
+        key = store.key(XksKeyId=name)
+        miss(name, 1)
+        blob = encrypt(kms, key)
+        miss(name, 1)
+        assert decrypt(kms, blob) == b"secret"
+        miss(name, 2)
+        with refused("KMSInvalidStateException"):
+            decrypt(kms, blob)
+        assert len(proxy.requests[name]) == 2
+        # An error is an answer.
+        proxy.faults[name] = FAULTS["AccessDeniedException"]
+        with refused("KMSInvalidStateException"):
+            decrypt(kms, blob)
+        assert len(proxy.requests[name]) == 3
     over.set()
 
 

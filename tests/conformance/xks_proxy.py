@@ -82,6 +82,10 @@ def response(status, body, headers=""):
     return f"HTTP/1.1 {status} X\r\n{headers}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
 
+class Cut(bytes):
+    """Bytes for the wire, after which the proxy hangs up."""
+
+
 # A fault gets the request, the right reply and the last honest one. It returns members, bytes for
 # the wire, or None to hang up. Here each comes with what the caller of the KMS is told.
 def raw(data):
@@ -221,6 +225,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         reply = self.server.answer(self.path, self.headers, body)
-        self.close_connection = reply is None
+        self.close_connection = reply is None or isinstance(reply, Cut)
         if reply is not None:
             self.wfile.write(reply if isinstance(reply, bytes) else response(200, as_json(reply)))

@@ -124,10 +124,17 @@ fn parse_hsm(entry: &TableArrayEntry<'_>) -> Result<Hsm> {
         std::fs::read_to_string(&path)
             .with_context(|| format!("read hsm.trust_anchor_file {}", path.display()))
     });
+    let user = entry.text("user")?;
+    // The error does not quote the value, because it may contain the password.
+    ensure!(
+        user.is_none_or(|user| !user.is_empty() && !user.contains(':')),
+        "hsm.user must be a name without a colon; the password is the store's KeyStorePassword"
+    );
     let module = expand_home(entry.required_text("module")?)?;
     Ok(Hsm {
         cluster_id: cluster_id.to_owned(),
         token: Token { module, label: entry.required_text("token")?.to_owned() },
+        user: user.map(str::to_owned),
         trust_anchor: trust_anchor.transpose()?,
         timeout: entry.timeout(DEFAULT_HSM_TIMEOUT)?,
         accounts: entry.accounts()?,

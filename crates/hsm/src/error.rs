@@ -58,9 +58,11 @@ pub enum Pkcs11Error {
          such as by `pkcs11-tool --login --keygen --key-type AES:32 --sensitive --label LABEL`"
     )]
     WeakKey(String),
-    /// The token's AES-GCM does not behave as the standard says.
-    #[error("token {0:?} cannot be used: it cannot decrypt its own AES-GCM ciphertext")]
-    BrokenAesGcm(String),
+    /// The token lacks a mechanism, or the mechanism does not behave as the standard says.
+    #[error("the token cannot be used with {mechanism}: {reason}")]
+    UnusableMechanism { mechanism: &'static str, reason: &'static str },
+    #[error("the session with token {0:?} has lost its login")]
+    LoginLost(String),
     #[error("this is no ciphertext of a PKCS#11 token, or one of a later version of Keystead")]
     UnknownFormat,
     #[error(

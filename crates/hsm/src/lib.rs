@@ -2,7 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+mod aes_gcm;
 mod error;
+mod key_creation;
 mod pool;
 mod protocol;
 mod seal_key;
@@ -13,5 +15,4 @@ pub use error::Pkcs11Error;
 pub use pool::{LastLoginFailure, Pool, WORKER_COMMAND};
 pub use protocol::{Failure, Request, Token};
 pub use seal_key::Pkcs11Key;
-pub use token::IV_LEN;
 pub use worker::serve;

@@ -25,7 +25,7 @@ pub(crate) struct OpenSession {
 /// A request to a token. Each `key` field holds a key's label. Every request is safe to retry.
 #[derive(Serialize, Deserialize)]
 pub enum Request {
-    /// Succeeds if the session works.
+    /// Succeeds if the session works and has not lost its login.
     Check,
     /// Returns `[1]` if the token reported a failed login when the session began, else `[0]`.
     CountsWrongPins,
@@ -33,7 +33,7 @@ pub enum Request {
     Find {
         key: String,
     },
-    /// Creates the key unless it exists.
+    /// Creates the key unless it exists, and checks that it can encrypt.
     Generate {
         key: String,
     },
@@ -41,7 +41,7 @@ pub enum Request {
     Destroy {
         key: String,
     },
-    /// Returns IV, ciphertext and tag of AES-GCM.
+    /// Returns the IV (12 or 16 bytes), the ciphertext and the tag of AES-GCM.
     Encrypt {
         key: String,
         plaintext: Vec<u8>,
@@ -50,7 +50,8 @@ pub enum Request {
     /// Decrypts the output of `Encrypt`.
     Decrypt {
         key: String,
-        encrypted: Vec<u8>,
+        iv: Vec<u8>,
+        ciphertext_and_tag: Vec<u8>,
         aad: Vec<u8>,
     },
     Random {
@@ -71,6 +72,8 @@ pub enum Failure {
     Locked(String),
     #[error("The HSM does not have the key material of this key.")]
     NoKey,
+    #[error("The HSM cannot be used with {mechanism}: {reason}.")]
+    UnusableMechanism { mechanism: String, reason: String },
     #[error("The HSM did not answer in time.")]
     TimedOut,
     #[error("The HSM reported an error; the node's log has it.")]
@@ -82,7 +85,7 @@ impl Failure {
     pub fn detail(&self) -> Option<&str> {
         match self {
             Self::Absent(detail) | Self::Locked(detail) | Self::Other(detail) => Some(detail),
-            Self::WrongPin | Self::NoKey | Self::TimedOut => None,
+            Self::WrongPin | Self::NoKey | Self::UnusableMechanism { .. } | Self::TimedOut => None,
         }
     }
 }
@@ -93,6 +96,9 @@ impl From<Pkcs11Error> for Failure {
             Pkcs11Error::NoToken { .. } => Self::Absent(error.to_string()),
             Pkcs11Error::OnePinAttemptLeft(_) | Pkcs11Error::Locked(_) => {
                 Self::Locked(error.to_string())
+            }
+            Pkcs11Error::UnusableMechanism { mechanism, reason } => {
+                Self::UnusableMechanism { mechanism: mechanism.into(), reason: reason.into() }
             }
             _ => Self::Other(error.to_string()),
         }

@@ -1,14 +1,14 @@
 //! The AES key in a PKCS#11 token (such as an HSM) that protects a `pkcs11` seal. It encrypts the
 //! seal's own key, so the seal cannot be opened without access to the token.
 //!
-//! The encrypted seal key is not secret. It has 61 bytes:
+//! The encrypted seal key is not secret. It has 61 or 65 bytes:
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
-//! | 0 | 1 | version, `0x01` |
-//! | 1 | 12 | IV |
-//! | 13 | 32 | the seal's key, encrypted with AES-256-GCM and the caller's AAD |
-//! | 45 | 16 | tag |
+//! | 0 | 1 | version: `0x01` if i is 12, `0x02` if i is 16 |
+//! | 1 | i | IV |
+//! | 1 + i | 32 | the seal's key, encrypted with AES-256-GCM and the caller's AAD |
+//! | 33 + i | 16 | tag |
 //!
 //! Tokens lock after a few wrong PINs, and a sealed node retries constantly. A process therefore
 //! never retries a rejected PIN, and leaves the last attempt before lockout to the operator.
@@ -21,18 +21,17 @@ use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
 use cryptoki::context::Pkcs11;
-use cryptoki::error::Error;
 use cryptoki::object::ObjectHandle;
 use cryptoki::session::Session;
-use cryptoki::slot::Slot;
 use zeroize::Zeroizing;
 
+use crate::aes_gcm::{self, ExpectedIv, IV_LEN, LONG_IV_LEN, TAG_LEN};
 use crate::error::Pkcs11Error;
-use crate::token::{
-    self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_decryption_failure, reject_weak_key,
-};
+use crate::key_creation::{self, KEY_LEN};
+use crate::token;
 
 const VERSION: u8 = 1;
+const LONG_IV_VERSION: u8 = 2;
 
 /// The loaded PKCS#11 modules. The mutex is held during every use of a token, because not every
 /// module is thread-safe and all sessions of a process share one login. A token that hangs
@@ -54,22 +53,19 @@ pub struct Pkcs11Key {
 impl Pkcs11Key {
     /// Creates the key unless the token has one with this label. Only one node should call this.
     pub fn ensure_key(&self) -> Result<(), Pkcs11Error> {
-        self.with_session(Pkcs11::open_rw_session, |session| {
-            if let Some(key) = self.find_key(session)? {
-                return reject_weak_key(session, key, &self.key_label);
-            }
-            token::generate_key(session, &self.key_label)?;
-            Ok(())
+        self.with_session(|session| {
+            key_creation::ensure_key(session, &self.token_label, &self.key_label)
         })
     }
 
     /// Has the token encrypt a seal's key.
     pub fn encrypt(&self, plaintext: &[u8; KEY_LEN], aad: &[u8]) -> Result<Vec<u8>, Pkcs11Error> {
-        self.with_session(Pkcs11::open_ro_session, |session| {
+        self.with_session(|session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key_error())?;
-            reject_weak_key(session, key, &self.key_label)?;
-            let encrypted = token::encrypt(session, &self.token_label, key, plaintext, aad)?;
-            Ok([&[VERSION], &encrypted[..]].concat())
+            key_creation::reject_weak_key(session, key, &self.key_label)?;
+            let encrypted = aes_gcm::encrypt(session, key, ExpectedIv::default(), plaintext, aad)?;
+            let version = if encrypted.iv.len() == IV_LEN { VERSION } else { LONG_IV_VERSION };
+            Ok([vec![version], encrypted.iv, encrypted.ciphertext_and_tag].concat())
         })
     }
 
@@ -80,15 +76,16 @@ impl Pkcs11Key {
         aad: &[u8],
     ) -> Result<Zeroizing<[u8; KEY_LEN]>, Pkcs11Error> {
         let (iv, encrypted) = parse_ciphertext(ciphertext).ok_or(Pkcs11Error::UnknownFormat)?;
-        self.with_session(Pkcs11::open_ro_session, |session| {
+        self.with_session(|session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key_error())?;
-            let decrypted = decrypt(session, key, iv, encrypted, aad).map_err(|cause| {
-                if is_decryption_failure(&cause) {
-                    Pkcs11Error::DecryptionFailed { key: self.key_label.clone(), cause }
-                } else {
-                    cause.into()
-                }
-            })?;
+            let decrypted =
+                aes_gcm::decrypt(session, key, iv, encrypted, aad).map_err(|cause| {
+                    if aes_gcm::is_decryption_failure(&cause) {
+                        Pkcs11Error::DecryptionFailed { key: self.key_label.clone(), cause }
+                    } else {
+                        aes_gcm::explain(cause)
+                    }
+                })?;
             let plaintext = decrypted.first_chunk().ok_or(Pkcs11Error::UnknownFormat)?;
             Ok(Zeroizing::new(*plaintext))
         })
@@ -97,7 +94,6 @@ impl Pkcs11Key {
     /// Runs `work` in a logged-in session.
     fn with_session<T>(
         &self,
-        open: fn(&Pkcs11, Slot) -> Result<Session, Error>,
         work: impl FnOnce(&Session) -> Result<T, Pkcs11Error>,
     ) -> Result<T, Pkcs11Error> {
         let pin = read_pin(&self.pin_file)
@@ -112,7 +108,7 @@ impl Pkcs11Key {
         }
         let done =
             token::find_token(&module.library, &self.token_label).and_then(|(slot, found)| {
-                let session = open(&module.library, slot)?;
+                let session = token::open_session(&module.library, slot)?;
                 if !token::log_in(&session, &found, &pin)? {
                     module.remember_rejected_pin(&self.token_label, &pin);
                     return Err(self.wrong_pin_error());
@@ -176,8 +172,12 @@ fn read_pin(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     Ok(Zeroizing::new(pin.to_vec()))
 }
 
-fn parse_ciphertext(ciphertext: &[u8]) -> Option<([u8; IV_LEN], &[u8])> {
-    let (&version, rest) = ciphertext.split_first()?;
-    let (&iv, encrypted) = rest.split_first_chunk()?;
-    (version == VERSION && encrypted.len() == KEY_LEN + TAG_LEN).then_some((iv, encrypted))
+/// Returns the IV, and the ciphertext with its tag.
+fn parse_ciphertext(ciphertext: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (iv, encrypted) = match ciphertext.split_first()? {
+        (&VERSION, rest) => rest.split_at_checked(IV_LEN)?,
+        (&LONG_IV_VERSION, rest) => rest.split_at_checked(LONG_IV_LEN)?,
+        _ => return None,
+    };
+    (encrypted.len() == KEY_LEN + TAG_LEN).then_some((iv, encrypted))
 }

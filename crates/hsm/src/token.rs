@@ -1,24 +1,15 @@
-//! Calls to a PKCS#11 token: find it, log in, and create and use AES keys.
+//! Finds a PKCS#11 token, logs in to it, and finds its keys.
 
 use std::path::Path;
 
-use cryptoki::context::{CInitializeArgs, CInitializeFlags, Function, Pkcs11};
+use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
 use cryptoki::error::{Error, RvError};
-use cryptoki::mechanism::Mechanism;
-use cryptoki::mechanism::aead::GcmParams;
-use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle};
-use cryptoki::session::{Session, UserType};
+use cryptoki::object::{Attribute, KeyType, ObjectClass, ObjectHandle};
+use cryptoki::session::{Session, SessionState, UserType};
 use cryptoki::slot::{Slot, TokenInfo};
 use cryptoki::types::RawAuthPin;
-use zeroize::Zeroizing;
 
 use crate::error::Pkcs11Error;
-
-pub(crate) const KEY_LEN: usize = 32;
-pub const IV_LEN: usize = 12;
-/// The all-zero placeholder passed to a token that generates the IV itself. Never used as an IV.
-const PLACEHOLDER_IV: [u8; IV_LEN] = [0; IV_LEN];
-pub(crate) const TAG_LEN: usize = 16;
 
 pub(crate) fn load_module(path: &Path) -> Result<Pkcs11, Pkcs11Error> {
     Pkcs11::new(path).map_err(|cause| Pkcs11Error::ModuleLoad { path: path.to_owned(), cause })
@@ -46,6 +37,17 @@ pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenIn
         Some(token) if found.is_empty() => Ok(token),
         Some(_) => Err(Pkcs11Error::SeveralTokens(label.to_owned())),
     }
+}
+
+/// Opens a read-write session, because CloudHSM has no other. A token that refuses it, such as a
+/// write-protected one, gets a read-only session, which is enough to use its keys.
+pub(crate) fn open_session(library: &Pkcs11, slot: Slot) -> Result<Session, Error> {
+    library.open_rw_session(slot).or_else(|error| library.open_ro_session(slot).or(Err(error)))
+}
+
+pub(crate) fn is_logged_in(session: &Session) -> Result<bool, Error> {
+    let state = session.get_session_info()?.session_state();
+    Ok(matches!(state, SessionState::RoUser | SessionState::RwUser))
 }
 
 /// Logs in. Returns `false` for a wrong PIN. Refuses to try if a wrong PIN would lock the token.
@@ -90,96 +92,4 @@ pub(crate) fn find_key(
             Err(Pkcs11Error::SeveralKeys { token, key })
         }
     }
-}
-
-/// Creates a key that cannot leave the token.
-pub(crate) fn generate_key(session: &Session, label: &str) -> Result<ObjectHandle, Error> {
-    let template = [
-        Attribute::Class(ObjectClass::SECRET_KEY),
-        Attribute::KeyType(KeyType::AES),
-        Attribute::ValueLen(KEY_LEN.try_into()?),
-        Attribute::Label(label.into()),
-        Attribute::Token(true),
-        Attribute::Private(true),
-        Attribute::Sensitive(true),
-        Attribute::Extractable(false),
-        Attribute::Encrypt(true),
-        Attribute::Decrypt(true),
-    ];
-    session.generate_key(&Mechanism::AesKeyGen, &template)
-}
-
-/// Rejects a key that could leave the token, or that does not have 256 bits.
-pub(crate) fn reject_weak_key(
-    session: &Session,
-    key: ObjectHandle,
-    label: &str,
-) -> Result<(), Pkcs11Error> {
-    let asked = [AttributeType::Sensitive, AttributeType::Extractable, AttributeType::ValueLen];
-    let weak = |attribute: &Attribute| match attribute {
-        Attribute::Sensitive(sensitive) => !sensitive,
-        Attribute::Extractable(extractable) => *extractable,
-        Attribute::ValueLen(len) => usize::from(*len) != KEY_LEN,
-        _ => false,
-    };
-    if session.get_attributes(key, &asked)?.iter().any(weak) {
-        return Err(Pkcs11Error::WeakKey(label.to_owned()));
-    }
-    Ok(())
-}
-
-/// Encrypts with AES-GCM and returns `IV ‖ ciphertext ‖ tag`. Decrypts the result as a check,
-/// because some tokens use a different IV than they report, or return the IV in another place.
-pub(crate) fn encrypt(
-    session: &Session,
-    token: &str,
-    key: ObjectHandle,
-    plaintext: &[u8],
-    aad: &[u8],
-) -> Result<Vec<u8>, Pkcs11Error> {
-    let mut iv = PLACEHOLDER_IV;
-    session.generate_random_slice(&mut iv)?;
-    let mut encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
-    if let Err(Error::Pkcs11(RvError::MechanismParamInvalid | RvError::ArgumentsBad, _)) = encrypted
-    {
-        // Some tokens, such as AWS CloudHSM, reject an IV that the caller chose. They expect zeros,
-        // which they overwrite with an IV of their own.
-        iv = PLACEHOLDER_IV;
-        encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, plaintext);
-    }
-    let encrypted = encrypted?;
-    match decrypt(session, key, iv, &encrypted, aad) {
-        Ok(decrypted) if *decrypted == plaintext && iv != PLACEHOLDER_IV => {
-            Ok([&iv, &encrypted[..]].concat())
-        }
-        Err(error) if !is_decryption_failure(&error) => Err(error.into()),
-        _ => Err(Pkcs11Error::BrokenAesGcm(token.to_owned())),
-    }
-}
-
-pub(crate) fn decrypt(
-    session: &Session,
-    key: ObjectHandle,
-    mut iv: [u8; IV_LEN],
-    encrypted: &[u8],
-    aad: &[u8],
-) -> Result<Zeroizing<Vec<u8>>, Error> {
-    session.decrypt(&aes_gcm(&mut iv, aad)?, key, encrypted).map(Zeroizing::new)
-}
-
-fn aes_gcm<'a>(iv: &'a mut [u8; IV_LEN], aad: &'a [u8]) -> Result<Mechanism<'a>, Error> {
-    Ok(Mechanism::AesGcm(GcmParams::new(iv, aad, (TAG_LEN * 8).try_into()?)?))
-}
-
-/// Whether an error means that the token cannot decrypt a ciphertext. This includes the generic
-/// errors, because SoftHSM and others return those for a wrong tag.
-pub(crate) fn is_decryption_failure(error: &Error) -> bool {
-    use RvError::{EncryptedDataInvalid, EncryptedDataLenRange, FunctionFailed, GeneralError};
-    matches!(
-        error,
-        Error::Pkcs11(
-            EncryptedDataInvalid | EncryptedDataLenRange | FunctionFailed | GeneralError,
-            Function::Decrypt
-        )
-    )
 }

@@ -8,9 +8,10 @@ use std::os::unix::net::UnixStream;
 use cryptoki::object::{Attribute, AttributeType, ObjectHandle};
 use cryptoki::session::Session;
 
+use crate::aes_gcm::{self, ExpectedIv};
 use crate::error::Pkcs11Error;
 use crate::protocol::{Failure, OpenSession, Request, Response, json_line};
-use crate::token;
+use crate::{key_creation, token};
 
 /// Answers requests until the node disconnects. Standard input is a socket that carries both
 /// requests and responses, because some PKCS#11 libraries print to standard output.
@@ -34,6 +35,9 @@ struct Worker {
     token_label: String,
     session: Session,
     had_wrong_pins_at_open: bool,
+    /// Whether the token reported a login when the session began. Some tokens never report one.
+    was_logged_in: bool,
+    expected_iv: ExpectedIv,
     /// Key handles by label. They are cached because searches slow down with each key in the token.
     handles: HashMap<String, ObjectHandle>,
 }
@@ -42,7 +46,7 @@ impl Worker {
     fn open(OpenSession { token, pin }: OpenSession) -> Result<Self, Failure> {
         let library = token::load_module(&token.module)?;
         let (slot, found) = token::find_token(&library, &token.label)?;
-        let session = library.open_rw_session(slot)?;
+        let session = token::open_session(&library, slot)?;
         if let Some(pin) = pin
             && !token::log_in(&session, &found, pin.as_bytes())?
         {
@@ -51,6 +55,8 @@ impl Worker {
         let has_failed_logins = found.user_pin_count_low() || found.user_pin_final_try();
         Ok(Self {
             token_label: token.label,
+            was_logged_in: token::is_logged_in(&session)?,
+            expected_iv: ExpectedIv::default(),
             session,
             had_wrong_pins_at_open: has_failed_logins,
             handles: HashMap::new(),
@@ -59,19 +65,14 @@ impl Worker {
 
     fn handle_request(&mut self, request: Request) -> Response {
         match request {
-            Request::Check => {
-                self.session.get_session_info()?;
-            }
+            Request::Check => self.check_session()?,
             Request::CountsWrongPins => return Ok(vec![self.had_wrong_pins_at_open.into()]),
             Request::Find { key } => {
                 self.find_key(&key)?.ok_or(Failure::NoKey)?;
             }
             Request::Generate { key } => {
-                let handle = match self.find_key(&key)? {
-                    Some(handle) => handle,
-                    None => token::generate_key(&self.session, &key)?,
-                };
-                token::reject_weak_key(&self.session, handle, &key)?;
+                self.check_session()?;
+                key_creation::ensure_key(&self.session, &self.token_label, &key)?;
             }
             Request::Destroy { key } => {
                 if let Some(handle) = self.find_key(&key)? {
@@ -81,22 +82,27 @@ impl Worker {
             }
             Request::Encrypt { key, plaintext, aad } => {
                 let handle = self.find_key(&key)?.ok_or(Failure::NoKey)?;
-                return Ok(token::encrypt(
-                    &self.session,
-                    &self.token_label,
-                    handle,
-                    &plaintext,
-                    &aad,
-                )?);
+                let encrypted =
+                    aes_gcm::encrypt(&self.session, handle, self.expected_iv, &plaintext, &aad)?;
+                self.expected_iv = encrypted.expected_iv;
+                return Ok([encrypted.iv, encrypted.ciphertext_and_tag].concat());
             }
-            Request::Decrypt { key, encrypted, aad } => {
+            Request::Decrypt { key, iv, ciphertext_and_tag, aad } => {
                 let handle = self.find_key(&key)?.ok_or(Failure::NoKey)?;
-                let (iv, rest) = encrypted.split_first_chunk().ok_or(Pkcs11Error::UnknownFormat)?;
-                return Ok(token::decrypt(&self.session, handle, *iv, rest, &aad)?.to_vec());
+                let decrypted =
+                    aes_gcm::decrypt(&self.session, handle, &iv, &ciphertext_and_tag, &aad);
+                return Ok(decrypted.map_err(aes_gcm::explain)?.to_vec());
             }
             Request::Random { count } => return Ok(self.session.generate_random_vec(count)?),
         }
         Ok(Vec::new())
+    }
+
+    fn check_session(&self) -> Result<(), Pkcs11Error> {
+        if !token::is_logged_in(&self.session)? && self.was_logged_in {
+            return Err(Pkcs11Error::LoginLost(self.token_label.clone()));
+        }
+        Ok(())
     }
 
     fn find_key(&mut self, key: &str) -> Result<Option<ObjectHandle>, Pkcs11Error> {
@@ -109,6 +115,10 @@ impl Worker {
             return Ok(Some(handle));
         }
         let found = token::find_key(&self.session, &self.token_label, key)?;
+        if found.is_none() {
+            // A session without a login sees no private key, and the search reports no error.
+            self.check_session()?;
+        }
         self.handles.extend(found.map(|handle| (key.to_owned(), handle)));
         Ok(found)
     }

@@ -37,6 +37,8 @@ pub struct Proxy {
 pub struct Hsm {
     pub cluster_id: String,
     pub token: Token,
+    /// The user of a token whose PIN has the form `user:password`.
+    pub user: Option<String>,
     /// The trust anchor certificate in PEM.
     pub trust_anchor: Option<String>,
     pub timeout: Duration,
@@ -80,6 +82,15 @@ impl Backends {
 }
 
 impl Hsm {
+    /// Returns the PIN for a store's password. A password that already names the user is the PIN,
+    /// so that existing stores keep working when the operator sets `user`.
+    pub(crate) fn pin(&self, password: String) -> String {
+        match self.user.as_ref().map(|user| format!("{user}:")) {
+            Some(prefix) if !password.starts_with(&prefix) => prefix + &password,
+            _ => password,
+        }
+    }
+
     /// Whether `trust_anchor` equals the configured one, ignoring white space. True if none is set.
     pub fn accepts_trust_anchor(&self, trust_anchor: &str) -> bool {
         let visible = |text: &str| text.bytes().filter(u8::is_ascii_graphic).collect::<Vec<_>>();

@@ -4,7 +4,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use keystead_crypto::double_encryption::OuterLayer;
-use keystead_hsm::{IV_LEN, LastLoginFailure, Pool, Request};
+use keystead_crypto::gcm::TAG_LEN;
+use keystead_hsm::{LastLoginFailure, Pool, Request};
 use keystead_region::metrics;
 use keystead_state::{Backend, KeyStore, View};
 use keystead_types::KeyId;
@@ -57,7 +58,7 @@ impl KeyStoreClient {
                 let hsm = backends.hsm(store.account, backend)?;
                 BackendClient::Hsm(Box::new(Pool::new(
                     hsm.token.clone(),
-                    Some(secret),
+                    Some(hsm.pin(secret)),
                     logins,
                     hsm.timeout,
                 )))
@@ -135,7 +136,8 @@ impl KeyStoreClient {
         let length = plaintext.len();
         let encrypted =
             self.call_hsm(Request::Encrypt { key: key.into(), plaintext, aad: aad.into() }).await?;
-        let outer = encrypted.split_at_checked(IV_LEN).and_then(|(iv, rest)| {
+        let outer = encrypted.len().checked_sub(length + TAG_LEN).and_then(|iv_length| {
+            let (iv, rest) = encrypted.split_at_checked(iv_length)?;
             let (ciphertext, tag) = rest.split_at_checked(length)?;
             let (ciphertext, tag) = (ciphertext.into(), tag.try_into().ok()?);
             Some(OuterLayer { iv: iv.into(), metadata: Vec::new(), ciphertext, tag })
@@ -153,8 +155,14 @@ impl KeyStoreClient {
         if let BackendClient::Proxy(proxy) = &self.kind {
             return self.call("proxy", proxy.decrypt(key, outer, aad, request_metadata)).await;
         }
-        let encrypted = [&outer.iv[..], &outer.ciphertext, &outer.tag].concat();
-        self.call_hsm(Request::Decrypt { key: key.into(), encrypted, aad: aad.into() }).await
+        let ciphertext_and_tag = [&outer.ciphertext[..], &outer.tag].concat();
+        self.call_hsm(Request::Decrypt {
+            key: key.into(),
+            iv: outer.iv,
+            ciphertext_and_tag,
+            aad: aad.into(),
+        })
+        .await
     }
 
     pub async fn check_hsm_has_key(&self, key: &str) -> Result<(), Fault> {

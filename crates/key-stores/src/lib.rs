@@ -104,6 +104,8 @@ impl KeyStoreClients {
             .all()
             .filter(on_token)
             .filter(|other| is_connected(other))
+            // A login resets only the counter of its own user.
+            .filter(|other| self.hsm_of(other).is_some_and(|its| its.user == hsm.user))
             .filter_map(|other| self.new_client(other, keyring).ok())
             .find(|client| !client.has_wrong_pin());
         let (hsm, account) = (hsm.clone(), store.account);

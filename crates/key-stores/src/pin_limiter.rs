@@ -40,8 +40,8 @@ type WrongPinsByAccount = HashMap<AccountId, WrongPins>;
 struct WrongPins {
     /// The times of the wrong PINs within `WINDOW_MS`.
     recent: Vec<UnixMillis>,
-    /// The number of wrong PINs since this node last logged in to the token.
-    count_since_login: usize,
+    /// For each `Hsm::user`, the number of wrong PINs since this node last logged in as that user.
+    count_since_login: HashMap<Option<String>, usize>,
 }
 
 /// A login with a PIN that may be wrong.
@@ -81,7 +81,8 @@ impl PinAttempt {
         if wrong.recent.len() >= MAX_WRONG_PINS {
             return Err(self.log_rejection(Fault::TooManyWrongPins));
         }
-        if wrong.count_since_login >= self.max_failures_without_check() {
+        let count_since_login = wrong.count_since_login.entry(self.hsm.user.clone()).or_default();
+        if *count_since_login >= self.max_failures_without_check() {
             let counts = self.hsm.reports_failed_login().await;
             if counts.inspect_err(|fault| fault.log(self.client.store_id()))? {
                 return Err(self.log_rejection(Fault::HsmReportsFailedLogin));
@@ -91,11 +92,13 @@ impl PinAttempt {
         let mut logged_in = result.is_ok();
         if matches!(result, Err(Fault::Hsm(Failure::WrongPin))) {
             wrong.recent.push(now);
-            wrong.count_since_login += 1;
+            *count_since_login += 1;
             logged_in = self.reset_failure_counter().await;
         }
         if logged_in {
-            accounts.values_mut().for_each(|wrong| wrong.count_since_login = 0);
+            for wrong in accounts.values_mut() {
+                wrong.count_since_login.remove(&self.hsm.user);
+            }
         }
         result.map(|()| self.client)
     }

@@ -132,7 +132,13 @@ impl ProxyClient {
         let body = serde_json::to_vec(&xks::Request { request_metadata, members }).ok();
         let request =
             body.and_then(|body| self.signed_request(route, body)).ok_or(Fault::Internal)?;
-        let response = serde_json::from_slice(&self.send(request).await?);
+        // Like AWS, try once more if no answer arrives: SDKs do not retry the resulting error.
+        // Every call of this API is safe to repeat.
+        let answer = match self.send(request.clone()).await {
+            Err(Fault::TimedOut(_) | Fault::Unreachable(_)) => self.send(request).await,
+            first => first,
+        };
+        let response = serde_json::from_slice(&answer?);
         response.or(Err(Fault::InvalidResponse("it is not the JSON that the API specifies")))
     }
 
