@@ -29,6 +29,10 @@ pub struct RequestMetadata {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aws_principal_arn: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub aws_source_vpc: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aws_source_vpce: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub kms_key_arn: Option<String>,
     pub kms_operation: String,
     pub kms_request_id: String,

@@ -29,6 +29,8 @@ type XksResult<T> = Result<T, ErrorResponse>;
 pub struct XksApi {
     /// Maps each XksKeyId to the id or ARN of its KMS key.
     pub key_ids: BTreeMap<String, String>,
+    /// The KMS key with which health checks encrypt and decrypt. It protects no data.
+    pub health_key: Option<String>,
     pub kms: Kms,
     pub version: &'static str,
 }
@@ -37,11 +39,12 @@ impl XksApi {
     /// Fails if a configured key is not an HMAC_256 key. Ignores errors from DescribeKey, so that
     /// an outage or a key that the proxy may no longer use does not prevent startup.
     pub async fn check_key_specs(&self) -> Result<()> {
-        for key in self.key_ids.values() {
+        let served = self.key_ids.values().map(|key| ("--key", key));
+        for (flag, key) in served.chain(self.health_key.iter().map(|key| ("--health-key", key))) {
             match self.describe(key).await {
                 Ok(found) => ensure!(
                     found["KeySpec"] == HMAC_KEY_SPEC,
-                    "--key {key} is a {} key; create one with the spec {HMAC_KEY_SPEC} and the usage \
+                    "{flag} {key} is a {} key; create one with the spec {HMAC_KEY_SPEC} and the usage \
                      GENERATE_VERIFY_MAC",
                     json_string_field(&found, "KeySpec")
                 ),
@@ -57,14 +60,29 @@ impl XksApi {
         Ok(self.key_ids.get(name).ok_or(KeyNotFoundException)?)
     }
 
-    /// Checks health with DescribeKey, which fails without a quorum or valid proxy credentials.
-    pub async fn health(&self) -> xks::GetHealthStatusResponse {
-        let key = self.key_ids.values().next().map_or("", String::as_str);
-        let health_status = match self.describe(key).await.map_err(|error| error.error_name) {
-            Ok(_) => HealthStatus::Active,
+    /// Encrypts and decrypts with the health key. Without one, only calls DescribeKey, so that the
+    /// audit trail shows no use of a key that AWS has not asked for.
+    pub(super) async fn cluster_health(&self) -> HealthStatus {
+        let checked = if let Some(key) = &self.health_key {
+            let request = xks::Encrypt {
+                plaintext: Blob(b"health check".into()),
+                encryption_algorithm: xks::AES_GCM.into(),
+                additional_authenticated_data: None,
+                ciphertext_data_integrity_value_algorithm: None,
+            };
+            self.encrypt(key, request).await.map(drop)
+        } else {
+            self.describe(self.key_ids.values().next().map_or("", String::as_str)).await.map(drop)
+        };
+        match checked.map_err(|error| error.error_name) {
+            Ok(()) => HealthStatus::Active,
             Err(DependencyTimeoutException | InternalException) => HealthStatus::Unavailable,
             Err(_) => HealthStatus::Degraded,
-        };
+        }
+    }
+
+    pub async fn health(&self) -> xks::GetHealthStatusResponse {
+        let health_status = self.cluster_health().await;
         let cluster = xks::ExternalKeyManager {
             id: "cluster".into(),
             model: "Keystead".into(),

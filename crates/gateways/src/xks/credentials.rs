@@ -8,6 +8,11 @@ use keystead_region::clock;
 use keystead_sigv4::{self as sigv4, ExpectedScope, SigningKey};
 use zeroize::Zeroizing;
 
+use super::refusal::Refusal;
+
+/// The shortest secret that AWS accepts for an external key store.
+const MIN_AWS_SECRET_LEN: usize = 43;
+
 /// An access key id and a secret. During a rotation, the same id may appear with two secrets.
 type Credential = (String, Zeroizing<String>);
 
@@ -38,19 +43,24 @@ impl Credentials {
         }
     }
 
-    /// Whether one of the credentials signed the request. AWS may call from any Region.
-    pub fn is_authentic(&self, request: &sigv4::Request<'_>) -> bool {
-        let Ok(claim) = sigv4::parse(request) else { return false };
+    /// Checks that one of the credentials signed the request. AWS may call from any Region.
+    pub(super) fn authenticate(&self, request: &sigv4::Request<'_>) -> Result<(), Refusal> {
+        let claim = sigv4::parse(request)?;
         let regions = [claim.region];
         let expect = ExpectedScope::new(&regions, &[keystead_xks::SIGV4_SERVICE]);
         // Hide the access key id from `verify`, which applies IAM's rule that an id beginning with
         // `ASIA` needs a session token. The prefix of an XKS id has no meaning.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
         let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
+        let mut refusal = Refusal::UnknownAccessKey;
+        for (_, secret) in entries.iter().filter(|(id, _)| id == claim.access_key_id) {
             let key = SigningKey::derive(secret, claim.scope_date, claim.region, claim.service);
-            sigv4::verify(request, &without_id, &key, clock::now(), &expect).is_ok()
-        })
+            match sigv4::verify(request, &without_id, &key, clock::now(), &expect) {
+                Ok(()) => return Ok(()),
+                Err(rejection) => refusal = rejection.into(),
+            }
+        }
+        Err(refusal)
     }
 }
 
@@ -61,13 +71,15 @@ fn read(path: &Path) -> Result<Vec<Credential>> {
     let credentials = (1..)
         .zip(text.trim_start_matches('\u{feff}').lines().map(str::trim))
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-        .map(|(number, line)| parse(line).with_context(|| format!("--credentials, line {number}")))
+        .map(|(number, line)| {
+            parse(number, line).with_context(|| format!("--credentials, line {number}"))
+        })
         .collect::<Result<Vec<_>>>()?;
     ensure!(!credentials.is_empty(), "the file of --credentials is empty");
     Ok(credentials)
 }
 
-fn parse(line: &str) -> Result<Credential> {
+fn parse(number: usize, line: &str) -> Result<Credential> {
     let words = line.split(|letter: char| letter.is_whitespace() || ":,;\"'".contains(letter));
     let [id, secret] = words.filter(|word| !word.is_empty()).collect::<Vec<_>>()[..] else {
         bail!("expected an access key id, a space and a secret");
@@ -79,10 +91,13 @@ fn parse(line: &str) -> Result<Credential> {
     );
     let is_base64 =
         secret.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
-    // The secret of an external key store has 43 to 64 characters; an IAM secret has 40.
+    // A secret that is too short for AWS still works for other clients, so it only gets a warning.
     ensure!(
         is_base64 && (40..=64).contains(&secret.len()),
-        "a secret has 40 to 64 characters of base64"
+        "a secret has 43 to 64 characters of base64"
     );
+    if secret.len() < MIN_AWS_SECRET_LEN {
+        tracing::warn!(line = number, "a secret in --credentials is too short for AWS");
+    }
     Ok((id.to_owned(), secret.to_owned().into()))
 }

@@ -4,11 +4,19 @@
 //! the cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
 
 mod api;
+mod callers;
+mod client_certificate;
 mod credentials;
 mod kms;
+mod readiness;
+mod refusal;
 mod service;
 
 pub use api::XksApi;
+pub use callers::AllowedCallers;
+pub use client_certificate::ClientCertificateCheck;
 pub use credentials::Credentials;
 pub use kms::Kms;
+pub use readiness::Readiness;
+pub use refusal::RefusalLog;
 pub use service::XksService;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE};
@@ -22,28 +22,48 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::api::XksApi;
+use super::callers::AllowedCallers;
 use super::credentials::Credentials;
+use super::readiness::Readiness;
+use super::refusal::{Refusal, RefusalLog};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct XksService {
     pub path_prefix: String,
     pub credentials: Credentials,
+    pub needs_client_certificate: bool,
+    pub callers: AllowedCallers,
     pub api: XksApi,
+    pub readiness: Readiness,
+    pub refusals: RefusalLog,
+}
+
+#[derive(Clone, Copy)]
+pub struct Peer {
+    address: IpAddr,
+    /// Whether the client showed a certificate, which the TLS handshake has then verified.
+    has_certificate: bool,
 }
 
 impl Service for XksService {
-    type ConnectionInfo = IpAddr;
+    type ConnectionInfo = Peer;
 
-    fn connection_info(&self, peer: IpAddr, _: Option<&ServerConnection>) -> IpAddr {
-        peer
+    fn connection_info(&self, address: IpAddr, tls: Option<&ServerConnection>) -> Peer {
+        Peer { address, has_certificate: tls.is_some_and(|tls| tls.peer_certificates().is_some()) }
     }
 
-    fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> ResponseFuture {
+    fn answer(self: Arc<Self>, request: Request<Incoming>, peer: Peer) -> ResponseFuture {
         Box::pin(async move {
-            // The health check needs no signature, because load balancers cannot sign requests.
+            // These checks need no signature, because load balancers cannot sign requests.
             if request.uri().path() == "/healthz" {
                 return json_response(200, &json!({}));
+            }
+            if request.uri().path() == "/readyz" {
+                // The check runs as a task, so that its result is kept even if the client hangs up.
+                let check = tokio::spawn(async move { self.readiness.is_ready(&self.api).await });
+                let is_ready = check.await.unwrap_or(false);
+                return json_response(if is_ready { 200 } else { 503 }, &json!({}));
             }
             if request.method() != Method::POST {
                 let mut response =
@@ -63,8 +83,9 @@ impl XksService {
     async fn handle(
         &self,
         mut request: Request<Incoming>,
-        peer: IpAddr,
+        peer: Peer,
     ) -> Result<Value, ErrorResponse> {
+        let started = Instant::now();
         let body = read_body(&mut request).await?;
         let (head, _) = request.into_parts();
         let path = head.uri.path();
@@ -77,23 +98,38 @@ impl XksService {
             presigned: None,
             body: &body,
         };
-        if !self.credentials.is_authentic(&signed) {
+        if let Err(refusal) = self.authenticate(&signed, peer) {
+            self.refusals.log(refusal, Some(peer.address));
             return Err(AuthenticationFailedException.into());
         }
-        let xks::Request { request_metadata: metadata, members: () } = parse(&body)?;
-        let result = self.route(path, &metadata, &body).await;
+        let (result, metadata) = match parse(&body) {
+            Ok(xks::Request { request_metadata: metadata, members: () }) => {
+                (self.route(path, &metadata, &body).await, metadata)
+            }
+            Err(error) => (Err(error), xks::RequestMetadata::default()),
+        };
         tracing::info!(
-            %peer,
+            peer = %peer.address,
             path,
             kms_request_id = metadata.kms_request_id,
             kms_operation = metadata.kms_operation,
             kms_key_arn = metadata.kms_key_arn,
             kms_via_service = metadata.kms_via_service,
             aws_principal_arn = metadata.aws_principal_arn,
+            aws_source_vpc = metadata.aws_source_vpc,
+            aws_source_vpce = metadata.aws_source_vpce,
+            duration_ms = started.elapsed().as_micros() as f64 / 1000.0,
             error = result.as_ref().err().map(|error| tracing::field::debug(error.error_name)),
             "XKS request"
         );
         result
+    }
+
+    fn authenticate(&self, request: &sigv4::Request<'_>, peer: Peer) -> Result<(), Refusal> {
+        if self.needs_client_certificate && !peer.has_certificate {
+            return Err(Refusal::NoCertificate);
+        }
+        self.credentials.authenticate(request)
     }
 
     async fn route(
@@ -116,6 +152,7 @@ impl XksService {
             return Err(ValidationException.with_message("awsPrincipalArn or kmsKeyArn is missing"));
         }
         let key = self.api.find_key(name)?;
+        self.callers.check(key, metadata)?;
         Ok(match operation {
             "encrypt" => json!(self.api.encrypt(key, parse(body)?).await?),
             "decrypt" => json!(self.api.decrypt(key, parse(body)?).await?),

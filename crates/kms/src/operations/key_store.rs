@@ -58,6 +58,8 @@ pub(super) fn request_metadata(call: &Call<'_>) -> RequestMetadata {
     let principal = &call.caller.principal;
     RequestMetadata {
         aws_principal_arn: Some(principal.role_arn().unwrap_or_else(|| principal.to_string())),
+        aws_source_vpc: None,
+        aws_source_vpce: None,
         kms_key_arn: None,
         kms_operation: call.operation.to_owned(),
         kms_request_id: call.request_id().to_string(),
