@@ -16,7 +16,12 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes.fromhex("000000 04 00 0000
 SETTINGS = 4
 ALERT = b"\x15"
 # The messages of answers that are not called as their calls are.
-ANSWERS = {"Heartbeat": "AppendResponse", "Ask": "Answer", "FetchSnapshot": "SnapshotPart"}
+ANSWERS = {
+    "Heartbeat": "AppendResponse",
+    "Ask": "Answer",
+    "FetchSnapshot": "SnapshotPart",
+    "Call": "CallMessage",
+}
 TIMEOUT_SECONDS = 10
 HOUR = datetime.timedelta(hours=1)
 

@@ -255,18 +255,26 @@ def test_verify_names_a_cut_end(how):
     with running(size=1) as cluster:
         [node] = cluster.nodes
         key = node.client().create_key()["KeyMetadata"]["KeyId"]
-        kms = node.restart().client()
-        for _ in range(5):
-            kms.describe_key(KeyId=key)
-        with stopped(node):
-            journal = segments(log_of(node, "requests"))[-1]
-            numbers = extent(journal)
-            if how == "removed":
-                remove(journal)
-            else:
-                file = journal.with_suffix(".jsonl")
-                file.write_bytes(b"".join(file.read_bytes().splitlines(keepends=True)[:-3]))
-                numbers = numbers[-3:]
+
+        def stop_with_a_plain_end():
+            """A node that stops slowly may still pack its last segment."""
+            kms = node.start().client()
+            for _ in range(5):
+                kms.describe_key(KeyId=key)
+            assert node.stop() == 0, node.output()
+            return segments(log_of(node, "requests"))[-1].with_suffix(".jsonl").exists()
+
+        assert node.stop() == 0, node.output()
+        eventually(stop_with_a_plain_end, PATIENCE_SECONDS, node.output)
+        journal = segments(log_of(node, "requests"))[-1]
+        numbers = extent(journal)
+        if how == "removed":
+            remove(journal)
+        else:
+            file = journal.with_suffix(".jsonl")
+            file.write_bytes(b"".join(file.read_bytes().splitlines(keepends=True)[:-3]))
+            numbers = numbers[-3:]
+        node.start()
         finding = assert_missing(findings(node), node, numbers)
         if how == "removed":
             assert "was cut off" in finding["detail"]

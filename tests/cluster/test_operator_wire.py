@@ -277,7 +277,8 @@ class TestCalls:
         before = len(trail(node))
         done = command(cluster, node, operator, "cluster", "remove", "nobody")
         assert done.returncode == 1 and 'no member is named "nobody"' in done.stderr
-        [record] = trail(node)[before:]
+        started, record = trail(node)[before:]
+        assert "keysteadStarted" in started["additionalEventData"] and "errorCode" in record
         assert (record["eventName"], record["sourceIPAddress"]) == ("Remove", "127.0.0.1")
 
     def test_a_connection_does_not_keep_a_node_from_ending(self, cluster, operator):

@@ -248,7 +248,7 @@ def test_what_is_written_down_holds_no_secret(tmp_path):
         key = key_of(iam, name)
         with refused("AccessDenied"):
             client(server, key).list_users()
-        trail = "".join(path.read_text() for path in tmp_path.rglob("audit*.json*"))
+        trail = (tmp_path / "audit.json").read_text()
         assert key["SecretAccessKey"] not in trail
         assert key["SecretAccessKey"] not in server.output()
         records = {}

@@ -136,6 +136,7 @@ class TestWhenDue:
         assert (opened["Plaintext"], opened["KeyMaterialId"]) == (b"before", first)
         assert rotations(kms, other) == []
 
+        wait_until(lambda: '"RotateKey"' in clock_node.output())
         events = [json.loads(line) for line in clock_node.output().splitlines() if line[0] == "{"]
         [event] = [event for event in events if event["eventName"] == "RotateKey"]
         assert event["eventType"] == "AwsServiceEvent"

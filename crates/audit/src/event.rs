@@ -258,14 +258,17 @@ impl Event {
         time: UnixMillis,
         details: Parameters,
     ) -> Self {
-        let invoked_by = Some(INTERNAL_CALLER.to_owned());
+        let (invoked_by, id) = (Some(INTERNAL_CALLER.to_owned()), random_event_id(time));
         Self {
+            // Scripts that read the plain file count on these two fields.
+            request_id: Some(AsText(id)),
+            request_parameters: Some(Parameters::new()),
             user_identity: UserIdentity { invoked_by, ..UserIdentity::default() },
             aws_region: Some(AsText(region.clone())),
             read_only: Some(false),
             event_type: EventType::AwsServiceEvent,
             service_event_details: Some(details),
-            ..Self::new(ADMIN_SOURCE, name, random_event_id(time), time, SourceAddress::Internal)
+            ..Self::new(ADMIN_SOURCE, name, id, time, SourceAddress::Internal)
         }
     }
 

@@ -59,6 +59,7 @@ impl Operator {
             },
             event_type: EventType::KeysteadAdminCall,
             request_id: Some(AsText(id)),
+            request_parameters: Some(Parameters::new()),
             read_only: Some(false),
             ..Event::new(ADMIN_SOURCE, operation, id, time, address)
         }
