@@ -55,7 +55,7 @@ pub use model::{
 };
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
-pub use records::CorruptRecord;
+pub use records::UnreadableState;
 pub use rows::{ROW_TAGS, RowChange};
 pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 

@@ -9,7 +9,7 @@ use crate::erasures::{ErasureReport, MaterialDeletion};
 use crate::forward_access_calls::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
-use crate::records::{self, CorruptRecord};
+use crate::records::{self, UnreadableState};
 use crate::request_results::ResultChunk;
 use crate::transition::Transition;
 use crate::view::View;
@@ -451,17 +451,24 @@ impl View {
     pub fn from_rows(
         rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
         applied: u64,
-    ) -> Result<Self, CorruptRecord> {
+    ) -> Result<Self, UnreadableState> {
         let mut view = Self::default();
         for (key, value) in rows {
-            let kind = kind_of(&key).ok_or(CorruptRecord { record_kind: "unknown" })?;
+            let kind = kind_of(&key).ok_or(UnreadableState::CorruptRecord("unknown"))?;
+            // The cluster's row comes first, so before any row that only a newer version knows.
+            if kind.tag == rows::CLUSTER
+                && let Some(proto::ClusterRecord { version, .. }) = decode(&value)
+                && version > crate::CLUSTER_VERSION
+            {
+                return Err(UnreadableState::TooNew(version));
+            }
             // Discard the rows that the Transition would write: they are already stored.
             (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)
-                .ok_or(CorruptRecord { record_kind: kind.name })?;
+                .ok_or(UnreadableState::CorruptRecord(kind.name))?;
         }
         view.applied_index = applied;
         if !view.iam.is_consistent() {
-            return Err(CorruptRecord { record_kind: "incomplete IAM" });
+            return Err(UnreadableState::CorruptRecord("incomplete IAM"));
         }
         Ok(view)
     }

@@ -33,11 +33,17 @@ pub(crate) use related_keys::{
     read_material_id, read_replica, read_revision, revision_record, shared_replica_record,
 };
 
-/// A stored row that this version does not understand.
+/// Stored rows that this version does not understand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("corrupt or unknown {record_kind} record in the state")]
-pub struct CorruptRecord {
-    pub(crate) record_kind: &'static str,
+pub enum UnreadableState {
+    #[error("corrupt or unknown {0} record in the state")]
+    CorruptRecord(&'static str),
+    #[error(
+        "the data needs cluster version {0}, and this program supports up to {max}: start the newer \
+        program that wrote it. The data is not damaged",
+        max = crate::CLUSTER_VERSION
+    )]
+    TooNew(u32),
 }
 
 pub(crate) fn encode_cluster(cluster: &Cluster, clock: UnixMillis) -> Vec<u8> {
