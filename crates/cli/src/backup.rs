@@ -1,7 +1,7 @@
 //! `keystead backup` and `keystead cluster recover`: backups and disaster recovery.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{BufReader, Write};
+use std::io::{self, BufReader, IsTerminal, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,7 +13,8 @@ use keystead_admin_api::proto;
 use keystead_audit::{AsText, Commit, Event, Operator, Parameters};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, WrappedRootKey};
-use keystead_lifecycle::backup::Backup;
+use keystead_lifecycle::backup::{Backup, CopyDestination};
+use keystead_lifecycle::backup_search::{FoundBackup, find_backup};
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{RecoveredNode, RecoverySource};
 use keystead_lifecycle::restore_check;
@@ -45,7 +46,7 @@ pub enum BackupCommand {
     Create {
         #[command(flatten)]
         region: RegionArguments,
-        /// Backup file to create; it must not exist.
+        /// Backup file to create; it must not exist. `-` is standard output.
         #[arg(value_name = "FILE")]
         file: PathBuf,
         /// Back up the state as this node has it, even if it has diverged or has no quorum. It may lack
@@ -88,7 +89,7 @@ pub enum BackupCommand {
     Restore {
         #[command(flatten)]
         root_key_args: RootKeyArguments,
-        /// Backup file.
+        /// Backup file or s3://BUCKET/KEY; of a directory or a prefix, the newest scheduled backup.
         #[arg(value_name = "FILE")]
         file: PathBuf,
         /// Do not ask for confirmation.
@@ -146,14 +147,25 @@ pub async fn run(command: BackupCommand) -> Result<()> {
 }
 
 async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()> {
-    if path.exists() {
+    let is_stdout = path == Path::new("-");
+    if is_stdout && io::stdout().is_terminal() {
+        bail!(
+            "a terminal would alter the backup; redirect the output, and use no `kubectl exec -t`"
+        );
+    }
+    if !is_stdout && path.exists() {
         bail!("{} exists already; nothing was written", path.display());
     }
     let mut client = region.connect().await?;
     let request = proto::CreateBackupRequest { region: region.region_name(), local };
     let parts = client.root_of_trust().create_backup(request).await.into_message()?;
+    if is_stdout {
+        let bytes = write_parts(parts, &mut io::stdout()).await.context("write the backup")?;
+        eprint_line(&format!("The backup has {bytes} bytes."));
+        return Ok(());
+    }
     let draft = path.with_added_extension("part");
-    let written = write_parts(parts, &draft).await;
+    let written = write_file(parts, &draft).await;
     if written.is_err() {
         // If the file cannot be removed, its `.part` extension marks it as incomplete.
         let _ = fs::remove_file(&draft);
@@ -168,20 +180,29 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     print_line(&format!("{}: {bytes} bytes, log index {index}, {clock}", path.display()))
 }
 
-/// Writes a streamed backup to a file and reports progress. Returns the number of bytes.
-async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) -> Result<u64> {
+async fn write_file(parts: ResponseStream<proto::BackupPart>, path: &Path) -> Result<u64> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    let bytes = write_parts(parts, &mut file).await?;
+    file.sync_all()?;
+    Ok(bytes)
+}
+
+/// Writes a streamed backup and reports progress. Returns the number of bytes.
+async fn write_parts(
+    mut parts: ResponseStream<proto::BackupPart>,
+    output: &mut impl Write,
+) -> Result<u64> {
     let mut bytes = 0u64;
     while let Some(part) = AdminClient::next_message(&mut parts).await? {
-        file.write_all(&part.data)?;
+        output.write_all(&part.data)?;
         let before = bytes;
         bytes += part.data.len() as u64;
         if before / PROGRESS_STEP_BYTES != bytes / PROGRESS_STEP_BYTES {
             eprint_line(&format!("{} MiB", bytes >> 20));
         }
     }
-    file.sync_all()?;
+    output.flush()?;
     Ok(bytes)
 }
 
@@ -324,7 +345,7 @@ async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<(
     if boot::read_metadata(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
-    let backup = open_backup(path)?;
+    let backup = open_to_restore(&config, path).await?;
     let about = backup.info();
     if about.region != config.region {
         bail!("the backup is of Region {}, the configuration of {}", about.region, config.region);
@@ -338,6 +359,21 @@ async fn restore(opening: &RootKeyArguments, path: &Path, yes: bool) -> Result<(
     );
     confirm(yes, "Restore it?")?;
     recover_into_data_dir(&config, source, "RestoreBackup").await
+}
+
+async fn open_to_restore(
+    config: &Config,
+    path: &Path,
+) -> Result<Backup<BufReader<impl Read + use<>>>> {
+    let (text, (region, endpoint)) = (path.display().to_string(), config.backup_store.clone());
+    let place = CopyDestination::parse(text.clone(), region, endpoint);
+    let place = place.with_context(|| format!("{text} names no bucket"))?;
+    let found = find_backup(&place, &config.region).await;
+    let FoundBackup { location, contents } = found.with_context(|| format!("read {text}"))?;
+    if location != text {
+        eprint_line(&format!("The newest backup is {}.", output::escape_controls(&location)));
+    }
+    Backup::open(contents).with_context(|| format!("read {location}"))
 }
 
 /// Runs `keystead cluster recover`.

@@ -32,7 +32,7 @@ use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
-use crate::{backup, repair, seal};
+use crate::{backup, cluster_creation, repair, seal};
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -53,6 +53,11 @@ pub enum ClusterCommand {
         /// Add a passphrase seal; prompts for the passphrase.
         #[arg(long)]
         passphrase: bool,
+    },
+    /// Let new nodes that run with cluster.create_on_request create a cluster, and wait for it.
+    Create {
+        #[command(flatten)]
+        config: ConfigArguments,
     },
     /// Join a cluster: prepare an empty data directory, so that `keystead server` starts as a
     /// member.
@@ -130,6 +135,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Init { config, account, apply, shares, passphrase } => {
             init(&config, account, apply.as_deref(), shares, passphrase).await
         }
+        ClusterCommand::Create { config } => cluster_creation::run(&config).await,
         ClusterCommand::Recover(arguments) => backup::recover(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Join(arguments) => join(arguments).await,

@@ -9,9 +9,10 @@ use keystead_config::redact;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 
-/// Hides the errors that openraft logs about its stopped core while a node shuts down.
-const DEFAULT_FILTER: &str =
-    "info,openraft=error,openraft::raft=off,openraft::raft::api=error,openraft::raft_state=error";
+/// Hides the errors that openraft logs about its stopped core while a node shuts down, and about a
+/// change of the membership that must wait for another one. The callers of both report them.
+const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::raft::api=error,\
+    openraft::raft::api::management=off,openraft::raft_state=error";
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 

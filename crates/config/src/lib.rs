@@ -195,7 +195,8 @@ impl Config {
         let read = SettingsReader::new(text, SETTINGS, TABLE_ARRAY_SETTINGS, variable)?;
         let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let tls = read_cert_and_key_paths(&read, "tls")?;
-        let clients = listen::read_address(&read, "listen", "clients")?.unwrap_or_else(|| loopback(9470));
+        let clients =
+            listen::read_address(&read, "listen", "clients")?.unwrap_or_else(|| loopback(9470));
         refuse_plain_http(clients, tls.is_some(), read.flag("listen", "allow_plain_http")?)?;
         let client_authorities = client_ca::read_client_cas(&read)?;
         if tls.is_none() && !client_authorities.is_empty() {

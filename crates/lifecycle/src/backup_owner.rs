@@ -56,7 +56,7 @@ impl BackupOwner {
 
     /// Returns the file name for a copy of a backup. A `name` without ids gets this owner's ids.
     pub fn name_of_copy(&self, name: &str) -> String {
-        match self.parse_name(name) {
+        match parse_name(&self.region, name) {
             Some((time, None)) => self.format_name(time),
             _ => name.to_owned(),
         }
@@ -64,17 +64,17 @@ impl BackupOwner {
 
     /// Whether `name` is the name of a scheduled backup of this Region, whichever cluster wrote it.
     pub fn is_backup_name(&self, name: &str) -> bool {
-        self.parse_name(name).is_some()
+        parse_name(&self.region, name).is_some()
     }
 
     /// Whether the name says that another node wrote the backup.
     pub fn is_from_other_node(&self, name: &str) -> bool {
-        matches!(self.parse_name(name), Some((_, Some(ids))) if ids.node != self.node)
+        matches!(parse_name(&self.region, name), Some((_, Some(ids))) if ids.node != self.node)
     }
 
     /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
     pub fn identify_writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> WrittenBy {
-        let named = self.parse_name(name).and_then(|(_, ids)| ids);
+        let named = parse_name(&self.region, name).and_then(|(_, ids)| ids);
         let by_name = named.map(|ids| self.classify_writer(ids.cluster, ids.incarnation));
         match (by_name, head) {
             (None | Some(WrittenBy::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
@@ -94,25 +94,28 @@ impl BackupOwner {
             (false, _) => WrittenBy::OtherCluster,
         }
     }
-
-    /// Splits a file name into its time and its writer's ids. Names of the old format have no ids.
-    fn parse_name<'n>(&self, name: &'n str) -> Option<(&'n str, Option<WriterIds>)> {
-        parse_creation_time(name)?;
-        let name = name.strip_suffix(&format!("-{}.backup", self.region))?;
-        let (time, ids) = name.split_at(name.find('Z')? + 1);
-        if ids.is_empty() {
-            return Some((time, None));
-        }
-        let (ids, node) = ids.strip_prefix('-')?.rsplit_once('-')?;
-        let (cluster, incarnation) = ids.rsplit_once('-')?;
-        let number = |text: &str| u64::from_str_radix(text, 16).ok();
-        let (incarnation, node) = (Incarnation(number(incarnation)?), NodeId(number(node)?));
-        Some((time, Some(WriterIds { cluster: cluster.parse().ok()?, incarnation, node })))
-    }
 }
 
-struct WriterIds {
-    cluster: ClusterId,
+/// Splits a file name into its time and its writer's ids. Names of the old format have no ids.
+pub(crate) fn parse_name<'n>(
+    region: &Region,
+    name: &'n str,
+) -> Option<(&'n str, Option<WriterIds>)> {
+    parse_creation_time(name)?;
+    let name = name.strip_suffix(&format!("-{region}.backup"))?;
+    let (time, ids) = name.split_at(name.find('Z')? + 1);
+    if ids.is_empty() {
+        return Some((time, None));
+    }
+    let (ids, node) = ids.strip_prefix('-')?.rsplit_once('-')?;
+    let (cluster, incarnation) = ids.rsplit_once('-')?;
+    let number = |text: &str| u64::from_str_radix(text, 16).ok();
+    let (incarnation, node) = (Incarnation(number(incarnation)?), NodeId(number(node)?));
+    Some((time, Some(WriterIds { cluster: cluster.parse().ok()?, incarnation, node })))
+}
+
+pub(crate) struct WriterIds {
+    pub cluster: ClusterId,
     incarnation: Incarnation,
     node: NodeId,
 }

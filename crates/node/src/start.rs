@@ -12,7 +12,7 @@ use keystead_lifecycle::cluster::{self, ClusterDiscovery, JoinCredential, Member
 use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, keep_seals_open};
 use keystead_net::listener::Listener;
 use keystead_peers::{GrpcRegionTransport, RegionListener};
-use keystead_raft::peer::{GrpcTransport, PeerListener};
+use keystead_raft::peer::{GrpcTransport, LastAddresses, PeerListener};
 use keystead_server::{ServedRegion, serve_sealed_until};
 use tokio::task::JoinHandle;
 
@@ -46,7 +46,10 @@ impl<'a> StartingNode<'a> {
         let location = DataLocation::Folder(config.data_dir.clone());
         let ticket =
             config.cluster.join_secret_file.as_deref().map(read_join_credential).transpose()?;
-        let transport = Arc::new(GrpcTransport::new(&config.cluster.seeds));
+        let addresses = Arc::new(LastAddresses::open(&config.data_dir));
+        let peers = peers.map(|listener| listener.with_last_addresses(addresses.clone()));
+        let transport =
+            Arc::new(GrpcTransport::new(&config.cluster.seeds).with_last_addresses(addresses));
         Ok(Self {
             config,
             audit,
@@ -95,6 +98,7 @@ impl<'a> StartingNode<'a> {
             seeds: &config.cluster.seeds,
             join_credential: ticket,
             expected_nodes: config.cluster.bootstrap_expect,
+            creates_on_request: config.cluster.creates_on_request,
         };
         let (listener, joined) = assembly.wait_for_cluster(listener).await;
         self.peer_listener = Some(listener);

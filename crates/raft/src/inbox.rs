@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -65,6 +66,7 @@ impl Inbox {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Answer<AppendEntriesResponse<TypeConfig>> {
         self.0.rollback_guard.ensure_verified()?;
+        self.0.was_reached.store(true, Ordering::Relaxed);
         self.0
             .raft
             .append_entries(commit_index_guard::strip_later_leader_commit(request))
@@ -80,6 +82,7 @@ impl Inbox {
         if let Err(error) = self.0.rollback_guard.ensure_verified() {
             return futures::stream::iter([Err(error)]).boxed();
         }
+        self.0.was_reached.store(true, Ordering::Relaxed);
         let answers =
             self.0.raft.stream_append(requests.map(commit_index_guard::strip_later_leader_commit));
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()

@@ -142,6 +142,7 @@ impl Node {
                 read_index_rounds: Arc::new(RoundQueue::new()),
                 propose_timeout: options.propose_timeout,
                 stopping: AtomicBool::new(false),
+                was_reached: AtomicBool::new(false),
                 acked_indexes: AckTable::load(Arc::clone(&store))?,
                 rollback_guard: RollbackGuard::default(),
                 log: log.clone(),
@@ -250,6 +251,12 @@ impl Node {
     /// Returns whether this node is a voter, a learner or no member, by its latest membership.
     pub fn membership_status(&self) -> MembershipStatus {
         self.core.membership_status(self.core.node_id)
+    }
+
+    /// Whether this node leads, or a leader has reached it since its start. A node that only reaches
+    /// the leader can serve reads while nothing changes, but it does not count for the majority.
+    pub fn was_reached_by_leader(&self) -> bool {
+        self.core.was_reached.load(Ordering::Relaxed) || self.core.is_leader()
     }
 
     /// Whether this node believes that it is the leader. Always false if its state has diverged.

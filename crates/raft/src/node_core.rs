@@ -58,6 +58,8 @@ pub(crate) struct Core {
     pub(crate) read_index_rounds: Arc<RoundQueue<u64>>,
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
+    /// Whether a leader's entries or heartbeats have arrived since the start.
+    pub(crate) was_reached: AtomicBool,
     /// The log index that each member has acknowledged.
     pub(crate) acked_indexes: AckTable,
     pub(crate) rollback_guard: RollbackGuard,

@@ -40,6 +40,8 @@ pub(crate) enum NotReady {
     Sealed,
     #[error("{0} is not a full member of its cluster yet")]
     Joining(Region),
+    #[error("the leader of {0} has not reached this node yet")]
+    NotReached(Region),
     #[error("{0}'s node was removed from its cluster")]
     Removed(Region),
     #[error("{0}'s state on this node differs from the majority's; run `keystead cluster repair`")]
@@ -141,6 +143,10 @@ impl Readiness {
                 return Err(NotReady::Joining(region.name().clone()));
             }
             let view = region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await?;
+            if !region.node().was_reached_by_leader() {
+                // Otherwise a rolling update would stop the next node, and the majority with it.
+                return Err(NotReady::NotReached(region.name().clone()));
+            }
             if !view.is_initialised() {
                 return Err(NotReady::NotInitialised(region.name().clone()));
             }

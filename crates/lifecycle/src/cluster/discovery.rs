@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
 use keystead_crypto::keyring::RootKey;
@@ -21,6 +21,7 @@ use keystead_types::{NodeId, Region};
 use zeroize::Zeroizing;
 
 use super::ca::CaError;
+use super::creation::CreationRequest;
 use super::identity::{IdentityFileError, NodeKey};
 use super::token;
 use crate::boot::DATABASE_DIR;
@@ -29,6 +30,8 @@ use crate::seals::AutomaticSeals;
 
 /// How often the seed nodes are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// For this long it is normal that a new node finds no cluster.
+const NORMAL_WAIT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
@@ -60,14 +63,18 @@ pub struct ClusterDiscovery<'a> {
     pub join_credential: &'a JoinCredential,
     /// The number of new nodes that must be present before they create a cluster.
     pub expected_nodes: Option<usize>,
+    /// Whether they also wait for `keystead cluster create`.
+    pub creates_on_request: bool,
 }
 
 /// The result of querying the seeds once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SearchResult {
     Joined,
-    /// No cluster exists, and this node must create it.
-    Bootstrap,
+    /// All expected nodes are new. The one whose name sorts first creates the cluster.
+    NoCluster {
+        is_first: bool,
+    },
     /// The node must keep waiting, for this reason.
     Pending(String),
 }
@@ -87,27 +94,46 @@ impl ClusterDiscovery<'_> {
                 Ok(bytes) => u64::from_be_bytes(bytes),
                 Err(error) => return (listener, Err(RegionError::from(error).into())),
             };
-            let host =
-                Arc::new(NonMemberJoinHandler { name: self.name.to_owned(), instance_id: life });
+            let (name, creation) = (self.name.to_owned(), CreationRequest::default());
+            let host = Arc::new(NonMemberJoinHandler { name, instance_id: life, creation });
             let mut outcome = Ok(false);
-            let search = async { outcome = self.search(life).await };
+            let search = async { outcome = self.search(&host).await };
             let listener = listener
-                .serve_greetings_until(self.join_credential.secret.clone(), host, search)
+                .serve_greetings_until(self.join_credential.secret.clone(), host.clone(), search)
                 .await;
             (listener, outcome)
         })
     }
 
-    async fn search(&self, life: u64) -> Result<bool, DiscoveryError> {
-        let mut last_logged = String::new();
+    async fn search(&self, host: &NonMemberJoinHandler) -> Result<bool, DiscoveryError> {
+        let (mut last_logged, mut warn_at) = (String::new(), Some(Instant::now() + NORMAL_WAIT));
         loop {
-            let why = match self.query_seeds(life).await {
+            let why = match self.query_seeds(host.instance_id).await {
                 Ok(SearchResult::Joined) => return Ok(true),
-                Ok(SearchResult::Bootstrap) => return Ok(false),
+                Ok(SearchResult::NoCluster { .. })
+                    if self.creates_on_request && !host.creation.is_current() =>
+                {
+                    "all nodes have empty data directories".to_owned()
+                }
+                Ok(SearchResult::NoCluster { is_first: true }) => return Ok(false),
+                Ok(SearchResult::NoCluster { .. }) => "another node creates the cluster".to_owned(),
                 Ok(SearchResult::Pending(why)) => why,
                 Err(error @ DiscoveryError::Request(_)) => error.to_string(),
                 Err(error) => return Err(error),
             };
+            if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
+                let first_start = if self.creates_on_request {
+                    "run `keystead cluster create`"
+                } else {
+                    "start the other nodes"
+                };
+                let advice = format!(
+                    "if disks were lost, run `keystead cluster recover` on a node that has its data, \
+                    or else `keystead backup restore`; with Helm, set recovery.fromPod or \
+                    recovery.fromBackup. For a new, empty cluster, {first_start}"
+                );
+                tracing::warn!(%why, %advice, "this node has no data and finds no cluster to join");
+            }
             if last_logged != why {
                 tracing::info!(%why, "waiting for a cluster to join");
                 last_logged = why;
@@ -147,11 +173,9 @@ impl ClusterDiscovery<'_> {
             let why = format!("several new nodes have the name {name}: give each its own `name`");
             return Ok(SearchResult::Pending(why));
         }
-        // The node whose name sorts first creates the cluster, once all expected nodes are present.
-        let complete = self.expected_nodes.is_some_and(|expected| new.len() >= expected);
-        let first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
-        if complete && first {
-            return Ok(SearchResult::Bootstrap);
+        if self.expected_nodes.is_some_and(|expected| new.len() >= expected) {
+            let is_first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
+            return Ok(SearchResult::NoCluster { is_first });
         }
         Ok(SearchResult::Pending("no seed is a member, and too few new nodes are there".to_owned()))
     }
@@ -315,12 +339,17 @@ pub fn join_with_admission(
 struct NonMemberJoinHandler {
     name: String,
     instance_id: u64,
+    creation: CreationRequest,
 }
 
 #[tonic::async_trait]
 impl JoinHandler for NonMemberJoinHandler {
     fn greeting(&self) -> Greeting {
         Greeting { name: self.name.clone(), is_member: false, instance_id: self.instance_id }
+    }
+
+    fn request_creation(&self) {
+        self.creation.renew();
     }
 
     fn token_secret(&self, _token: &[u8]) -> Option<JoinSecret> {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use keystead_raft::MembershipStatus;
@@ -16,6 +16,9 @@ use super::identity::renew_certificate;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks whether it has been removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const CALL_INTERVAL: Duration = Duration::from_secs(2);
+/// For this long it is normal that a node is no full member.
+const NORMAL_WAIT: Duration = Duration::from_secs(15);
 
 /// The role that this node wants in its cluster, and whether it has lost its membership.
 #[derive(Default)]
@@ -54,15 +57,30 @@ pub fn enrol_until_removed<'a>(
     seeds: &'a [String],
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
-        become_member(region, enrolment.learner, seeds).await;
-        while !region.node().was_removed(&resolve_addresses(seeds).await).await {
-            tokio::time::sleep(POLL_INTERVAL).await;
+        let staying = async {
+            become_member(region, enrolment.learner, seeds).await;
+            while !region.node().was_removed(&resolve_addresses(seeds).await).await {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = staying => {}
+            () = call_all_members(region) => {}
         }
         enrolment.removed.store(true, Ordering::Relaxed);
         tracing::error!(
             "this node was removed from its cluster; empty its data directory to let it join again"
         );
     })
+}
+
+/// Stays connected to all members, so that each knows this node's IP address without DNS. Raft alone
+/// would not connect one follower to another.
+async fn call_all_members(region: &RegionServer) {
+    loop {
+        region.node().member_infos().await;
+        tokio::time::sleep(CALL_INTERVAL).await;
+    }
 }
 
 /// On a sole voter, asks the seeds if its disk was rolled back to before other members joined.
@@ -93,7 +111,7 @@ pub fn check_for_rollback<'a>(
 async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
     let node = region.node();
     let wanted = if learner { MembershipStatus::Learner } else { MembershipStatus::Voter };
-    let mut last_logged = String::new();
+    let (started, mut last_logged) = (Instant::now(), String::new());
     loop {
         let seeds = resolve_addresses(seeds).await;
         if node.was_removed(&seeds).await {
@@ -107,6 +125,9 @@ async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
                 return tracing::info!("this node is a member without a vote");
             }
             Ok(_) => {}
+            Err(error) if started.elapsed() < NORMAL_WAIT => {
+                tracing::debug!(%error, "waiting to become a full member");
+            }
             Err(error) => {
                 let text = error.to_string();
                 if last_logged != text {

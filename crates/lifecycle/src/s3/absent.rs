@@ -17,6 +17,14 @@ impl Bucket {
         match *self {}
     }
 
+    pub async fn list_paths(&self) -> io::Result<Vec<String>> {
+        match *self {}
+    }
+
+    pub async fn read(&self, _name: &str) -> io::Result<Vec<u8>> {
+        match *self {}
+    }
+
     pub async fn read_head(&self, _name: &str, _length: u64) -> io::Result<Vec<u8>> {
         match *self {}
     }

@@ -1,7 +1,7 @@
 //! The gRPC client for other members: one HTTP/2 connection per peer and kind of traffic.
 
 use std::collections::BTreeMap;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -20,18 +20,17 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsConnector;
+use tokio::time::timeout;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 
+use super::connector::Connector;
+use super::last_addresses::LastAddresses;
 use super::multiplexer::Multiplexer;
 use super::proto::answer::Told;
 use super::proto::peer_client::PeerClient;
 use super::proto::question::Asked;
-use super::seeds::SeedSearch;
 use super::{
     MAX_MESSAGE_BYTES, NodeTlsIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream,
 };
@@ -47,8 +46,6 @@ use crate::traits::{
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long to try a member's known address before also looking for it at the seed addresses.
-const SEED_SEARCH_DELAY: Duration = Duration::from_millis(150);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,13 +55,20 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct GrpcTransport {
     identity: Arc<ArcSwapOption<NodeTlsIdentity>>,
     seeds: Arc<[String]>,
+    last_addresses: Arc<LastAddresses>,
 }
 
 impl GrpcTransport {
     /// Creates a transport that has no certificate or connections yet. If a member is not at the
     /// address that the membership records, the transport looks for it at the addresses `seeds`.
     pub fn new(seeds: &[String]) -> Self {
-        Self { identity: Arc::default(), seeds: seeds.into() }
+        Self { seeds: seeds.into(), ..Self::default() }
+    }
+
+    /// Also looks for each member at its last IP address.
+    #[must_use]
+    pub fn with_last_addresses(self, last_addresses: Arc<LastAddresses>) -> Self {
+        Self { last_addresses, ..self }
     }
 
     pub fn set_identity(&self, identity: Arc<NodeTlsIdentity>) {
@@ -85,71 +89,38 @@ impl Transport for GrpcTransport {
         address: &str,
         _link: ConnectionPurpose,
     ) -> Box<dyn Peer> {
-        let (identity, seeds) = (Arc::clone(&self.identity), Arc::clone(&self.seeds));
-        let (address, search) = (address.to_owned(), Arc::default());
-        let connect = Connector { identity, address, node_id, seeds, seed_search: search };
+        let connector = Connector {
+            identity: Arc::clone(&self.identity),
+            address: address.to_owned(),
+            node_id,
+            seeds: Arc::clone(&self.seeds),
+            seed_search: Arc::default(),
+            last_addresses: Arc::clone(&self.last_addresses),
+        };
         Box::new(GrpcPeer {
             node_id,
-            client: connect.into_client(),
+            client: lazy_client(connector),
             multiplexer: Multiplexer::default(),
         })
     }
 }
 
-/// Opens connections to one peer.
-#[derive(Clone)]
-struct Connector {
-    identity: Arc<ArcSwapOption<NodeTlsIdentity>>,
-    address: String,
-    node_id: Option<NodeId>,
-    seeds: Arc<[String]>,
-    seed_search: Arc<SeedSearch>,
-}
-
-impl Connector {
-    fn into_client(self) -> Option<PeerClient<Channel>> {
-        // The scheme is `http` because the connector adds TLS itself.
-        let endpoint = Endpoint::from_shared(format!("http://{}", self.address)).ok()?;
-        let endpoint = endpoint
-            .connect_timeout(CONNECT_TIMEOUT)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
-            .keep_alive_while_idle(true)
-            .initial_stream_window_size(4 << 20)
-            .initial_connection_window_size(8 << 20);
-        let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-            let connect = self.clone();
-            async move { connect.connect().await.map(TokioIo::new) }
-        }));
-        let client = PeerClient::new(channel);
-        Some(
-            client
-                .max_decoding_message_size(MAX_MESSAGE_BYTES)
-                .max_encoding_message_size(MAX_MESSAGE_BYTES),
-        )
-    }
-
-    async fn connect(self) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
-        let identity = self.identity.load_full();
-        let identity = identity.ok_or_else(|| io::Error::other("no certificate yet"))?;
-        let name = identity.server_name(self.node_id);
-        let name = name.ok_or_else(|| io::Error::other("a node id makes no name"))?;
-        let known = async {
-            let stream = TcpStream::connect(&self.address).await?;
-            stream.set_nodelay(true)?;
-            TlsConnector::from(identity.client_config()).connect(name, stream).await
-        };
-        let Some(node) = self.node_id else { return known.await };
-        let moved = async {
-            sleep(SEED_SEARCH_DELAY).await;
-            self.seed_search.connect_to_member(node, &self.seeds, &identity).await
-        };
-        match future::select(pin!(known), pin!(moved)).await {
-            Either::Left((Ok(stream), _)) | Either::Right((Ok(stream), _)) => Ok(stream),
-            Either::Left((Err(error), moved)) => moved.await.map_err(|_| error),
-            Either::Right((Err(_), known)) => known.await,
-        }
-    }
+/// Returns a client that connects when it is used, or `None` if the address is invalid.
+fn lazy_client(connector: Connector) -> Option<PeerClient<Channel>> {
+    // The scheme is `http` because the connector adds TLS itself.
+    let endpoint = Endpoint::from_shared(format!("http://{}", connector.address)).ok()?;
+    let endpoint = endpoint
+        .connect_timeout(CONNECT_TIMEOUT)
+        .http2_keep_alive_interval(KEEP_ALIVE)
+        .keep_alive_timeout(KEEP_ALIVE)
+        .keep_alive_while_idle(true)
+        .initial_stream_window_size(4 << 20)
+        .initial_connection_window_size(8 << 20);
+    let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
+        connector.clone().connect().map_ok(TokioIo::new)
+    }));
+    let client = PeerClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    Some(client.max_encoding_message_size(MAX_MESSAGE_BYTES))
 }
 
 struct GrpcPeer {

@@ -140,6 +140,9 @@ pub struct JoiningNode {
 pub trait JoinHandler: Send + Sync + 'static {
     fn greeting(&self) -> Greeting;
 
+    /// Notes that an operator wants a new cluster. That means nothing to a member.
+    fn request_creation(&self) {}
+
     /// Returns the secret of the token with this public part, if the token is from this cluster.
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret>;
 
@@ -182,10 +185,26 @@ pub fn greet<'a>(
     address: &'a str,
     secret: &'a JoinSecret,
 ) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
+    send_greeting(address, secret, false)
+}
+
+/// Like [`greet`], and also asks a new node to create a cluster.
+pub fn request_creation<'a>(
+    address: &'a str,
+    secret: &'a JoinSecret,
+) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
+    send_greeting(address, secret, true)
+}
+
+fn send_greeting<'a>(
+    address: &'a str,
+    secret: &'a JoinSecret,
+    create: bool,
+) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
         let (proof, token) = (secret.prove(CALLER_LABEL, &binding), secret.token_header.clone());
-        let request = proto::GreetRequest { proof, token };
+        let request = proto::GreetRequest { proof, token, create };
         let answer = await_response(client.greet(request)).await?;
         if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
@@ -355,8 +374,11 @@ impl proto::join_server::Join for JoinService {
         &self,
         request: Request<proto::GreetRequest>,
     ) -> Result<Response<proto::GreetResponse>, Status> {
-        let proto::GreetRequest { proof, token } = request.get_ref();
+        let proto::GreetRequest { proof, token, create } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
+        if *create {
+            self.handler.request_creation();
+        }
         let Greeting { name, is_member: member, instance_id: life } = self.handler.greeting();
         let proof = secret.prove(RESPONDER_LABEL, &binding);
         Ok(Response::new(proto::GreetResponse { proof, name, member, life }))

@@ -22,6 +22,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use super::join::{self, JoinHandler, JoinSecret, JoinService};
+use super::last_addresses::LastAddresses;
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
 use super::service::{CallerNodeId, PeerService};
@@ -46,6 +47,7 @@ const MAX_JOIN_BYTES: u32 = 64 * 1024;
 pub struct PeerListener {
     listener: TcpListener,
     address: SocketAddr,
+    last_addresses: Arc<LastAddresses>,
 }
 
 /// A connection that has completed its TLS handshake.
@@ -58,7 +60,13 @@ impl PeerListener {
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        Ok(Self { listener, address })
+        Ok(Self { listener, address, last_addresses: Arc::default() })
+    }
+
+    /// Notes the IP address of each member that connects.
+    #[must_use]
+    pub fn with_last_addresses(self, last_addresses: Arc<LastAddresses>) -> Self {
+        Self { last_addresses, ..self }
     }
 
     /// Returns the local address, with the port that was assigned.
@@ -112,7 +120,9 @@ impl PeerListener {
     ) {
         let (peers, peer_streams) = mpsc::channel(BACKLOG);
         let (joiners, join_streams) = mpsc::channel(BACKLOG);
-        let router = Arc::new(ConnectionRouter { identity, join_config, peers, joiners });
+        let last_addresses = Arc::clone(&self.last_addresses);
+        let router =
+            Arc::new(ConnectionRouter { identity, join_config, last_addresses, peers, joiners });
         let refused = Arc::new(RejectionLog::default());
         let accepting = async {
             let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
@@ -153,6 +163,11 @@ struct RejectionLog(Mutex<HashMap<(IpAddr, io::ErrorKind), Instant>>);
 
 impl RejectionLog {
     fn log(&self, from: IpAddr, error: &io::Error) {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, NotConnected, UnexpectedEof};
+        if matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe | NotConnected) {
+            // A member tries several addresses at once, and hangs up on the slower ones.
+            return tracing::debug!(%error, %from, "a peer hung up during the handshake");
+        }
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
         if logged.len() < MAX_LOGGED_REJECTIONS
@@ -168,6 +183,7 @@ impl RejectionLog {
 struct ConnectionRouter {
     identity: Option<Arc<NodeTlsIdentity>>,
     join_config: Arc<ServerConfig>,
+    last_addresses: Arc<LastAddresses>,
     peers: mpsc::Sender<(TlsConnection<CallerNodeId>, ConnectionPermit)>,
     joiners: mpsc::Sender<(TlsConnection<join::ChannelBinding>, ConnectionPermit)>,
 }
@@ -190,13 +206,14 @@ impl ConnectionRouter {
                 .await
                 .map_err(|_| listener_closed());
         }
-        let identity = self.identity.as_ref();
-        let identity = identity.ok_or_else(|| io::Error::other("this node is no member yet"))?;
+        // Members still call the node that had this address before its disk was replaced.
+        let Some(identity) = &self.identity else { return Ok(()) };
         let stream =
             with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(identity.server_config())).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let caller = certificate.and_then(|found| identity.cluster_identity().node_id_of(found));
         let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
+        self.last_addresses.set(caller, stream.get_ref().0.peer_addr()?.ip());
         let caller = CallerNodeId(caller);
         self.peers
             .send((TlsConnection { stream, caller }, slot))

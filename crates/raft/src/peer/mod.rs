@@ -6,8 +6,10 @@
 //! ```
 
 mod client;
+mod connector;
 mod convert;
 pub mod join;
+mod last_addresses;
 mod listener;
 mod multiplexer;
 mod seeds;
@@ -17,6 +19,7 @@ mod tls;
 
 pub use crate::cluster_identity::{ClusterIdentity, member_dns_name};
 pub use client::GrpcTransport;
+pub use last_addresses::LastAddresses;
 pub use listener::PeerListener;
 pub use seeds::resolve_addresses;
 pub use tls::{IdentityError, NodeTlsIdentity, is_member_certificate};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{self, BoxFuture};
 use keystead_types::NodeId;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -55,7 +55,10 @@ impl SeedSearch {
         if asked.is_empty() {
             return Err(io::Error::other("there are no seeds"));
         }
-        future::select_ok(asked).await.map(|(found, _)| found)
+        let (stream, _) = future::select_ok(asked).await?;
+        let address = stream.get_ref().0.peer_addr()?;
+        tracing::info!(%node, %address, "found a member at a new address");
+        Ok(stream)
     }
 
     fn begin_search_if_due(&self) -> bool {
@@ -68,26 +71,30 @@ impl SeedSearch {
     }
 }
 
-/// Connects to an address, and fails unless `node` responds. The node id is checked only after the
-/// handshake. Rejecting another member's certificate during it would make that member log warnings.
-async fn connect_to_node(
-    address: String,
-    node: NodeId,
+pub(super) async fn connect_to_any_member(
+    address: impl ToSocketAddrs,
     identity: &NodeTlsIdentity,
 ) -> io::Result<TlsStream<TcpStream>> {
     let name = identity.server_name(None);
     let name = name.ok_or_else(|| io::Error::other("a cluster without a name"))?;
-    let stream = TcpStream::connect(&address).await?;
+    let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    let stream = TlsConnector::from(identity.client_config()).connect(name, stream).await?;
+    TlsConnector::from(identity.client_config()).connect(name, stream).await
+}
+
+/// Connects to an address, and fails unless `node` responds. The node id is checked only after the
+/// handshake. Rejecting another member's certificate during it would make that member log warnings.
+pub(super) async fn connect_to_node(
+    address: impl ToSocketAddrs,
+    node: NodeId,
+    identity: &NodeTlsIdentity,
+) -> io::Result<TlsStream<TcpStream>> {
+    let stream = connect_to_any_member(address, identity).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    if certificate.and_then(|certificate| identity.cluster_identity().node_id_of(certificate))
-        == Some(node)
-    {
-        tracing::info!(%node, %address, "found a member at a new address");
-        return Ok(stream);
+    match certificate.and_then(|certificate| identity.cluster_identity().node_id_of(certificate)) {
+        Some(found) if found == node => Ok(stream),
+        _ => Err(io::Error::other("another member answers there")),
     }
-    Err(io::Error::other("another member answers there"))
 }
 
 #[cfg(test)]

@@ -1,0 +1,45 @@
+//! `keystead cluster create`: lets nodes that wait for it create a cluster.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use keystead_lifecycle::cluster::{CreationProgress, request_creation};
+use keystead_node::setup::read_join_credential;
+
+use crate::output::{escape_controls, print_escaped};
+use crate::secret::eprint_line;
+use crate::server::ConfigArguments;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub async fn run(arguments: &ConfigArguments) -> Result<()> {
+    let cluster = arguments.harden_and_load()?.cluster;
+    let (Some(expected), Some(secret_file), false) =
+        (cluster.bootstrap_expect, &cluster.join_secret_file, cluster.seeds.is_empty())
+    else {
+        bail!(
+            "this needs cluster.expect and cluster.seeds; without them, run `keystead cluster init`"
+        );
+    };
+    let (secret, mut shown) = (read_join_credential(secret_file)?.secret, None);
+    loop {
+        match request_creation(&cluster.seeds, &secret).await? {
+            CreationProgress::Member(name) if shown.is_none() => {
+                return print_escaped(&format!(
+                    "{name} is in a cluster already; nothing was changed."
+                ));
+            }
+            CreationProgress::Member(name) => {
+                return print_escaped(&format!("The cluster exists, and {name} is a member."));
+            }
+            CreationProgress::NewNodes(names) if shown.as_ref() != Some(&names) => {
+                let count = names.len();
+                let line = format!("{count} of {expected} new nodes answer. {}", names.join(", "));
+                eprint_line(escape_controls(&line).trim_end());
+                shown = Some(names);
+            }
+            CreationProgress::NewNodes(_) => {}
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

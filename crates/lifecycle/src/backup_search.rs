@@ -1,0 +1,80 @@
+//! Finds the backup to restore in a directory or a bucket that has scheduled backups.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Cursor, Read};
+use std::path::Path;
+
+use keystead_types::Region;
+
+use crate::backup::{CopyDestination, S3Location};
+use crate::backup_owner::{file_names, parse_name};
+use crate::s3::Bucket;
+
+pub struct FoundBackup {
+    pub location: String,
+    pub contents: Box<dyn Read + Send>,
+}
+
+/// Opens the backup at `place`. If that is a directory or a prefix, opens the Region's newest
+/// scheduled backup in it or one level below, where each node may have a directory of its own.
+pub async fn find_backup(place: &CopyDestination, region: &Region) -> io::Result<FoundBackup> {
+    let below = |path: &str| format!("{}/{path}", place.location().trim_end_matches('/'));
+    let Some(s3) = place.s3() else {
+        let dir = Path::new(place.location());
+        let location = if dir.is_dir() {
+            below(&newest(paths_in(dir)?, region)?)
+        } else {
+            place.location().to_owned()
+        };
+        return Ok(FoundBackup { contents: Box::new(File::open(&location)?), location });
+    };
+    let whole_bucket = Bucket::open(&S3Location { prefix: String::new(), ..s3.clone() }).await?;
+    let exact = s3.prefix.trim_end_matches('/');
+    let paths = Bucket::open(s3).await?.list_paths().await?;
+    let (location, key) = if paths.is_empty() && !exact.is_empty() {
+        (place.location().to_owned(), exact.to_owned())
+    } else {
+        let path = newest(paths, region)?;
+        (below(&path), format!("{}{path}", s3.prefix))
+    };
+    // The state must fit into memory anyway, and the data directory stays empty.
+    Ok(FoundBackup { location, contents: Box::new(Cursor::new(whole_bucket.read(&key).await?)) })
+}
+
+fn paths_in(dir: &Path) -> io::Result<Vec<String>> {
+    let mut paths = file_names(dir)?;
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if let (true, Ok(name)) = (entry.file_type()?.is_dir(), entry.file_name().into_string())
+            && name != "lost+found"
+        {
+            paths.extend(file_names(&entry.path())?.iter().map(|file| format!("{name}/{file}")));
+        }
+    }
+    Ok(paths)
+}
+
+/// Fails if the backups are of several clusters, because the newest may be of a new, empty one.
+fn newest(paths: Vec<String>, region: &Region) -> io::Result<String> {
+    let (mut newest, mut of_clusters) = (None, BTreeMap::new());
+    for path in &paths {
+        let name = path.split_once('/').map_or(&**path, |(_, name)| name);
+        let Some((time, ids)) = parse_name(region, name) else { continue };
+        let found = Some((time, &**path));
+        newest = newest.max(found);
+        if let Some(ids) = ids {
+            let of_cluster = of_clusters.entry(ids.cluster.to_string()).or_default();
+            *of_cluster = found.max(*of_cluster);
+        }
+    }
+    if of_clusters.len() > 1 {
+        let choices = Vec::from_iter(of_clusters.into_values().flatten().map(|(_, path)| path));
+        return Err(io::Error::other(format!(
+            "it has backups of several clusters; name one. The newest of each: {}",
+            choices.join(", ")
+        )));
+    }
+    let none = || io::Error::other(format!("it has no scheduled backup of {region}"));
+    newest.map(|(_, path)| path.to_owned()).ok_or_else(none)
+}
