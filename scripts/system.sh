@@ -15,6 +15,7 @@ declare -A PROGRAMS_OF=(
   [sdks]="node:nodejs npm:npm /usr/bin/aws:awscli"
   [grpc]="node:nodejs npm:npm javac:default-jdk-headless mvn:maven"
   [deploy]="curl:curl jq:jq"
+  [helm]="dpkg-deb:dpkg strip:binutils"
   [monitoring]="prometheus:prometheus promtool:promtool"
   [packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
   [testcontainers]="$ENGINE javac:default-jdk-headless mvn:maven npm:npm"

@@ -15,6 +15,8 @@ spec:
     - name: peers
       port: 9471
       targetPort: peers
+      protocol: TCP
+      appProtocol: tcp
 ---
 # For clients, with the members that are ready. Every member can process every request.
 apiVersion: v1
@@ -30,3 +32,5 @@ spec:
     - name: clients
       port: 9470
       targetPort: clients
+      protocol: TCP
+      appProtocol: https

@@ -91,13 +91,21 @@ spec:
                   fieldPath: metadata.name
             - name: KEYSTEAD_CLUSTER_ADVERTISE
               value: $(KEYSTEAD_NAME).keystead-peers:9471
+            # Otherwise pods that have lost all their volumes would create a new, empty cluster.
+            - name: KEYSTEAD_CLUSTER_CREATE_ON_REQUEST
+              value: "true"
+            - name: KEYSTEAD_LISTEN_DUAL_STACK
+              value: "true"
           ports:
             - name: clients
               containerPort: 9470
+              protocol: TCP
             - name: peers
               containerPort: 9471
+              protocol: TCP
             - name: operations
               containerPort: 9472
+              protocol: TCP
           volumeMounts:
             - name: config
               mountPath: /etc/keystead
@@ -176,18 +184,24 @@ spec:
             medium: Memory
             sizeLimit: 1Mi
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
+        volumeMode: Filesystem
         accessModes: [ReadWriteOnce]
         resources:
           requests:
             storage: 10Gi
     # Separate from the data: with a full audit volume all requests fail, with a full data volume only
     # changes. If you change its size, change audit.max_size in keystead.toml.
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: audit
       spec:
+        volumeMode: Filesystem
         accessModes: [ReadWriteOnce]
         resources:
           requests:

@@ -32,11 +32,11 @@ class Package:
         return email.message_from_string(self.control).get(field, "")
 
 
-def packages(folder: Path) -> list[Package]:
+def packages(folder: Path, names: str = WANTED) -> list[Package]:
     """The wanted packages and their libraries. Downloads those that the folder lacks."""
     folder.mkdir(parents=True, exist_ok=True)
     found: dict[str, Package] = {}
-    wanted = set(WANTED.split())
+    wanted = set(names.split())
     while new := sorted(wanted - found.keys()):
         if missing := [name for name in new if not any(folder.glob(f"{name}_*.deb"))]:
             try:

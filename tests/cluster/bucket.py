@@ -1,6 +1,8 @@
 """A bucket that speaks enough of S3's protocol for copies of backups. Its objects are files."""
 
+import base64
 import contextlib
+import hashlib
 import http.server
 import threading
 import urllib.parse
@@ -36,6 +38,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.refuse(403, "AccessDenied")
         if not self.file.is_file():
             return self.refuse(404, "NoSuchKey")
+        if "Range" not in self.headers:
+            return self.answer(200, self.file.read_bytes())
         last = int(self.headers["Range"].removeprefix("bytes=0-"))
         return self.answer(206, self.file.read_bytes()[: last + 1])
 
@@ -47,8 +51,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.answer(200, f"<ListBucketResult>{contents}</ListBucketResult>".encode())
 
     def do_PUT(self):
-        self.file.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
-        self.answer(200)
+        """As a bucket with Object Lock does, it takes no object without a checksum."""
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+            return self.refuse(400, "InvalidRequest")
+        self.file.write_bytes(body)
+        return self.answer(200)
 
     def do_DELETE(self):
         self.file.unlink(missing_ok=True)

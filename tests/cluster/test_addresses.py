@@ -86,3 +86,21 @@ def test_new_nodes_of_one_name():
         told = "several new nodes have the name twin"
         for node in cluster.nodes:
             eventually(lambda node=node: told in node.output(), PATIENCE_SECONDS, node.output)
+
+
+def test_new_nodes_wait_for_a_request():
+    with unformed({"cluster": {"expect": 3, "create_on_request": True}}) as cluster:
+        for file in ("join.secret", "seal.key"):
+            (cluster.folder / file).write_text(secrets.token_hex(16))
+            (cluster.folder / file).chmod(0o400)
+        for node in cluster.nodes:
+            node.configure()
+            node.launch()
+        told = "all nodes have empty data directories"
+        for node in cluster.nodes:
+            eventually(lambda node=node: told in node.output(), PATIENCE_SECONDS, node.output)
+        for printed in ("The cluster exists", "nothing was changed"):
+            done = cluster.nodes[1].run("cluster", "create")
+            assert done.returncode == 0 and printed in done.stdout, done.stderr
+        for node in cluster.nodes:
+            eventually(node.is_ready, PATIENCE_SECONDS, node.output)

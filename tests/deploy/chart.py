@@ -7,8 +7,7 @@ import subprocess
 
 import pytest
 import yaml
-from container import DEPLOY
-from manifests import Manifests
+from manifests import DEPLOY, Manifests
 
 CHART = DEPLOY / "helm/keystead"
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="there is neither Helm nor Go")

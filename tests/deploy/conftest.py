@@ -5,7 +5,6 @@ import pathlib
 import tempfile
 
 import pytest
-from container import image
 from node import clean_environment
 
 
@@ -25,9 +24,3 @@ def folder():
     """A folder with a short name: that of a Unix socket in it has at most 107 characters."""
     with tempfile.TemporaryDirectory(prefix="keystead-") as name:
         yield pathlib.Path(name)
-
-
-@pytest.fixture(scope="module")
-def programs(folder):
-    """What the image adds to the system's programs."""
-    return image(folder / "bin")

@@ -4,8 +4,9 @@ import re
 from dataclasses import dataclass, field
 
 import yaml
-from container import DEPLOY
+from node import ROOT
 
+DEPLOY = ROOT / "deploy"
 FOLDER = DEPLOY / "kubernetes"
 
 

@@ -1,14 +1,16 @@
 """What the Helm chart renders, and which values it refuses."""
 
+import base64
 import json
+import shutil
+import subprocess
 import tomllib
 
 import kubernetes_validate
 import pytest
 import yaml
-from chart import helm, needs_helm, render
-from container import DEPLOY
-from manifests import Manifests, container_of, environment_of
+from chart import CHART, helm, needs_helm, render
+from manifests import DEPLOY, Manifests, container_of, environment_of
 
 pytestmark = needs_helm
 
@@ -42,6 +44,11 @@ EVERYTHING = {
     "tolerations": [{"operator": "Exists"}],
     "priorityClassName": "high",
     "podAnnotations": {"a": "1"},
+    "podLabels": {"team": "keys"},
+    "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}},
+    "podSecurityContext": {"runAsUser": None, "fsGroup": 7},
+    "extraContainers": [{"name": "shipper", "image": "shipper:1"}],
+    "test": {"secret": "tester", "key": "alias/test"},
     "extraConfig": '[otlp]\r\nendpoint = "http://collector:4318"\r\n',
     "env": [{"name": "KEYSTEAD_LOG", "value": "warn"}],
     "envFrom": [{"secretRef": {"name": "aws"}}],
@@ -86,9 +93,13 @@ def assert_contains(whole, part, path=""):
         assert whole == part, path
 
 
-@pytest.mark.parametrize("values", [{}, EVERYTHING], ids=["defaults", "everything"])
+@pytest.mark.parametrize(
+    "values",
+    [{}, EVERYTHING, {"trial": True}, EVERYTHING | {"recovery": {"fromPod": "keystead-1"}}],
+    ids=["defaults", "everything", "trial", "recovery"],
+)
 def test_helm_and_kubernetes_would_take_it(values):
-    linted = helm("lint", "--strict", values=values)
+    linted = helm("lint", "--strict", values=values | {"fullnameOverride": "keystead"})
     assert linted.returncode == 0, linted.stdout + linted.stderr
     for each in render(**values).objects:
         if each["kind"] not in CUSTOM:
@@ -118,6 +129,36 @@ def test_another_release_has_its_own_members():
     assert seeds[2] == "blue-keystead-2.blue-keystead-peers:9471"
     selector = other.one("Service", "blue-keystead-peers")["spec"]["selector"]
     assert not selector.items() <= pod(render())["metadata"]["labels"].items()
+
+
+def test_it_can_be_a_subchart(tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts/keystead")
+    needs = [{"name": "keystead", "version": ">=0.0.0-0", "condition": "keystead.enabled"}]
+    parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": needs}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+    given = "enabled=true", "fullnameOverride=kms", "image.tag=1", "image.pullPolicy=Never"
+    command = ["helm", "template", tmp_path, *(f"--set=keystead.{value}" for value in given)]
+    objects = filter(None, yaml.safe_load_all(subprocess.check_output(command)))
+    spec = Manifests(list(objects)).one("StatefulSet", "kms")["spec"]["template"]["spec"]
+    assert container_of(spec)["imagePullPolicy"] == "Never"
+
+
+def test_the_usual_values_reach_the_pods(everything):
+    spec = pod(everything)["spec"]
+    assert pod(everything)["metadata"]["labels"]["team"] == "keys"
+    assert spec["affinity"] == EVERYTHING["affinity"]
+    assert container_of(spec, "shipper") == EVERYTHING["extraContainers"][0]
+    assert "runAsUser" not in spec["securityContext"]
+    assert (spec["securityContext"]["fsGroup"], spec["securityContext"]["runAsNonRoot"]) == (
+        7,
+        True,
+    )
+
+
+def test_only_a_trial_has_secrets():
+    assert "Secret" not in {it["kind"] for it in render().objects}
+    seal = render("blue", trial=True).one("Secret", "blue-keystead-seal")
+    assert seal["immutable"] and len(base64.b64decode(seal["data"]["seal.key"])) == 32
 
 
 def test_values_stay_text(everything):
@@ -177,7 +218,8 @@ def test_cert_manager_writes_the_secret_that_pods_mount(everything):
 def test_the_network_policy_admits_only_those_named():
     chart = render(networkPolicy={"enabled": True, "clients": [], "monitoring": PROMETHEUS})
     rules = chart.one("NetworkPolicy", "keystead")["spec"]["ingress"]
-    members = [{"podSelector": {"matchLabels": pod(chart)["metadata"]["labels"]}}]
+    pods = [pod(chart), *(it["spec"]["template"] for it in chart.objects if it["kind"] == "Job")]
+    members = [{"podSelector": {"matchLabels": it["metadata"]["labels"]}} for it in pods]
     assert {it["ports"][0]["port"]: it["from"] for it in rules} == {9471: members, 9472: PROMETHEUS}
 
 
@@ -209,6 +251,9 @@ def test_it_has_the_tested_alerts_and_dashboard(everything):
         ({"audit": {"maxSize": "10Gi"}}, "maxSize"),
         ({"audit": {"whenFull": "wait"}}, "whenFull"),
         ({"audit": {"s3": {"region": "eu-west-1"}}}, "require audit.s3.url"),
+        ({"recovery": {"fromPod": "other-0"}}, "must be one of"),
+        ({"recovery": {"fromPod": "a", "fromBackup": "s3://b"}}, "not both"),
+        ({"podLabels": {"app.kubernetes.io/name": "a"}}, "podLabels"),
         ({"backup": {"every": "1d"}}, "every"),
         ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "name"),
     ],

@@ -1,4 +1,4 @@
-"""What deploy/kubernetes promises and three local processes cannot show."""
+"""What deploy/kubernetes promises. tests/helm runs it."""
 
 import shutil
 import subprocess

@@ -10,7 +10,7 @@ import tomllib
 import pytest
 import yaml
 from chart import helm, needs_helm
-from container import DEPLOY
+from manifests import DEPLOY
 
 BOTH = {"require_token_proof": True, "require_publish_permission": True}
 TOKENS = {"require_token_proof": True}

@@ -10,6 +10,8 @@ CLIENT_PAGES = (
     "docs/clients.md",
     *(f"docs/clients/{p.name}" for p in (ROOT / "docs/clients").glob("*.md")),
 )
+# The same holds for tests/helm and these.
+KUBERNETES_PAGES = ("docs/helm.md", "docs/helm-runbooks.md", "deploy/kubernetes/README.md")
 PART = re.compile(r"^(#+) ([^\n]+)$|^ *```(\w+)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 SHELL = ("sh", "bash", "console")
 NOT_RUN = pathlib.Path(__file__).with_name("not-run.md")

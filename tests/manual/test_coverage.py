@@ -2,7 +2,7 @@
 
 import pytest
 from conftest import COLLECTED
-from pages import CLIENT_PAGES, PAGES, blocks, first_line, not_run
+from pages import CLIENT_PAGES, KUBERNETES_PAGES, PAGES, blocks, first_line, not_run
 
 
 def test_every_command_runs():
@@ -10,7 +10,7 @@ def test_every_command_runs():
     if not marks:
         pytest.skip("only some of the tests were asked for")
     run = {(mark.args[0], heading) for mark in marks for heading in mark.args[1:]}
-    pages = set(PAGES) - set(CLIENT_PAGES)
+    pages = set(PAGES) - set(CLIENT_PAGES) - set(KUBERNETES_PAGES)
     there = {(page, heading) for page in pages for heading in blocks(page, left_out=not_run())}
     assert there - run == set(), "no test runs the commands under these headings"
     assert run - there == set(), "tests name headings without commands"

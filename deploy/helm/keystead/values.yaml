@@ -1,3 +1,8 @@
+# For a first try: generates the Secrets that are missing, allows one machine, and reserves little of it.
+trial: false
+# Whether an installation creates a cluster. Set false to restore one, and in Argo CD once the cluster exists.
+createCluster: true
+
 # Part of every ARN. It cannot change after the first start.
 region: eu-central-1
 # 3, 5 or 7. After you have lowered it, remove the stopped members with `keystead cluster remove`.
@@ -5,15 +10,16 @@ replicas: 3
 
 image:
   repository: keystead
-  # Required: the version of the image that you pushed.
+  # Required: the version of the image that you pushed. In a trial, the default is the chart's version.
   tag: ""
+  pullPolicy: ""
   pullSecrets: []
 
 # Secret with the key join.secret, which admits new members.
 joinSecret: keystead-join
 
-# The seals that the pods open automatically; the first start needs at least one. The chart creates no
-# secrets: a seal that Helm generated could be lost with the release.
+# The seals that the pods open automatically; the first start needs at least one. Outside a trial, the
+# chart creates no Secrets: a seal that Helm generated would have no copy elsewhere.
 seal:
   file:
     # Secret with seal files; empty for none.
@@ -64,6 +70,21 @@ backup:
     endpoint: ""
   # A PersistentVolumeClaim that all pods can write to.
   claim: ""
+
+# While fromBackup or fromPod is set, the pods are stopped, and a Job recovers the cluster.
+recovery:
+  # A backup, or a place with scheduled ones: s3://BUCKET/PREFIX, or /var/backups/keystead for backup.claim.
+  fromBackup: ""
+  # The pod whose volume is left, such as keystead-1.
+  fromPod: ""
+  # Without an automatic seal: a Secret with the passphrase, or with one share in each key.
+  secret: ""
+
+# What `helm test` encrypts with. A trial needs neither.
+test:
+  # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secret: ""
+  key: ""
 
 # The audit trail. Empty values leave the defaults of [audit]. Images before 0.3.0 ignore all of these.
 audit:
@@ -122,7 +143,7 @@ monitoring:
   # A ConfigMap for Grafana's sidecar.
   dashboard: false
 
-# False allows fewer than three machines, for trials: the loss of one can then stop the cluster.
+# False allows fewer than three machines: the loss of one can then stop the cluster.
 requireThreeMachines: true
 # No CPU limit: the other members would consider a throttled member dead.
 resources:
@@ -130,8 +151,16 @@ resources:
   limits: {memory: 1Gi}
 nodeSelector: {}
 tolerations: []
+affinity: {}
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
+# Laid over the settings of the Pod Security Standard "restricted". Null leaves a field out, as OpenShift needs for the ids.
+podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
+securityContext: {}
+# They change the names of all objects, so set them before the installation.
+nameOverride: ""
+fullnameOverride: ""
 
 # Further sections of keystead.toml, such as [otlp] or [[oidc.issuer]]. Use env for single settings.
 extraConfig: ""
@@ -139,3 +168,5 @@ env: []
 envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
+extraContainers: []
+extraInitContainers: []

@@ -30,8 +30,8 @@ use crate::seals::AutomaticSeals;
 
 /// How often the seed nodes are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// For this long it is normal that a new node finds no cluster.
-const NORMAL_WAIT: Duration = Duration::from_secs(30);
+/// For this long it is normal that a new node finds no cluster. DNS may deny a new name for 30 s.
+const NORMAL_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {

@@ -345,6 +345,15 @@ proptest! {
 }
 
 #[test]
+fn the_rows_of_a_newer_program_name_its_cluster_version() {
+    let version = keystead_state::CLUSTER_VERSION + 1;
+    let cluster = proto::ClusterRecord { version, ..Default::default() }.encode_to_vec();
+    let rows = [(vec![CLUSTER_ROW_TAG], cluster), (vec![0xEF], Vec::new())];
+    let error = View::from_rows(rows, 1).map(drop).unwrap_err().to_string();
+    assert!(error.contains(&format!("needs cluster version {version}")), "{error}");
+}
+
+#[test]
 fn rows_of_unknown_kinds_are_refused() {
     for key in [vec![], vec![0x1A], vec![0xFF, 1]] {
         assert!(View::from_rows([(key, Vec::new())], 1).is_err());

@@ -6,16 +6,9 @@ metadata:
   name: {{ $name }}
   {{- include "keystead.metadata" . | nindent 2 }}
 spec:
-  secretName: {{ quote .Values.tls.secret }}
+  secretName: {{ include "keystead.tlsSecret" . | quote }}
   issuerRef: {{ toJson .Values.tls.certManager.issuerRef }}
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   usages: [digital signature, server auth]
-  dnsNames:
-    - {{ $name }}
-    - {{ $name }}.{{ .Release.Namespace }}
-    - {{ $name }}.{{ .Release.Namespace }}.svc
-    - {{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.tls.certManager.clusterDomain }}
-    {{- range .Values.tls.certManager.dnsNames }}
-    - {{ quote . }}
-    {{- end }}
+  dnsNames: {{ include "keystead.dnsNames" . }}
 {{- end }}

@@ -4,7 +4,8 @@ metadata:
   name: {{ include "keystead.name" . }}
   {{- include "keystead.metadata" . | nindent 2 }}
   annotations:
-    {{- /* The next upgrade reads this. */}}
+    {{- /* The next upgrade reads these. */}}
+    keystead/creation-job: {{ include "keystead.creationJob" . | quote }}
     keystead/rotates-audit: {{ include "keystead.rotatesAudit" . | quote }}
 data:
   keystead.toml: |

@@ -15,6 +15,9 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "keystead.selector" . | nindent 14 }}
+        - podSelector:
+            matchLabels:
+              {{- include "keystead.jobSelector" . | nindent 14 }}
     {{- /* A rule with an empty list would admit everybody. */}}
     {{- with .Values.networkPolicy.clients }}
     - ports: [{port: 9470}]

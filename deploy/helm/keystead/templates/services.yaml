@@ -10,8 +10,8 @@ spec:
   selector:
     {{- include "keystead.selector" . | nindent 4 }}
   ports:
-    - {name: peers, port: 9471, targetPort: peers}
-    - {name: operations, port: 9472, targetPort: operations}
+    - {name: peers, port: 9471, targetPort: peers, protocol: TCP, appProtocol: tcp}
+    - {name: operations, port: 9472, targetPort: operations, protocol: TCP, appProtocol: http}
 ---
 apiVersion: v1
 kind: Service
@@ -24,4 +24,4 @@ spec:
   selector:
     {{- include "keystead.selector" . | nindent 4 }}
   ports:
-    - {name: clients, port: 9470, targetPort: clients}
+    - {name: clients, port: 9470, targetPort: clients, protocol: TCP, appProtocol: https}

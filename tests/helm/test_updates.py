@@ -1,0 +1,70 @@
+"""Rolling updates and scaling under load, while DNS caches the addresses of pods for 30 s."""
+
+import json
+import os
+
+import images
+import pytest
+from namespace import CHART, VERSION
+from node import ROOT
+from releases import CLUSTER_VERSION, RELEASES
+
+pytestmark = pytest.mark.slow
+
+UPDATES = int(os.environ.get("KEYSTEAD_UPDATES", "2"))
+SLOWEST_SECONDS = 2
+
+
+def assert_unnoticed(results):
+    for figures in results:
+        print(json.dumps(figures))
+    assert [figures["failures"] for figures in results] == [[]] * len(results)
+    assert max(figures["slowest"] for figures in results) <= SLOWEST_SECONDS
+
+
+@pytest.mark.runs("docs/helm.md", "Install")
+@pytest.mark.parametrize("kind", ["reads", "changes"])
+def test_rolling_updates(here, kind):
+    here.install()
+    here.start_client()
+    before, results = here.voters(), []
+    for number in range(UPDATES // 2):
+        with here.under_load(kind) as figures:
+            here.upgrade(f"--set-string podAnnotations.update={number} --wait")
+        results.append(figures)
+    assert_unnoticed(results)
+    assert here.voters() == before
+
+
+def test_an_update_from_the_last_release(here):
+    release = RELEASES[-1]
+    here.kubernetes.load("release", lambda to: images.keystead(release.program(), "0.2.0", to))
+    archive = f"git -c safe.directory='*' -C {ROOT} archive {release.commit} deploy"
+    here.sh(f"mkdir released; {archive} | tar -x -C released")
+    here.create_secrets()
+    here.write_values(image={"tag": "0.2.0"})
+    here.sh(f"helm install keystead released/{CHART} --values values.yaml --wait")
+    here.create_account()
+    here.start_client()
+    blob, tag = here.call("encrypt"), "--set image.tag=" + VERSION
+    with here.under_load("reads") as figures:
+        here.sh(f"helm upgrade keystead {CHART} --reuse-values {tag} --wait")
+    assert_unnoticed([figures])
+    assert here.call("decrypt", blob) == "old"
+    here.until(
+        lambda: f'"ClusterVersion": {CLUSTER_VERSION}' in here.operate("status --output json")
+    )
+
+
+@pytest.mark.runs("docs/helm-runbooks.md", "Scale")
+def test_from_three_to_five_and_back(here):
+    here.install()
+    here.start_client()
+    with here.under_load("changes") as figures:
+        here.upgrade("--set replicas=5 --wait")
+        assert len(here.voters()) == 5
+        here.operate("cluster transfer-leader keystead-4")
+        here.upgrade()
+        here.follow("docs/helm-runbooks.md", "Scale")
+    assert figures["failures"] == []
+    assert len(here.voters()) == 3
