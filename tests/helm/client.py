@@ -21,6 +21,7 @@ def decrypt(blob):
     try:
         reply = boto3.client("kms").decrypt(CiphertextBlob=base64.b64decode(blob))
     except ClientError as error:
+        print(error, file=sys.stderr)
         return error.response["Error"]["Code"]
     return reply["Plaintext"].decode()
 

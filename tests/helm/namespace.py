@@ -10,12 +10,14 @@ import subprocess
 import images
 import trustme
 import yaml
-from node import ACCOUNT, EXPORT, ROOT, binary, clean_environment, eventually
+from node import EXPORT, ROOT, binary, clean_environment, eventually
 from pages import blocks
 
 CHART = "deploy/helm/keystead"
 VERSION = yaml.safe_load((ROOT / CHART / "Chart.yaml").read_text())["appVersion"]
 REGION = yaml.safe_load((ROOT / CHART / "values.yaml").read_text())["region"]
+# As in the manual.
+ACCOUNT = "111122223333"
 PODS = ["keystead-0", "keystead-1", "keystead-2"]
 PATIENCE_SECONDS = 300
 ALARM = re.compile('.*"level":"(?:WARN|ERROR)".*')
@@ -76,6 +78,7 @@ class Namespace:
     def sh(self, script, stdin=""):
         done = self.attempt(script, stdin)
         assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
+        print(done.stderr, end="")
         return done.stdout
 
     def follow(self, page, heading):

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 import yaml
-from node import ACCOUNT
+from namespace import ACCOUNT
 from pages import blocks
 
 pytestmark = pytest.mark.slow

@@ -460,7 +460,10 @@ impl View {
                 && let Some(proto::ClusterRecord { version, .. }) = decode(&value)
                 && version > crate::CLUSTER_VERSION
             {
-                return Err(UnreadableState::TooNew(version));
+                return Err(UnreadableState::TooNew {
+                    needed: version,
+                    supported: crate::CLUSTER_VERSION,
+                });
             }
             // Discard the rows that the Transition would write: they are already stored.
             (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)

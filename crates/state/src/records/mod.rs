@@ -39,11 +39,10 @@ pub enum UnreadableState {
     #[error("corrupt or unknown {0} record in the state")]
     CorruptRecord(&'static str),
     #[error(
-        "the data needs cluster version {0}, and this program supports up to {max}: start the newer \
-        program that wrote it. The data is not damaged",
-        max = crate::CLUSTER_VERSION
+        "the data needs cluster version {needed}, and this program supports up to {supported}: \
+        start the newer program that wrote it. The data is not damaged"
     )]
-    TooNew(u32),
+    TooNew { needed: u32, supported: u32 },
 }
 
 pub(crate) fn encode_cluster(cluster: &Cluster, clock: UnixMillis) -> Vec<u8> {
