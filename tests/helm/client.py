@@ -50,7 +50,7 @@ def load(kind):
         return reply
 
     def work(kms, key):
-        while not over.wait(0.05):
+        while not over.wait(0.2):
             text = str(time.monotonic())
             try:
                 blob = call(kms.encrypt, KeyId=key, Plaintext=text)["CiphertextBlob"]

@@ -8,7 +8,8 @@ from namespace import CHART, PODS
 
 SECRETS = "secrets keystead-seal keystead-join keystead-tls"
 DESCRIBE = """kubectl exec -i keystead-0 -- sh -ec 'eval "$(cat)"
-    export AWS_ENDPOINT_URL_KMS=https://keystead:9470 AWS_REGION=eu-central-1 AWS_CA_BUNDLE=tls/ca.crt
+    export AWS_ENDPOINT_URL_KMS=https://keystead:9470 AWS_REGION=eu-central-1
+    export AWS_CA_BUNDLE=tls/ca.crt
     keystead key describe alias/first --output json' <keystead.env"""
 
 
