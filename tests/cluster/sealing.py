@@ -31,10 +31,10 @@ def unformed(settings=None, **about):
             cluster.kill()
 
 
-def tell(node, secret, *arguments):
+def tell(node, secret, *arguments, program=None):
     """Runs a subcommand to its end that reads a secret from its standard input."""
     return subprocess.run(
-        [binary(), *arguments, "--config", node.configuration],
+        [program or binary(), *arguments, "--config", node.configuration],
         env=clean_environment(**node.environment),
         input=f"{secret}\n",
         capture_output=True,
@@ -45,7 +45,8 @@ def tell(node, secret, *arguments):
 
 def initialise(node, *seals, secret=""):
     """Makes the cluster of a node, with these seals beside its seal file; gives their shares."""
-    done = tell(node, secret, "cluster", "init", "--account", ACCOUNT, *seals)
+    arguments = "cluster", "init", "--account", ACCOUNT, *seals
+    done = tell(node, secret, *arguments, program=node.program)
     assert done.returncode == 0, done.stderr
     exports = dict(match.groups() for match in map(EXPORT.match, done.stdout.splitlines()) if match)
     node.cluster.accounts[ACCOUNT] = access_key(exports)
