@@ -372,6 +372,12 @@ def test_an_upgrade_keeps_every_record():
         assert [each["eventName"] for each in since if change_of(each)] == ["TagResource"] * 3
         found = [record["requestID"] for page in lookup(old[0], key) for record in page]
         assert sorted(found) == sorted(requests)
+        # The members sign their trails a moment after the cluster version has risen.
+        eventually(
+            lambda: new.run("audit", "verify").returncode == 0,
+            PATIENCE_SECONDS,
+            lambda: new.run("audit", "verify").stdout,
+        )
         assert findings(new) == {}
 
 

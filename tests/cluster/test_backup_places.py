@@ -2,6 +2,7 @@
 
 import json
 import socket
+from uuid import uuid4
 
 import pytest
 from bucket import NAME, bucket
@@ -30,7 +31,7 @@ def test_restore_takes_the_newest_backup_of_one_cluster(tmp_path, made, kind):
         return server.run("backup", "restore", place, "--yes", **CREDENTIALS)
 
     (backup, cluster, seal), top = made, tmp_path / "bucket/prod"
-    newest, foreign = top / "b" / scheduled_name(2, cluster), top / scheduled_name(3, "f" * 32)
+    newest, foreign = top / "b" / scheduled_name(2, cluster), top / scheduled_name(3, uuid4())
     for file in (top / "c" / scheduled_name(1, cluster), top / "notes.txt", newest, foreign):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(backup if file == newest else b"another")

@@ -92,7 +92,7 @@ row(
         False,
         new_key,
         ["description", "keyUsage", "keySpec", "origin", "multiRegion", "tags"]
-        + ["bypassPolicyLockoutSafetyCheck"],
+        + ["customerMasterKeySpec", "bypassPolicyLockoutSafetyCheck"],
         ["keyMetadata"],
     ),
     grpc={"KeyMetadata"},
@@ -418,7 +418,7 @@ row(
     alone=None,
     shape={"KeyId"},
     items=None,
-    audit=audit(False, key_arn, ["keyId"]),
+    audit=audit(False, key_arn, ["keyId"], ["keyId"]),
     grpc=set(),
 )
 row(

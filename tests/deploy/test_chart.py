@@ -136,7 +136,7 @@ def test_it_can_be_a_subchart(tmp_path):
     needs = [{"name": "keystead", "version": ">=0.0.0-0", "condition": "keystead.enabled"}]
     parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": needs}
     (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
-    given = "enabled=true", "fullnameOverride=kms", "image.tag=1", "image.pullPolicy=Never"
+    given = "enabled=true", "fullnameOverride=kms", "image.tag=v1", "image.pullPolicy=Never"
     command = ["helm", "template", tmp_path, *(f"--set=keystead.{value}" for value in given)]
     objects = filter(None, yaml.safe_load_all(subprocess.check_output(command)))
     spec = Manifests(list(objects)).one("StatefulSet", "kms")["spec"]["template"]["spec"]

@@ -23,10 +23,12 @@ def api_server():
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             resource = {"name": "configmaps", "kind": "ConfigMap", "namespaced": True}
+            jobs = {"name": "jobs", "kind": "Job", "namespaced": True}
             config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": server.metadata}
             page = {
                 "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
                 "/api/v1": {"groupVersion": "v1", "resources": [resource]},
+                "/apis/batch/v1": {"groupVersion": "batch/v1", "resources": [jobs]},
                 "/api/v1/namespaces/kms/configmaps/keystead": config_map
                 | {"data": {"keystead.toml": server.installed}},
             }.get(self.path.partition("?")[0])

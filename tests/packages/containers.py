@@ -135,5 +135,6 @@ def stop_image():
 
 
 def as_released(configuration):
-    """A configuration that we ship, without the section that the releases do not know."""
-    return re.sub(r"\[security\]\n(.+\n)+", "", configuration)
+    """A configuration that we ship, without the settings that the releases do not know."""
+    newer = r"\[security\]\n(.+\n)+|^(directory|max_size|rotate_at|rotate_keep) = .*\n"
+    return re.sub(newer, "", configuration, flags=re.MULTILINE)
