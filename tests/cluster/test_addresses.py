@@ -90,8 +90,12 @@ def test_new_nodes_of_one_name():
 
 def test_new_nodes_wait_for_a_request():
     with unformed({"cluster": {"expect": 3, "create_on_request": True}}) as cluster:
-        for file in ("join.secret", "seal.key"):
-            (cluster.folder / file).write_text(secrets.token_hex(16))
+        contents = {
+            "join.secret": secrets.token_hex(16).encode(),
+            "seal.key": secrets.token_bytes(32),
+        }
+        for file, content in contents.items():
+            (cluster.folder / file).write_bytes(content)
             (cluster.folder / file).chmod(0o400)
         for node in cluster.nodes:
             node.configure()

@@ -142,7 +142,8 @@ class TestWhenDue:
         assert event["eventType"] == "AwsServiceEvent"
         assert event["userIdentity"] == {"accountId": ACCOUNT, "invokedBy": "AWS Internal"}
         assert event["resources"][0]["ARN"] == key["Arn"]
-        details = {"keyId": key["KeyId"], "rotationType": "AUTOMATIC"}
+        details = {"keyId": key["KeyId"], "rotationType": "AUTOMATIC", "keyOrigin": "AWS_KMS"}
+        details |= {"previousKeyMaterialId": first, "currentKeyMaterialId": second}
         assert event["serviceEventDetails"] == details
         assert event["requestParameters"] is None and event["readOnly"] is False
 
