@@ -23,11 +23,12 @@ def api_server():
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             resource = {"name": "configmaps", "kind": "ConfigMap", "namespaced": True}
+            claims = resource | {"name": "persistentvolumeclaims", "kind": "PersistentVolumeClaim"}
             jobs = {"name": "jobs", "kind": "Job", "namespaced": True}
             config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": server.metadata}
             page = {
                 "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
-                "/api/v1": {"groupVersion": "v1", "resources": [resource]},
+                "/api/v1": {"groupVersion": "v1", "resources": [resource, claims]},
                 "/apis/batch/v1": {"groupVersion": "batch/v1", "resources": [jobs]},
                 "/api/v1/namespaces/kms/configmaps/keystead": config_map
                 | {"data": {"keystead.toml": server.installed}},

@@ -37,7 +37,7 @@ def create_bucket(name):
 
 
 def load(kind):
-    """Calls without pause until standard input ends. With `changes`, it also changes its keys."""
+    """Four clients call until standard input ends. With `changes`, they also change their keys."""
     seconds, retries, failures, over = [], [], [], threading.Event()
 
     def call(operation, **parameters):

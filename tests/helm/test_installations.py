@@ -12,7 +12,7 @@ from node import ROOT
 pytestmark = pytest.mark.slow
 
 TRY = f"helm install keystead {CHART} --set trial=true --wait"
-WORKS = "Encrypted and decrypted"
+WORKS = "Succeeded"
 MANIFESTS = "deploy/kubernetes/README.md"
 
 
@@ -30,7 +30,7 @@ def test_an_arbitrary_user_id(here):
     ids = "runAsUser=1000680000", "runAsGroup=null", "fsGroup=1000680000"
     here.sh(f"{TRY} " + " ".join(f"--set podSecurityContext.{one}" for one in ids))
     assert here.sh("kubectl exec keystead-0 -- sh -c 'id -u; id -g'").split() == ["1000680000", "0"]
-    assert WORKS in here.sh("helm test keystead --logs")
+    assert WORKS in here.sh("helm test keystead")
 
 
 def test_an_upgrade_before_the_first_start_still_creates_the_cluster(here):

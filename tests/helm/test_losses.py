@@ -4,7 +4,7 @@ import time
 
 import images
 import pytest
-from namespace import PODS
+from namespace import CHART, PODS
 
 pytestmark = pytest.mark.slow
 
@@ -102,13 +102,41 @@ def test_the_cluster_comes_back_from_one_volume(here):
     assert_back(here, "Recover from one volume", blob)
 
 
-def test_the_cluster_comes_back_from_copies_in_a_claim(here):
+def refusal(here, flags=""):
+    done = here.attempt(f"helm upgrade keystead {CHART} --values values.yaml {flags}")
+    assert done.returncode == 1, done.stdout
+    return done.stderr
+
+
+def test_mistakes_on_the_way_back_from_copies_in_a_claim(here):
     here.create_claim("nfs")
     here.install(backup={"enabled": True, "every": "15s", "claim": "nfs"})
     here.start_client()
     blob = here.call("encrypt")
     await_new_copy(here)
-    here.lose(PODS)
-    here.upgrade("--set recovery.fromBackup=/var/backups/keystead --wait --wait-for-jobs")
+    restore = "--set recovery.fromBackup=/var/backups/keystead --wait --wait-for-jobs"
+    assert "needs no recovery" in refusal(here, restore)
+
+    # Two members are left, but do not run for a while.
+    here.sh("kubectl scale statefulset keystead --replicas 0")
+    here.until(lambda: not here.get("pods --selector app.kubernetes.io/name=keystead")["items"])
+    here.sh("kubectl delete persistentvolumeclaim data-keystead-0")
+    assert "data-keystead-0 does not exist" in refusal(here, restore)
+    here.sh("kubectl scale statefulset keystead --replicas 1")
+    here.until(lambda: "waiting for a cluster" in here.logs("keystead-0"))
+
+    here.sh("kubectl scale statefulset keystead --replicas 0")
+    here.upgrade("--set recovery.fromBackup=/var/backups/none")
+    here.sh("kubectl wait job/keystead-recover --for=condition=Failed --timeout 2m")
+    assert "delete job keystead-recover" in refusal(here, restore)
+    assert "delete job keystead-recover" in refusal(here)
+    here.sh("kubectl delete job keystead-recover")
+    here.upgrade(restore)
+    assert "has succeeded" in refusal(here, "--reuse-values")
+
+    claims = "delete persistentvolumeclaim data-keystead-1 data-keystead-2"
+    assert claims in refusal(here)
+    here.sh(f"kubectl {claims}")
     here.upgrade()
     assert here.call("decrypt", blob) == "old"
+    assert sorted(here.voters()) == PODS

@@ -1,5 +1,6 @@
 """A trial from its installation to the loss of its volumes."""
 
+import base64
 import re
 
 import pytest
@@ -41,7 +42,8 @@ def assert_stored_as_rendered(here):
 @pytest.mark.runs("docs/helm.md", "Try it")
 @pytest.mark.runs("docs/helm-runbooks.md", "Replace a member")
 def test_a_trial(here):
-    assert "Encrypted and decrypted" in here.follow("docs/helm.md", "Try it")
+    assert re.search(r"Phase: +Succeeded", here.follow("docs/helm.md", "Try it"))
+    here.until(lambda: here.attempt("kubectl get pod keystead-test").returncode != 0)
     commands = re.findall(r"^  (.*)", here.sh("helm get notes keystead"), re.MULTILINE)
     assert here.sh("\n".join(commands)).endswith("hello\n")
     assert here.alarms() == []
@@ -54,9 +56,13 @@ def test_a_trial(here):
     assert here.alarms() == []
 
     generated = [secret["data"] for secret in here.get(SECRETS)["items"]]
-    here.sh(f"helm upgrade keystead {CHART} --set trial=true")
+    upgrade = f"helm upgrade keystead {CHART} --set trial=true"
+    (here.folder / "seal.key").write_bytes(base64.b64decode(generated[0]["seal.key"]))
+    here.sh("kubectl delete secret keystead-seal")
+    assert "keystead-seal is missing" in here.attempt(upgrade).stderr
+    here.sh(f"kubectl create secret generic keystead-seal --from-file=seal.key; {upgrade}")
     assert here.get("jobs")["items"] == []
-    here.sh("kubectl delete pod keystead-test; helm uninstall keystead --wait")
+    here.sh("helm uninstall keystead --wait")
     here.until(lambda: not here.get("pods")["items"])
     here.sh(f"helm install keystead {CHART} --set trial=true --wait --wait-for-jobs")
     assert [secret["data"] for secret in here.get(SECRETS)["items"]] == generated

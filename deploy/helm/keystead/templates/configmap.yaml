@@ -6,6 +6,8 @@ metadata:
   annotations:
     {{- /* The next upgrade reads these. */}}
     keystead/creation-job: {{ include "keystead.creationJob" . | quote }}
+    keystead/generated-secrets: {{ include "keystead.generatedSecrets" . | quote }}
+    keystead/recovered-pod: {{ include "keystead.recoveredPod" . | quote }}
     keystead/rotates-audit: {{ include "keystead.rotatesAudit" . | quote }}
 data:
   keystead.toml: |

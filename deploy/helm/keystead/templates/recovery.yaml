@@ -1,16 +1,17 @@
+{{- include "keystead.checkRecovery" . }}
 {{- if include "keystead.recovers" . }}
 {{- $name := include "keystead.name" . }}
 {{- $recovery := .Values.recovery }}
 {{- if and $recovery.fromBackup $recovery.fromPod }}{{ fail "set recovery.fromBackup or recovery.fromPod, not both" }}{{ end }}
 {{- $pods := list }}
 {{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
-{{- $pod := $recovery.fromPod | default (first $pods) }}
+{{- $pod := include "keystead.recoveredPod" . }}
 {{- if not (has $pod $pods) }}{{ fail (printf "recovery.fromPod must be one of %s" (join ", " $pods)) }}{{ end }}
 # Makes one volume the only member of the cluster, while the StatefulSet has no pods.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ trunc 45 $name | trimSuffix "-" }}-recover-{{ .Release.Revision }}
+  name: {{ include "keystead.recoveryJob" . }}
   {{- include "keystead.metadata" . | nindent 2 }}
     app.kubernetes.io/component: recovery
 spec:

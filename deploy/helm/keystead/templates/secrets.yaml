@@ -17,10 +17,8 @@ in Argo CD, Kubernetes refuses the change, because the Secret is immutable.
 {{- $issued := genSignedCert $name (list "127.0.0.1" "::1") $names 825 $ca }}
 {{- $_ := set $new $tls (dict "tls.crt" (b64enc $issued.Cert) "tls.key" (b64enc $issued.Key) "ca.crt" (b64enc $ca.Cert)) }}
 {{- end }}
-{{- range $name, $data := $new }}
+{{- range $name := include "keystead.generatedSecrets" . | splitList " " | compact }}
 {{- $found := lookup "v1" "Secret" $.Release.Namespace $name }}
-{{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $found }}
-{{- if or (not $found) (eq $owner $.Release.Name) }}
 ---
 apiVersion: v1
 kind: Secret
@@ -29,9 +27,8 @@ metadata:
   {{- include "keystead.metadata" $ | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
-type: {{ ternary "kubernetes.io/tls" "Opaque" (eq $name $tls) }}
+type: {{ $found.type | default (ternary "kubernetes.io/tls" "Opaque" (eq $name $tls)) }}
 immutable: {{ ne $name $tls }}
-data: {{ toJson ($found.data | default $data) }}
-{{- end }}
+data: {{ toJson ($found.data | default (get $new $name)) }}
 {{- end }}
 {{- end }}

@@ -11,7 +11,8 @@ metadata:
     {{- include "keystead.jobSelector" . | nindent 4 }}
   annotations:
     helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation
+    {{- /* In a trial the pod has the claim of a member, which cannot be deleted while the pod exists. */}}
+    helm.sh/hook-delete-policy: before-hook-creation{{ if not $test.secret }},hook-succeeded{{ end }}
 spec:
   {{- include "keystead.podSettings" . | nindent 2 }}
   restartPolicy: Never
