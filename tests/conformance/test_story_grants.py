@@ -54,6 +54,26 @@ def may(key):
 
 
 class TestUse:
+    def test_among_many_grants(self, kms, key, grant, user, may):
+        disks = {"app": "disks"}
+        made = [
+            grant(Constraints={"EncryptionContextSubset": disks | {"volume": str(number)}})
+            for number in range(8)
+        ]
+        grant(Constraints={"EncryptionContextEquals": {"one": "same", "two": "same"}})
+        grant(["DescribeKey"], Constraints=SUBSET)
+        wide = {f"name{number}": str(number) for number in range(9)}
+        for more in ({}, {"more": "disks"}, wide):
+            assert may(user, disks | {"volume": "3"} | more)
+            assert may(user, {"APP": "disks", "Volume": "3"} | more)
+            assert not may(user, disks | {"volume": "8"} | more)
+            assert not may(user, {"app": "3", "volume": "disks"} | more)
+            assert may(user, {"one": "same", "two": "same"} | more) == (not more)
+        assert not may(user, FINANCE)
+        assert user.client().describe_key(KeyId=key["Arn"])["KeyMetadata"]["Arn"] == key["Arn"]
+        kms.revoke_grant(KeyId=key["Arn"], GrantId=made[3]["GrantId"])
+        assert not may(user, disks | {"volume": "3"})
+
     def test_from_creation_to_retirement(self, node, kms, key, grant, user, may):
         retiring = new_user(node)
         assert not may(user, MORE)

@@ -10,7 +10,7 @@ use keystead_policy::{
 use keystead_state::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View};
 use keystead_types::{AccountId, Principal};
 
-use crate::conditions::ConditionInputs;
+use crate::conditions::{ConditionInputs, RequestSource};
 use crate::resource::{ResolvedTarget, Resource};
 use crate::sessions::SessionPolicy;
 
@@ -71,8 +71,9 @@ impl<'a> Requester<'a> {
             self.principal_policies.identity.iter().map(NamedPolicy::as_document).collect();
         let session: Vec<NamedDocument<'_>> =
             self.session_policies.iter().map(SessionPolicy::as_document).collect();
-        let key = resource.key();
-        let grants = key.map(|key| self.grants(key, grant_operation(resource)));
+        let encryption_context = resource.condition_values.encryption_context();
+        let operation = grant_operation(resource);
+        let grants = resource.key().map(|key| self.grants(key, operation, &encryption_context));
         let prepared: Vec<_> =
             grants.iter().flatten().map(|grant| PreparedGrant::new(grant)).collect();
         let grants: Vec<_> = prepared.iter().map(PreparedGrant::as_policy_grant).collect();
@@ -91,7 +92,7 @@ impl<'a> Requester<'a> {
             resource: &resource.arn_for_policies(self.condition_context.region),
             owner,
             context: &context.unwrap_or_default(),
-            encryption_context: &resource.condition_values.encryption_context(),
+            encryption_context: &encryption_context,
             rules: RulesVersion::Current,
         };
         let grant_to_retire = match &resource.resolved_target {
@@ -114,11 +115,20 @@ impl<'a> Requester<'a> {
             .unwrap_or(&self.caller)
     }
 
-    fn grants(&self, key: &Key, operation: &str) -> Vec<&'a keystead_state::Grant> {
-        let view = self.condition_context.view;
-        match self.condition_context.principal {
-            Some(principal) => grants_to_principal(view, key, principal, operation),
-            None => grants_to_grantees(view, key, &[self.caller.name()], operation),
+    fn grants(
+        &self,
+        key: &Key,
+        operation: &str,
+        context: &[(&str, &str)],
+    ) -> Vec<&'a keystead_state::Grant> {
+        let ConditionInputs { view, principal, source, .. } = self.condition_context;
+        // An explanation also says why the other grants do not apply.
+        let is_selective = matches!(source, RequestSource::Request(_))
+            && !policy::OPERATIONS_WITHOUT_CONTEXT.contains(&operation);
+        let context = is_selective.then_some(context);
+        match principal {
+            Some(principal) => grants_to_principal(view, key, principal, operation, context),
+            None => grants_to_grantees(view, key, &[self.caller.name()], operation, context),
         }
     }
 }
@@ -149,6 +159,10 @@ impl<'p> AuthorisationQuery<'_, 'p> {
         )
     }
 
+    pub fn uses_condition_keys(&self) -> bool {
+        uses_condition_keys(&self.policies)
+    }
+
     /// Like `decide`, but also returns the effect of each statement and grant. Not for RetireGrant.
     pub fn explain(&self) -> (Verdict<'p>, Vec<ExplanationEntry<'p>>) {
         match self.deny_if_too_complex() {
@@ -168,18 +182,20 @@ fn grant_operation(resource: &Resource<'_>) -> &'static str {
     resource.action.strip_prefix("kms:").unwrap_or_default()
 }
 
-/// Returns the grants on a key that allow an operation to a principal or its account.
+/// Returns the grants on a key that allow an operation to a principal or its account. With an
+/// encryption context, leaves out grants that cannot change the decision on a request with it.
 pub fn grants_to_principal<'v>(
     view: &'v View,
     key: &Key,
     principal: &Principal,
     operation: &str,
+    context: Option<&[(&str, &str)]>,
 ) -> Vec<&'v keystead_state::Grant> {
-    if view.grants_on(key.id, None).next().is_none() {
+    if view.grant_count(key.id) == 0 {
         return Vec::new();
     }
     if let Some(service) = principal.service() {
-        return grants_to_grantees(view, key, &[service.as_str()], operation);
+        return grants_to_grantees(view, key, &[service.as_str()], operation, context);
     }
     let account = Principal::Root(principal.account()).to_string();
     // A grantee can also be a single role session or a federated user, named by its ARN.
@@ -187,7 +203,7 @@ pub fn grants_to_principal<'v>(
     let session = is_session.then(|| principal.to_string());
     let own = principal.entity_id().into_iter().chain(session.as_deref());
     let names: Vec<&str> = own.chain([account.as_str()]).collect();
-    grants_to_grantees(view, key, &names, operation)
+    grants_to_grantees(view, key, &names, operation, context)
 }
 
 fn grants_to_grantees<'v>(
@@ -195,7 +211,12 @@ fn grants_to_grantees<'v>(
     key: &Key,
     names: &[&str],
     operation: &str,
+    context: Option<&[(&str, &str)]>,
 ) -> Vec<&'v keystead_state::Grant> {
+    if let Some(context) = context {
+        let of_grantee = |name: &&str| view.grants_for_request(key.id, name, operation, context);
+        return names.iter().flat_map(of_grantee).collect();
+    }
     let grants = names.iter().flat_map(|name| view.grants_for_grantee(key.id, name));
     let suitable =
         grants.filter(|grant| grant.operations.iter().any(|op| op.as_str() == operation));

@@ -47,6 +47,13 @@ impl<'a> Authoriser<'a> {
             .unwrap_or(false)
     }
 
+    /// Returns whether the decision may depend on condition keys, such as the tags of the resource.
+    pub fn uses_condition_keys(&self, resource: &Resource<'_>) -> bool {
+        self.requester
+            .with_query(resource, |auth_query| auth_query.uses_condition_keys())
+            .unwrap_or(true)
+    }
+
     /// Authorises one resource. Returns the grant that allowed access, if any.
     fn decide(&self, resource: &Resource<'_>, event: &mut Event) -> Result<Option<GrantId>, Error> {
         let answer = self.requester.with_query(resource, |auth_query| match auth_query.decide() {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_access::authorisation_query;
+use keystead_access::authorise::Authoriser;
 use keystead_access::caller::Caller;
 use keystead_access::conditions::{ConditionInputs, KeyProperties, RequestSource};
 use keystead_access::context::RequestContext;
@@ -14,7 +15,7 @@ use keystead_nitro::Attestation;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::paging::Paginator;
 use keystead_region::region::RegionServer;
-use keystead_state::{Grant, Key, KeyUse, View, proto};
+use keystead_state::{CONCURRENT_TAGS_VERSION, Grant, Key, KeyUse, View, proto};
 use keystead_types::{
     AccountId, AliasArn, CryptographicOperation, GrantOperation, KeyArn, RequestId, UnixMillis,
 };
@@ -78,6 +79,7 @@ impl Call<'_> {
             key,
             &self.caller.principal,
             operation.as_str(),
+            None,
         )
     }
 
@@ -89,17 +91,27 @@ impl Call<'_> {
         }
     }
 
-    /// Builds the input of the policy lockout check, which tests whether the caller could still
-    /// call PutKeyPolicy. The input is that call's condition keys and the caller's session policy.
-    pub fn lockout_check(&self, key: &KeyProperties<'_>, owner: AccountId) -> proto::LockoutCheck {
-        let condition_context = ConditionInputs {
+    /// Returns whether other changes of the key's tags cannot affect this request's authorisation.
+    pub fn ignores_tags(&self) -> bool {
+        let authoriser = Authoriser::new(&self.caller.principal, self.condition_inputs());
+        self.view.cluster_version() >= CONCURRENT_TAGS_VERSION
+            && !self.resources.iter().any(|resource| authoriser.uses_condition_keys(resource))
+    }
+
+    fn condition_inputs(&self) -> ConditionInputs<'_> {
+        ConditionInputs {
             view: &self.view,
             region: self.region.name(),
             principal: Some(&self.caller.principal),
             session: self.caller.session.as_ref(),
             source: RequestSource::Request(self.request),
-        };
-        let context = condition_context.lockout_check_context(key, owner);
+        }
+    }
+
+    /// Builds the input of the policy lockout check, which tests whether the caller could still
+    /// call PutKeyPolicy. The input is that call's condition keys and the caller's session policy.
+    pub fn lockout_check(&self, key: &KeyProperties<'_>, owner: AccountId) -> proto::LockoutCheck {
+        let context = self.condition_inputs().lockout_check_context(key, owner);
         let mut keys: Vec<_> = context
             .iter()
             .map(|(name, values, defaulted)| proto::ConditionKey {

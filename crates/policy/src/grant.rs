@@ -5,7 +5,7 @@ use crate::document::Effect;
 use crate::query::{DecidedBy, ExplanationEntry, Grant, Mismatch, Query};
 
 /// These operations take no encryption context, so a grant's constraints on it do not apply.
-const OPERATIONS_WITHOUT_CONTEXT: [&str; 2] = ["DescribeKey", "RetireGrant"];
+pub const OPERATIONS_WITHOUT_CONTEXT: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
     pub(crate) fn match_query(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {

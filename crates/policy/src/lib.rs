@@ -39,6 +39,7 @@ pub use document::{
 };
 pub use elements::matches_action;
 pub use error::{PolicyError, Reason};
+pub use grant::OPERATIONS_WITHOUT_CONTEXT;
 pub use kind::Kind;
 pub use query::{
     DecidedBy, ExplanationEntry, Grant, ImplicitDenyReason, Mismatch, NamedDocument, Policies,

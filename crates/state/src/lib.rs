@@ -17,6 +17,7 @@ mod differences;
 mod digest;
 mod erasures;
 mod forward_access_calls;
+mod grants_by_grantee;
 mod key_events;
 mod key_ref;
 mod key_stores;
@@ -37,8 +38,8 @@ pub mod proto {
 }
 
 pub use apply::{
-    AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, UnknownCommand, apply,
-    required_version,
+    AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
+    UnknownCommand, apply, required_version,
 };
 pub use audit::Audit;
 pub use differences::Difference;

@@ -34,7 +34,8 @@ impl Operation for TagResource {
 
     async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        propose::submit_ignoring_outcome(call, proto::TagKey { key, tags: self.tags? }).await?;
+        let change = proto::TagKey { key, tags: self.tags?, ignores_tags: call.ignores_tags() };
+        propose::submit_ignoring_outcome(call, change).await?;
         Ok(Self::Output::default())
     }
 

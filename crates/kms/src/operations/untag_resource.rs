@@ -29,7 +29,8 @@ impl Operation for UntagResource {
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let tag_keys = input.tag_keys.clone();
-        propose::submit_ignoring_outcome(call, proto::UntagKey { key, tag_keys }).await?;
+        let change = proto::UntagKey { key, tag_keys, ignores_tags: call.ignores_tags() };
+        propose::submit_ignoring_outcome(call, change).await?;
         Ok(Self::Output::default())
     }
 

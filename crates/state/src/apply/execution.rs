@@ -39,7 +39,7 @@ pub(super) fn key_unless_stale(
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, Refusal> {
     let key = next.key(&parse_key_id(key)?).ok_or(Reason::KeyNotFound)?;
-    if key.rights_removed_at > authorised_at {
+    if key.rights_removed_at.max(key.tags_changed_at) > authorised_at {
         return Err(Refusal::Stale);
     }
     Ok(Key::clone(&key))

@@ -58,9 +58,7 @@ fn find_equivalent(next: &Transition<'_>, grant: &Grant) -> Option<keystead_type
     if grant.name.is_empty() {
         return None;
     }
-    let grantee = grant.grantee.index_key();
-    let mut others = next.view.grants_for_grantee(grant.key, &grantee);
-    others.find(|other| other.is_equivalent(grant)).map(|other| other.id)
+    next.view.equivalent_grant(grant).map(|other| other.id)
 }
 
 /// Binds a user or role to its current unique id. Rejects a principal that does not exist.

@@ -86,6 +86,7 @@ pub(super) fn create(
         multi_region: id.is_multi_region().then(related),
         rotation: None,
         rights_removed_at: 0,
+        tags_changed_at: 0,
     };
     next.put_key(key);
     Ok(OutcomeResult::KeyCreated(proto::KeyCreated { key: op.key.clone() }))

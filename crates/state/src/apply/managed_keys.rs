@@ -71,6 +71,7 @@ impl Key {
             multi_region: None,
             rotation: None,
             rights_removed_at: 0,
+            tags_changed_at: 0,
         })
     }
 }

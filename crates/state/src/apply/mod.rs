@@ -36,7 +36,10 @@ use crate::rows::RowChange;
 use crate::transition::Transition;
 use crate::view::View;
 
-pub use versions::{AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, required_version};
+pub use versions::{
+    AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
+    required_version,
+};
 
 #[derive(Debug)]
 pub struct Applied {

@@ -26,6 +26,8 @@ const IAM_LAST_USED_VERSION: u32 = 9;
 const KEY_STORES_VERSION: u32 = 9;
 /// From this cluster version, a change commits with its audit record, and checkpoints are anchored.
 pub const AUDIT_VERSION: u32 = 10;
+/// From this cluster version, changes of a key's tags need not make each other stale.
+pub const CONCURRENT_TAGS_VERSION: u32 = 10;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -45,6 +47,8 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::CreateAuditKeys(_)
         | Operation::AnchorAudit(_)
         | Operation::ReleaseChanges(_) => AUDIT_VERSION,
+        Operation::TagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
+        Operation::UntagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_RULES_VERSION,
         _ if names_aws_managed_policy(operation) => AWS_POLICY_RULES_VERSION,

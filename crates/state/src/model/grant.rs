@@ -53,6 +53,17 @@ pub struct GrantConstraints {
     pub source_arn: Option<Box<str>>,
 }
 
+impl GrantConstraints {
+    /// Returns whether an encryption context meets all constraints, even if names had to match in
+    /// case. Otherwise only the policy evaluator can tell.
+    pub(crate) fn are_met_exactly(&self, context: &[(&str, &str)]) -> bool {
+        let mut required = self.context_equals.iter().chain(&self.context_subset).flatten();
+        self.source_arn.is_none()
+            && self.context_equals.as_ref().is_none_or(|pairs| pairs.len() == context.len())
+            && required.all(|(name, value)| context.contains(&(name.as_str(), value.as_str())))
+    }
+}
+
 impl Grant {
     /// Returns whether two grants are equal, ignoring their ids and creation times. Principals are
     /// compared by `resolved`, so a renamed principal still matches.

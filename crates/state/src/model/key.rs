@@ -101,6 +101,8 @@ pub struct Key {
     pub rotation: Option<Box<RotationSchedule>>,
     /// The log index of the last change that makes earlier authorisations for this key stale.
     pub rights_removed_at: u64,
+    /// Like `rights_removed_at`, for changes of tags that leave each other's authorisations valid.
+    pub tags_changed_at: u64,
 }
 
 impl Key {

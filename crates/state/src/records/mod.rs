@@ -224,6 +224,7 @@ pub(crate) fn encode_key(key: &Key) -> Vec<u8> {
             .as_deref()
             .map(related_keys::multi_region_record),
         rights_removed_at: key.rights_removed_at,
+        tags_changed_at: key.tags_changed_at,
         rotation: key.rotation.as_deref().map(rotation_record),
     }
     .encode_to_vec()
@@ -253,6 +254,7 @@ pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<
         backing_key: record.stored.map(Box::new),
         multi_region,
         rights_removed_at: record.rights_removed_at,
+        tags_changed_at: record.tags_changed_at,
         rotation: record.rotation.map(|rotation| Box::new(read_rotation(rotation))),
     })
 }

@@ -397,7 +397,7 @@ impl<'v> Transition<'v> {
             adjust_count(&mut self.view.grant_counts, key, true);
         }
         self.view.grants_by_key.insert_mut((key, id));
-        self.view.grants_by_grantee.insert_mut((key, grant.grantee.index_key(), id));
+        self.view.grants_by_grantee.insert(&grant);
         if let Some(retiring) = &grant.retiring_principal {
             self.view.grants_by_retiring_principal.insert_mut((retiring.index_key(), id));
         }
@@ -409,7 +409,7 @@ impl<'v> Transition<'v> {
         if self.view.grants_by_key.remove_mut(&(key, id)) {
             adjust_count(&mut self.view.grant_counts, key, false);
         }
-        self.view.grants_by_grantee.remove_mut(&(key, grant.grantee.index_key(), id));
+        self.view.grants_by_grantee.remove(grant);
         if let Some(retiring) = &grant.retiring_principal {
             self.view.grants_by_retiring_principal.remove_mut(&(retiring.index_key(), id));
         }

@@ -1,15 +1,15 @@
-//! Queries for keys, aliases and grants.
+//! Queries for keys and aliases.
 
 use std::ops::Bound;
 use std::sync::Arc;
 
 use keystead_crypto::digest::sha256;
-use keystead_types::{AccountId, AliasName, GrantId, KeyId, KeyState, UnixMillis};
+use keystead_types::{AccountId, AliasName, KeyId, KeyState, UnixMillis};
 use prost::Message;
 
 use crate::erasures::Erasures;
 use crate::key_stores::KeyStores;
-use crate::model::{Alias, Grant, Key, KeyUse};
+use crate::model::{Alias, Key, KeyUse};
 use crate::view::View;
 use crate::{proto, rows};
 
@@ -22,10 +22,6 @@ impl View {
     /// Returns the number of keys in an account, in any key state, not counting AWS managed keys.
     pub fn customer_key_count(&self, account: AccountId) -> usize {
         self.key_counts.get(&account).copied().unwrap_or_default()
-    }
-
-    pub fn grant_count(&self, key: KeyId) -> usize {
-        self.grant_counts.get(&key).copied().unwrap_or_default()
     }
 
     pub fn key(&self, id: &KeyId) -> Option<&Arc<Key>> {
@@ -128,59 +124,6 @@ impl View {
             .range((Bound::Included((key, AliasName::min_value())), Bound::Unbounded))
             .take_while(move |(target, _)| *target == key)
             .map(|(_, name)| name)
-    }
-
-    pub fn grant(&self, id: &GrantId) -> Option<&Arc<Grant>> {
-        self.grants.get(id)
-    }
-
-    /// Returns a key's grants, ordered by id and starting after `after`.
-    pub fn grants_on(
-        &self,
-        key: KeyId,
-        after: Option<GrantId>,
-    ) -> impl Iterator<Item = &Arc<Grant>> {
-        let start = match after {
-            Some(id) => Bound::Excluded((key, id)),
-            None => Bound::Included((key, GrantId::new([0; 32]))),
-        };
-        self.grants_by_key
-            .range((start, Bound::Unbounded))
-            .take_while(move |(on, _)| *on == key)
-            .filter_map(|(_, id)| self.grants.get(id))
-    }
-
-    /// Returns a grantee's grants on a key. `grantee` is the unique id of a user or role, or the
-    /// ARN or service name of any other principal.
-    pub fn grants_for_grantee(
-        &self,
-        key: KeyId,
-        grantee: &str,
-    ) -> impl Iterator<Item = &Arc<Grant>> {
-        let grantee: Arc<str> = grantee.into();
-        let start = Bound::Included((key, grantee.clone(), GrantId::new([0; 32])));
-        self.grants_by_grantee
-            .range((start, Bound::Unbounded))
-            .take_while(move |(on, to, _)| *on == key && *to == grantee)
-            .filter_map(|(_, _, id)| self.grants.get(id))
-    }
-
-    /// Returns the grants with this retiring principal, ordered by id and starting after `after`.
-    /// `retiring` has the same form as `grantee` in [`Self::grants_for_grantee`].
-    pub fn grants_retirable_by(
-        &self,
-        retiring: &str,
-        after: Option<GrantId>,
-    ) -> impl Iterator<Item = &Arc<Grant>> {
-        let retiring: Arc<str> = retiring.into();
-        let start = match after {
-            Some(id) => Bound::Excluded((retiring.clone(), id)),
-            None => Bound::Included((retiring.clone(), GrantId::new([0; 32]))),
-        };
-        self.grants_by_retiring_principal
-            .range((start, Bound::Unbounded))
-            .take_while(move |(by, _)| *by == retiring)
-            .filter_map(|(_, id)| self.grants.get(id))
     }
 
     /// Returns the keys whose deletion window has ended by `clock`, earliest first.

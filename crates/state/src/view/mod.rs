@@ -2,6 +2,7 @@
 
 mod cursors;
 mod directory;
+mod grants;
 mod iam;
 mod keys;
 mod principals;
@@ -22,6 +23,7 @@ use crate::audit::Audit;
 use crate::digest::StateDigest;
 use crate::erasures::Erasures;
 use crate::forward_access_calls::ForwardedCalls;
+use crate::grants_by_grantee::GrantsByGrantee;
 use crate::key_stores::KeyStores;
 use crate::model::{
     AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
@@ -67,7 +69,7 @@ pub struct View {
     pub(crate) grants: HashTrieMapSync<GrantId, Arc<Grant>>,
     pub(crate) grants_by_key: RedBlackTreeSetSync<(KeyId, GrantId)>,
     pub(crate) grant_counts: HashTrieMapSync<KeyId, usize>,
-    pub(crate) grants_by_grantee: RedBlackTreeSetSync<(KeyId, Arc<str>, GrantId)>,
+    pub(crate) grants_by_grantee: GrantsByGrantee,
     pub(crate) grants_by_retiring_principal: RedBlackTreeSetSync<(Arc<str>, GrantId)>,
     /// Results of commands are stored to answer retries. This maps a request id to its log index.
     pub(crate) request_log_indexes: HashTrieMapSync<[u8; 32], u64>,
@@ -116,7 +118,7 @@ impl Default for View {
             grants: HashTrieMapSync::default(),
             grants_by_key: RedBlackTreeSetSync::default(),
             grant_counts: HashTrieMapSync::default(),
-            grants_by_grantee: RedBlackTreeSetSync::default(),
+            grants_by_grantee: GrantsByGrantee::default(),
             grants_by_retiring_principal: RedBlackTreeSetSync::default(),
             request_log_indexes: HashTrieMapSync::new_sync_with_degree(REQUEST_TRIE_DEGREE),
             request_chunks: RedBlackTreeMapSync::default(),

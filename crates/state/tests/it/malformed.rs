@@ -141,7 +141,7 @@ fn any_key_operation() -> impl Strategy<Value = Operation> {
             }
             3 => Operation::ScheduleKeyDeletion(proto::ScheduleKeyDeletion { key, window_days }),
             4 => Operation::CancelKeyDeletion(proto::CancelKeyDeletion { key }),
-            5 => Operation::TagKey(proto::TagKey { key, tags }),
+            5 => Operation::TagKey(proto::TagKey { key, tags, ignores_tags: false }),
             6 => Operation::EnableKeyRotation(proto::EnableKeyRotation {
                 key,
                 period_days: window_days,
@@ -152,7 +152,11 @@ fn any_key_operation() -> impl Strategy<Value = Operation> {
                 let rotations = vec![proto::DueRotation { key, material }];
                 Operation::RotateDueKeys(proto::RotateDueKeys { rotations })
             }
-            _ => Operation::UntagKey(proto::UntagKey { key, tag_keys: vec![text] }),
+            _ => Operation::UntagKey(proto::UntagKey {
+                key,
+                tag_keys: vec![text],
+                ignores_tags: false,
+            }),
         })
 }
 

@@ -267,6 +267,53 @@ fn removing_a_grant_makes_earlier_commands_stale() {
     assert_eq!(view.grants_retirable_by(ROOT, None).count(), 0);
 }
 
+/// A grant to alice for the encryption context of one volume.
+fn grant_for_volume(id: u8, name: &str, volume: u8) -> Operation {
+    let pairs = [("app".into(), "disks".into()), ("volume".into(), volume.to_string())].into();
+    let subset = Some(proto::EncryptionContextRecord { pairs });
+    let constraints = Some(proto::GrantConstraintsRecord { subset, ..Default::default() });
+    create_grant(proto::GrantRecord { constraints, ..grant_record(id, name, ALICE) })
+}
+
+#[test]
+fn a_request_finds_its_grant_among_many() {
+    let mut replica = node_with_key_and_users();
+    for id in 1..=40 {
+        assert_eq!(replica.run(grant_for_volume(id, "", id / 2)), grant_created(id));
+    }
+    assert_eq!(replica.run(grant_for_volume(41, "named", 7)), grant_created(41));
+    assert_eq!(replica.run(grant_for_volume(42, "named", 7)), grant_created(41));
+    assert_eq!(replica.run(remove_grant(6)), done());
+    let found = |operation, context: &[(&str, &str)]| {
+        let grants = replica.view.grants_for_request(key_id(1), &user_id(0), operation, context);
+        Vec::from_iter(grants.iter().map(|grant| grant.id.bytes()[0]))
+    };
+    assert_eq!(found("Decrypt", &[("app", "disks"), ("more", "x"), ("volume", "7")]), [14]);
+    assert_eq!(found("Decrypt", &[("app", "disks"), ("volume", "3")]), [7]);
+    assert_eq!(found("Decrypt", &[("APP", "disks"), ("volume", "7")]), [14, 15, 41]);
+    assert!(found("Decrypt", &[("app", "disks")]).is_empty());
+    assert!(found("Encrypt", &[("app", "disks"), ("volume", "7")]).is_empty());
+}
+
+#[test]
+fn only_changes_that_ignore_tags_stay_valid_after_one_of_them() {
+    let ignoring = |name: &str| {
+        let tags = [(name.into(), "set".into())].into();
+        Operation::TagKey(proto::TagKey { key: key_ref(1), tags, ignores_tags: true })
+    };
+    let mut replica = node_with_key_and_users();
+    let before = replica.view.applied_index();
+    assert_eq!(replica.run(ignoring("a")), done());
+    replica.reload();
+    assert_eq!(replica.run_authorised_at(before, ignoring("b")), done());
+    assert_eq!(replica.run_authorised_at(before, tag(1, &[("c", "set")])), stale());
+    assert_eq!(replica.run_authorised_at(before, disable(1)), stale());
+    assert_eq!(replica.run(put_key_policy(&policy_allowing(&[ROOT]), true)), done());
+    assert_eq!(replica.run_authorised_at(before, ignoring("d")), stale());
+    assert!(replica.view.key(&key_id(1)).unwrap().tags.keys().eq(["a", "b"]));
+    assert_eq!(keystead_state::required_version(&ignoring("e")), 10);
+}
+
 #[test]
 fn deleting_a_key_deletes_its_grants() {
     let mut replica = node_with_key_and_users();

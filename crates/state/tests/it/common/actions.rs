@@ -118,12 +118,18 @@ impl Action {
             Self::CreateAlias(account, name, key) => create_alias(*account, name, *key),
             Self::UpdateAlias(account, name, key) => update_alias(*account, name, *key),
             Self::DeleteAlias(account, name) => delete_alias(*account, name),
-            Self::Tag(key, tags) => {
-                Operation::TagKey(proto::TagKey { key: key_ref(*key), tags: tags.clone() })
-            }
+            Self::Tag(key, tags) => Operation::TagKey(proto::TagKey {
+                key: key_ref(*key),
+                tags: tags.clone(),
+                ignores_tags: false,
+            }),
             Self::Untag(key, names) => {
                 let tag_keys = names.clone();
-                Operation::UntagKey(proto::UntagKey { key: key_ref(*key), tag_keys })
+                Operation::UntagKey(proto::UntagKey {
+                    key: key_ref(*key),
+                    tag_keys,
+                    ignores_tags: false,
+                })
             }
             Self::EnableRotation(key, days) => enable_rotation(*key, *days),
             Self::DisableRotation(key) => disable_rotation(*key),

@@ -245,12 +245,12 @@ pub fn delete_alias(account: u64, name: &str) -> Operation {
 
 pub fn tag(key: u8, tags: &[(&str, &str)]) -> Operation {
     let tags = tags.iter().map(|&(name, value)| (name.into(), value.into())).collect();
-    Operation::TagKey(proto::TagKey { key: key_ref(key), tags })
+    Operation::TagKey(proto::TagKey { key: key_ref(key), tags, ignores_tags: false })
 }
 
 pub fn untag(key: u8, names: &[&str]) -> Operation {
     let tag_keys = names.iter().map(|&name| name.into()).collect();
-    Operation::UntagKey(proto::UntagKey { key: key_ref(key), tag_keys })
+    Operation::UntagKey(proto::UntagKey { key: key_ref(key), tag_keys, ignores_tags: false })
 }
 
 /// Builds a key use with this time and operation code.
