@@ -38,10 +38,15 @@ fn generate(api: &str, out: &Path) -> Result<()> {
 
     // Keep the encoded descriptors, because prost's types drop the custom options.
     let encoded = compiler.encode_file_descriptor_set();
-    fs::write(out.join(format!("{api}.bin")), &encoded)?;
     let code = codegen::generate(&compiler.descriptor_pool(), &package)?;
     fs::write(out.join(format!("{api}.rs")), code)?;
-    generate_structs(FileDescriptorSet::decode(encoded.as_slice())?, &package, out)
+    generate_structs(FileDescriptorSet::decode(encoded.as_slice())?, &package, out)?;
+
+    // A node passes the items of a batch on still encoded, so it needs no structs for batches.
+    if api == "kms" {
+        compiler.open_file("keystead/kms/v1/batch.proto")?;
+    }
+    Ok(fs::write(out.join(format!("{api}.bin")), compiler.encode_file_descriptor_set())?)
 }
 
 /// Generates the structs and enums with prost.

@@ -229,6 +229,7 @@ class TestServices:
         listed, described = method(iter(requests), timeout=30)
         names = {service.name for service in listed.list_services_response.service}
         assert {SERVICE, "keystead.sts.v1.SecurityTokenService", "grpc.health.v1.Health"} <= names
+        assert f"{PACKAGE}.BatchService" in names
         assert described.file_descriptor_response.file_descriptor_proto
 
 

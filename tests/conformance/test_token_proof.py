@@ -16,11 +16,12 @@ KIND = "token_without_proof"
 
 
 @contextlib.contextmanager
-def with_tls(folder, environment):
+def with_tls(folder, environment, settings=None):
     authority = Authority("servers")
     certificate, key = authority.issue(dns=["localhost"]).write(folder / "c.pem", folder / "c.key")
     (folder / "ca.pem").write_bytes(authority.pem)
-    server = Server(folder, {"tls": {"certificate": certificate, "key": key}}, environment)
+    settings = {"tls": {"certificate": certificate, "key": key}} | (settings or {})
+    server = Server(folder, settings, environment)
     server.authority = str(folder / "ca.pem")
     server.initialise().start()
     credentials = grpc.ssl_channel_credentials(authority.pem)

@@ -36,14 +36,22 @@ pub fn authenticate(
     view: &View,
     service: &str,
 ) -> Result<Caller, Error> {
-    identify_caller(request, region, view, service, &[]).map_err(|denied| match denied {
+    let identify = || identify_caller(request, region, view, service, &[]).map_err(to_json_error);
+    match &request.batch_caller {
+        Some(caller) => caller.get_or_authenticate(view, identify),
+        None => identify(),
+    }
+}
+
+fn to_json_error(denied: AuthenticationError) -> Error {
+    match denied {
         AuthenticationError::Failed(error) => error,
         AuthenticationError::Rejected(rejection) => {
             let name = rejection.protocol_codes().json;
             let code = ErrorCode::ALL.iter().find(|code| code.as_str() == name).copied();
             Error::new(code.unwrap_or(ErrorCode::InvalidSignatureException), rejection.to_string())
         }
-    })
+    }
 }
 
 /// Identifies the caller with the authentication method that the request uses.

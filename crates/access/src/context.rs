@@ -15,6 +15,7 @@ use keystead_state::View;
 use keystead_telemetry::RequestTrace;
 use keystead_types::{Principal, Region, RequestId, UnixMillis};
 
+use crate::batch_caller::BatchCaller;
 use crate::credentials::Credentials;
 
 const MAX_USER_AGENT_CHARS: usize = 1024;
@@ -31,9 +32,12 @@ pub struct RequestContext {
     pub invocation: Option<Invocation>,
     pub connection: Arc<Connection>,
     pub trace: RequestTrace,
+    /// Set for the items of a batch.
+    pub batch_caller: Option<Arc<BatchCaller>>,
 }
 
 /// What policy conditions can test about the client. Behind a proxy, this is the original client.
+#[derive(Clone)]
 pub struct ClientInfo {
     pub address: IpAddr,
     /// Whether the client used TLS, to this node or to a proxy that terminates TLS.
@@ -63,12 +67,11 @@ impl RequestContext {
         connection: Arc<Connection>,
         trace: RequestTrace,
     ) -> Result<Self, Error> {
-        // Draw both ids in one call, because the random generator has a high cost per call.
-        let drawn = random::bytes::<24>().map_err(|_| messages::internal())?;
         let now = clock::now();
+        let (request_id, event_id) = draw_ids(now)?;
         Ok(Self {
-            request_id: RequestId::from_random(std::array::from_fn(|at| drawn[at])),
-            event_id: event_id(now, std::array::from_fn(|at| drawn[16 + at])),
+            request_id,
+            event_id,
             arrived_at: now,
             started: Instant::now(),
             credentials: Credentials::Invalid(Rejection::MissingAuthentication.into()),
@@ -76,6 +79,29 @@ impl RequestContext {
             invocation: None,
             connection,
             trace,
+            batch_caller: None,
+        })
+    }
+
+    /// Makes this the context of the first item of a batch, whose operation changes nothing.
+    pub fn begin_batch(&mut self) {
+        (self.invocation, self.batch_caller) = (None, Some(Arc::default()));
+    }
+
+    /// Returns the context of a further item of the batch, with ids of its own.
+    pub fn for_next_item(&self, trace: RequestTrace) -> Result<Self, Error> {
+        let (request_id, event_id) = draw_ids(self.arrived_at)?;
+        Ok(Self {
+            request_id,
+            event_id,
+            arrived_at: self.arrived_at,
+            started: Instant::now(),
+            credentials: self.credentials.clone(),
+            client: self.client.clone(),
+            invocation: None,
+            connection: self.connection.clone(),
+            trace,
+            batch_caller: self.batch_caller.clone(),
         })
     }
 
@@ -127,4 +153,11 @@ impl RequestContext {
     pub fn now(&self, view: &View) -> UnixMillis {
         self.arrived_at.max(view.clock())
     }
+}
+
+/// Returns a request id and an event id. One call draws both, because each call has a high cost.
+fn draw_ids(now: UnixMillis) -> Result<(RequestId, RequestId), Error> {
+    let drawn = random::bytes::<24>().map_err(|_| messages::internal())?;
+    let request_id = RequestId::from_random(std::array::from_fn(|at| drawn[at]));
+    Ok((request_id, event_id(now, std::array::from_fn(|at| drawn[16 + at]))))
 }

@@ -11,6 +11,7 @@ use crate::token_proof;
 /// The gRPC metadata key that names the role to assume with an OIDC token.
 pub const ROLE_ARN_METADATA: &str = "keystead-role-arn";
 
+#[derive(Clone)]
 pub enum Credentials {
     /// AWS Signature Version 4, with the request that it signs.
     Signature(Box<ReceivedRequest>),

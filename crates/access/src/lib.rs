@@ -6,6 +6,7 @@ pub mod authenticate;
 pub mod author;
 pub mod authorisation_query;
 pub mod authorise;
+mod batch_caller;
 pub mod caller;
 pub mod certificate_session;
 pub mod condition_values;

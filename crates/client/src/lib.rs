@@ -14,6 +14,7 @@ pub use tonic;
 use std::time::Duration;
 
 use credentials::Bearer;
+use kms::batch_service_client::BatchServiceClient;
 use kms::key_management_service_client::KeyManagementServiceClient;
 use nodes::Nodes;
 use sts::security_token_service_client::SecurityTokenServiceClient;
@@ -36,6 +37,9 @@ pub mod sts {
 
 /// A client of KMS.
 pub type Kms = KeyManagementServiceClient<InterceptedService<Nodes, Bearer>>;
+
+/// A client that sends up to 100 cryptographic operations in one call.
+pub type Batches = BatchServiceClient<InterceptedService<Nodes, Bearer>>;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
@@ -77,6 +81,15 @@ impl Connection {
     pub async fn kms(&self, credentials: Credentials) -> Result<Kms, CredentialsError> {
         let bearer = credentials.start(self.sts()).await?;
         Ok(KeyManagementServiceClient::with_interceptor(self.0.clone(), bearer))
+    }
+
+    /// Like [`Self::kms`], for batches.
+    ///
+    /// # Errors
+    /// The credentials cannot be turned into a first bearer token.
+    pub async fn batches(&self, credentials: Credentials) -> Result<Batches, CredentialsError> {
+        let bearer = credentials.start(self.sts()).await?;
+        Ok(BatchServiceClient::with_interceptor(self.0.clone(), bearer))
     }
 
     /// Returns an STS client without credentials, which suffices for `AssumeRoleWithWebIdentity`.

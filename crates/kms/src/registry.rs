@@ -12,7 +12,8 @@ use crate::operations::*;
 use crate::{Input, Kms};
 
 /// Invokes one operation with an encoded input, and encodes its output.
-type Handler = for<'a> fn(&'a Kms, &'a RequestContext, Wire, Bytes) -> BoxFuture<'a, Reply<Bytes>>;
+pub type Handler =
+    for<'a> fn(&'a Kms, &'a RequestContext, Wire, Bytes) -> BoxFuture<'a, Reply<Bytes>>;
 
 pub struct Registry(HashMap<&'static str, Handler>);
 

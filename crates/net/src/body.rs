@@ -58,6 +58,16 @@ fn reservation_of(request: &Request<Incoming>) -> Arc<Reservation> {
     attached.unwrap_or_else(|| Arc::new(UNLIMITED.reservation(Arc::default())))
 }
 
+impl Reservation {
+    /// Reserves more memory for a request that has been read.
+    ///
+    /// # Errors
+    /// The memory for large requests is used up.
+    pub fn grow_by(&self, bytes: usize) -> Result<(), BodyError> {
+        Ok(self.grow_to(self.bytes() + bytes, self.is_waiting())?)
+    }
+}
+
 /// Reserves memory for a stream. Until it ends, the stream is a [waiter](crate::budget).
 ///
 /// # Errors

@@ -25,6 +25,7 @@ pub struct Request<'a> {
 }
 
 /// A received request that owns its parts, so that it can be verified later.
+#[derive(Clone)]
 pub struct ReceivedRequest {
     pub head: Parts,
     pub presigned: Option<QuerySignature>,

@@ -15,29 +15,22 @@ use keystead_access::pipeline::Reply;
 use keystead_access::token_proof;
 use keystead_api::{Error, ErrorCode, Wire, messages};
 use keystead_sigv4::Rejection;
+use keystead_telemetry::TRACEPARENT_HEADER;
 use keystead_types::RequestId;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt};
 
+use super::grpc_batch::{self, Batch};
+use super::grpc_status::error_to_status;
 use super::health::KMS_SERVICE;
 use super::request::{ConnectionInfo, HttpRequest, header_text};
 use super::{Frontend, add_index_and_leader_headers, grpc_sts, serialization_error};
-
-/// `ErrorInfo.domain` of every error.
-const ERROR_DOMAIN: &str = "keystead";
 
 /// The metadata key that selects the Region if the node serves several.
 const REGION_HEADER: &str = "keystead-region";
 
 const ENCODING_HEADER: &str = "grpc-encoding";
-const ACCEPT_ENCODING_HEADER: &str = "grpc-accept-encoding";
 const TIMEOUT_HEADER: &str = "grpc-timeout";
-
-/// The maximum size of an error message. The response headers carry the message twice (once
-/// percent-encoded, once in base64), and clients accept only 16 KiB of headers by default.
-const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 
 /// The size of the prefix of each message: a compression flag and the length.
 const FRAME_HEADER_LEN: usize = 5;
@@ -106,14 +99,16 @@ pub(super) fn deadline_exceeded() -> Response<Body> {
 }
 
 async fn invoke(front: &Frontend, request: HttpRequest) -> Reply<Bytes> {
-    let HttpRequest { head, body, context } = request;
+    let HttpRequest { head, body, context, memory } = request;
     let Some(default) = front.default_region() else { return Err(messages::internal()).into() };
     if let Some(method) = method_of(grpc_sts::SERVICE, head.uri.path()) {
         return grpc_sts::invoke(default, &context, method, body).await.into();
     }
+    let of_batch =
+        method_of(grpc_batch::SERVICE, head.uri.path()).and_then(grpc_batch::operation_of);
     let found = || {
-        let invoke =
-            front.registry.find(method_of(KMS_SERVICE, head.uri.path()).unwrap_or_default())?;
+        let operation = of_batch.or_else(|| method_of(KMS_SERVICE, head.uri.path()));
+        let invoke = front.registry.find(operation.unwrap_or_default())?;
         let region = match header_text(&head.headers, REGION_HEADER) {
             None => default,
             Some(name) => front.region(name).ok_or_else(|| messages::wrong_region(name))?,
@@ -122,6 +117,12 @@ async fn invoke(front: &Frontend, request: HttpRequest) -> Reply<Bytes> {
     };
     match found() {
         Err(error) => Err(default.kms.reject(&context, error).await).into(),
+        Ok((invoke, region, body)) if of_batch.is_some() => {
+            let traceparent = header_text(&head.headers, TRACEPARENT_HEADER);
+            let memory = memory.upgrade();
+            let batch = Batch { kms: &region.kms, invoke, traceparent, memory: memory.as_deref() };
+            Box::pin(batch.run(context, body)).await
+        }
         Ok((invoke, region, body)) => invoke(&region.kms, &context, Wire::Proto, body).await,
     }
 }
@@ -195,54 +196,9 @@ fn ok_response(framed: Bytes, request_id: RequestId) -> Response<Body> {
     response
 }
 
-/// Converts an error to a status with `google.rpc.ErrorInfo`, whose reason is the AWS error code.
-pub(super) fn error_to_status(error: &Error, request_id: Option<RequestId>) -> Status {
-    let id = request_id.map(|id| id.to_string()).unwrap_or_default();
-    let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
-    let details = ErrorDetails::with_error_info(error.code().as_str(), ERROR_DOMAIN, metadata);
-    let text = &*with_proto_field_names(error.message_or_fallback());
-    let text = &text[..text.floor_char_boundary(MAX_ERROR_MESSAGE_BYTES)];
-    let mut status = Status::with_error_details(Code::from(error.grpc_code()), text, details);
-    insert_metadata(status.metadata_mut(), "x-amzn-requestid", &id);
-    insert_metadata(status.metadata_mut(), ACCEPT_ENCODING_HEADER, "identity");
-    status
-}
-
-/// Rewrites the field names in a validation message to protobuf style: `keyId` becomes `key_id`.
-fn with_proto_field_names(text: &str) -> String {
-    let mut parts = text.split(" at '");
-    let mut named = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        named.push_str(" at '");
-        let (path, rest) = part.split_at(part.find("' failed").unwrap_or_default());
-        for character in path.chars() {
-            if character.is_ascii_uppercase() {
-                named.push('_');
-            }
-            named.push(character.to_ascii_lowercase());
-        }
-        named.push_str(rest);
-    }
-    named
-}
-
-fn insert_metadata(metadata: &mut MetadataMap, name: &'static str, value: &str) {
-    if let Ok(value) = MetadataValue::try_from(value) {
-        metadata.insert(name, value);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn validation_errors_use_protobuf_field_names() {
-        let text = "2 errors: Value null at 'keyId' failed; Value 'A at 'B' at 'tags.1.member.tagKey' failed";
-        let named = "2 errors: Value null at 'key_id' failed; Value 'A at 'B' at 'tags.1.member.tag_key' failed";
-        assert_eq!(with_proto_field_names(text), named);
-        assert_eq!(with_proto_field_names("Arrived at 'B'."), "Arrived at 'B'.");
-    }
 
     #[test]
     fn parses_the_grpc_timeout_header() {

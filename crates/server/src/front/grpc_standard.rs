@@ -10,7 +10,7 @@ use tonic::body::Body;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
-use super::grpc::error_to_status;
+use super::grpc_status::error_to_status;
 use super::routes::is_grpc;
 use super::{body_error, health};
 use crate::readiness::Readiness;

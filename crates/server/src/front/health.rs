@@ -9,7 +9,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::grpc_sts;
+use super::{grpc_batch, grpc_sts};
 use crate::readiness::Readiness;
 
 pub(super) const KMS_SERVICE: &str = "keystead.kms.v1.KeyManagementService";
@@ -48,7 +48,10 @@ impl Health for ReadinessHealth {
 
 /// Returns whether this process serves the named service. An empty name means the whole process.
 fn is_served(request: &Request<HealthCheckRequest>) -> bool {
-    matches!(request.get_ref().service.as_str(), "" | KMS_SERVICE | grpc_sts::SERVICE)
+    matches!(
+        request.get_ref().service.as_str(),
+        "" | KMS_SERVICE | grpc_batch::SERVICE | grpc_sts::SERVICE
+    )
 }
 
 fn health_response(ready: bool) -> HealthCheckResponse {

@@ -17,7 +17,7 @@ const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 const TARGET_PREFIX: &str = "TrentService.";
 
 pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
-    let HttpRequest { head, body, mut context } = request;
+    let HttpRequest { head, body, mut context, .. } = request;
     let request_id = Some(context.request_id);
     let Some(region) = front.region_or_default(scoped_region(&head.headers)) else {
         return error_response(&messages::internal(), request_id);

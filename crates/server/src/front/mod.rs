@@ -2,7 +2,9 @@
 
 mod browser;
 mod grpc;
+mod grpc_batch;
 mod grpc_standard;
+mod grpc_status;
 mod grpc_sts;
 mod health;
 mod json;
@@ -213,7 +215,7 @@ impl Frontend {
         match (route, HttpRequest::new(head, body, info, &self.proxies)) {
             // Each protocol has a box of its own, so that a request copies only the future that it needs.
             (Route::Grpc, Ok(request)) => Box::pin(grpc::serve(self, request, info)).await,
-            (Route::Grpc, Err(error)) => grpc::error_to_status(&error, None).into_http(),
+            (Route::Grpc, Err(error)) => grpc_status::error_to_status(&error, None).into_http(),
             (Route::Query, Ok(request)) => Box::pin(query::serve(self, request)).await,
             (_, Ok(request)) => Box::pin(json::serve(self, request)).await,
             (_, Err(error)) => json::error_response(&error, None),

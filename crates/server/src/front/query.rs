@@ -17,7 +17,7 @@ use super::request::HttpRequest;
 use super::{Frontend, add_common_headers, full_response};
 
 pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
-    let HttpRequest { head, body, mut context } = request;
+    let HttpRequest { head, body, mut context, .. } = request;
     let (request_id, format) = (context.request_id, response_format(&head.headers));
     let (form, presigned) = match parse_form(&head, body.as_ref()) {
         Ok((form, presigned)) => (Ok(form), presigned),

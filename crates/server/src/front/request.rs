@@ -1,7 +1,7 @@
 //! Reads the context of a request from its connection and its HTTP headers.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use http::HeaderMap;
@@ -10,6 +10,7 @@ use http::request::Parts;
 use keystead_access::context::{ClientInfo, Invocation, RequestContext};
 use keystead_api::Error;
 use keystead_audit::{AsText, TlsDetails};
+use keystead_net::budget::Reservation;
 use keystead_net::client_certificate::{self, CertIdentity};
 use keystead_net::proxies::Proxies;
 use keystead_region::throttle::Connection;
@@ -61,6 +62,8 @@ pub(super) struct HttpRequest {
     /// The body, or the error that prevented reading it.
     pub body: Result<Bytes, Error>,
     pub context: RequestContext,
+    /// The memory that the listener has reserved. A batch needs more.
+    pub memory: Weak<Reservation>,
 }
 
 impl HttpRequest {
@@ -71,8 +74,8 @@ impl HttpRequest {
         info: &ConnectionInfo,
         proxies: &Proxies,
     ) -> Result<Self, Error> {
-        // The extensions hold the listener's memory reservation for the body. Drop it, because a
-        // cancelled request keeps running and must not keep the reservation.
+        // A cancelled request keeps running, and must not keep the reservation.
+        let memory = head.extensions.get().map_or_else(Weak::new, Arc::downgrade);
         head.extensions.clear();
         let headers = &head.headers;
         let text = |name: HeaderName| header_text(headers, name).map(str::to_owned);
@@ -99,7 +102,7 @@ impl HttpRequest {
             let query = head.uri.query().unwrap_or_default().to_owned();
             context.invocation = Some(Invocation { id, body: body.clone(), query });
         }
-        Ok(Self { head, body, context })
+        Ok(Self { head, body, context, memory })
     }
 }
 

@@ -12,7 +12,7 @@ use keystead_types::RequestId;
 use rustls::ServerConnection;
 
 use super::routes::{is_form, is_grpc};
-use super::{grpc, json, query};
+use super::{grpc_status, json, query};
 use crate::front::Service;
 
 /// Rejects every request with the "sealed" error.
@@ -28,7 +28,7 @@ impl Service for SealedService {
             let (headers, error) = (request.headers(), messages::node_sealed());
             let id = random::bytes().ok().map(RequestId::from_random);
             if is_grpc(headers) {
-                grpc::error_to_status(&error, id).into_http()
+                grpc_status::error_to_status(&error, id).into_http()
             } else if is_form(headers) {
                 query::unavailable_response(headers, error, id)
             } else {

@@ -1,0 +1,27 @@
+//! The caller of a batch. Its items have the same credentials and time of arrival, so on one View
+//! they have the same caller.
+
+use std::sync::{Mutex, PoisonError};
+
+use keystead_api::Error;
+use keystead_state::View;
+
+use crate::caller::Caller;
+
+/// The caller, and the log index of the View on which it was authenticated.
+#[derive(Default)]
+pub struct BatchCaller(Mutex<Option<(u64, Caller)>>);
+
+impl BatchCaller {
+    pub(crate) fn get_or_authenticate(
+        &self,
+        view: &View,
+        authenticate: impl FnOnce() -> Result<Caller, Error>,
+    ) -> Result<Caller, Error> {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*known {
+            Some((index, caller)) if *index == view.applied_index() => Ok(caller.clone()),
+            _ => Ok(known.insert((view.applied_index(), authenticate()?)).1.clone()),
+        }
+    }
+}
