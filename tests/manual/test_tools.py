@@ -1,4 +1,4 @@
-"""The pages about Kubernetes, test suites and published keys."""
+"""The pages about Kubernetes, test suites, published keys and measuring."""
 
 import json
 
@@ -7,6 +7,7 @@ import pytest
 from machine import eventually
 
 KUBERNETES, SUITES, JWKS = "docs/kubernetes.md", "docs/test-suites.md", "docs/jwks.md"
+MEASURING = "docs/measuring.md"
 
 
 @pytest.mark.runs(KUBERNETES, "Create a key and a user")
@@ -38,3 +39,13 @@ def test_a_node_for_tests_signs_a_token(machines, text):
     token = machine.run(*text(JWKS, "Sign a token")).strip()
     key = jwt.PyJWKSet.from_json(published)[jwt.get_unverified_header(token)["kid"]]
     assert jwt.decode(token, key, ["RS256"]) == {"sub": "alice"}
+
+
+@pytest.mark.runs(MEASURING, "Measure your cluster")
+def test_a_node_is_measured(machines, text):
+    [machine] = machines("suite")
+    machine.follow("keystead dev --ephemeral")
+    machine.environment |= machine.exports()
+    table, _, report = machine.run(*text(MEASURING, "Measure your cluster")).partition("{")
+    assert "p99" in table and "failed" not in table
+    assert json.loads("{" + report)["Succeeded"] > 0

@@ -5,6 +5,7 @@ mod apply;
 mod arguments;
 mod audit;
 mod backup;
+mod bench;
 mod break_glass;
 mod cluster;
 mod cluster_creation;
@@ -118,6 +119,8 @@ enum Command {
     Audit(Box<audit::AuditCommand>),
     /// Create, list, describe and use keys.
     Key(key::KeyArguments),
+    /// Measure the throughput and latency of a cluster.
+    Bench(bench::BenchArguments),
     /// Print temporary credentials for an OIDC token, in the format of `credential_process`.
     Credentials(credentials::CredentialsArguments),
     /// Print a token for gRPC calls.
@@ -196,6 +199,7 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Report(arguments) => explain::report(arguments).await,
             Command::Audit(command) => Box::pin(audit::run(*command)).await,
             Command::Key(arguments) => key::run(arguments).await,
+            Command::Bench(arguments) => Box::pin(bench::run(arguments)).await,
             Command::Credentials(arguments) => credentials::run(arguments).await,
             Command::Token(arguments) => token::run(arguments).await,
             Command::Login(arguments) => login::run(arguments).await,

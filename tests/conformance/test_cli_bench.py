@@ -1,0 +1,81 @@
+"""`keystead bench`: its figures agree with the node, and it leaves no key behind."""
+
+import json
+import re
+import signal
+import subprocess
+
+import pytest
+from audit_trail import keystead, output
+from node import binary, eventually, serving
+from people import new_user
+from policies import allow
+
+pytestmark = pytest.mark.dev("it calls one node, with its exports")
+
+SHORT = ("--seconds", "1", "--connections", "2", "--rate", "20", "--output", "json")
+
+
+def bench(node, *arguments, **environment):
+    return keystead("bench", *arguments, env=node.shell(**environment))
+
+
+def state_of_created_key(kms, stderr):
+    key = re.search(r"Created the key (\S+)\.", stderr)[1]
+    return kms.describe_key(KeyId=key)["KeyMetadata"]["KeyState"]
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    ["encrypt", "decrypt", "decrypt --spec RSA_2048", "generate-data-key", "sign", "generate-mac"],
+)
+def test_each_operation(node, kms, arguments):
+    done = bench(node, *arguments.split(), *SHORT)
+    report = json.loads(output(done))
+    assert report["Failed"] == {} and 1 <= report["Succeeded"] <= 20
+    latencies = report["LatencyMilliseconds"]
+    assert 0 < latencies["p50"] <= latencies["p99"] <= latencies["max"]
+    assert state_of_created_key(kms, done.stderr) == "PendingDeletion"
+
+
+def test_it_counts_what_the_node_records_and_keeps_a_given_key(tmp_path):
+    with serving(tmp_path, {"request_quota": [{"symmetric": 5}]}) as server:
+        key = server.client().create_key()["KeyMetadata"]["KeyId"]
+        table = output(bench(server, "--key", key, "--seconds", "1", "--connections", "2"))
+        events = map(json.loads, (tmp_path / "audit.json").read_text().splitlines())
+        codes = [event.get("errorCode") for event in events if event["eventName"] == "Encrypt"]
+        assert server.client().describe_key(KeyId=key)["KeyMetadata"]["Enabled"]
+    # One call tries the arguments first.
+    assert f"succeeded  {codes.count(None) - 1} calls" in table
+    assert f"{codes.count('ThrottlingException')} calls: ThrottlingException" in table
+    assert "request quota" in table
+
+
+def test_an_interrupt_deletes_the_key(node, kms):
+    command = [binary(), "bench", "--seconds", "600", "--rate", "20"]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+    with subprocess.Popen(command, env=node.shell(), **pipes) as process:
+        created = process.stderr.readline()
+        process.send_signal(signal.SIGINT)
+        eventually(lambda: process.poll() is not None, 60, process.kill)
+        assert process.returncode == 1 and "interrupted" in process.stderr.read()
+    assert state_of_created_key(kms, created) == "PendingDeletion"
+
+
+def test_a_mistake_deletes_the_key(node, kms):
+    done = bench(node, "generate-data-key", "--bytes", "2000", *SHORT)
+    assert done.returncode == 3 and "ValidationException" in done.stderr and not done.stdout
+    assert state_of_created_key(kms, done.stderr) == "PendingDeletion"
+
+
+def test_a_key_for_something_else(node, key):
+    done = bench(node, "sign", "--key", key["Arn"], *SHORT)
+    assert done.returncode == 1 and "Sign needs a key for SIGN_VERIFY" in done.stderr
+
+
+def test_it_names_a_key_that_it_may_not_delete(node, kms):
+    user = new_user(node, allow(["kms:CreateKey", "kms:PutKeyPolicy", "kms:Describe*", "kms:Enc*"]))
+    names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
+    done = bench(node, *SHORT, **dict(zip(names, user.credentials, strict=True)))
+    assert done.returncode == 3 and "keystead key schedule-deletion --key-id" in done.stderr
+    assert state_of_created_key(kms, done.stderr) == "Enabled"
