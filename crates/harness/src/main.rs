@@ -10,10 +10,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 use keystead_harness::checks::{
-    CheckReport, audit, audit_cost, audit_flood, audit_size, bench, bench_cluster, chaos,
-    contention, dump_materials, fairness, listings, memory, mutations, noisy_neighbour, retries,
-    revocation, sim, slow_keys, slow_member, soak, stdio_crypto, syscalls, tamper, timing, tls,
-    wycheproof,
+    CheckReport, audit, audit_cost, audit_flood, audit_size, bench, bench_batches, bench_cluster,
+    bench_grants, bench_openbao, chaos, contention, dump_materials, fairness, listings, memory,
+    mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member, soak,
+    stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
 };
 use keystead_harness::proxy::ReplyDroppingProxy;
 
@@ -32,6 +32,12 @@ enum Check {
     AuditUnderKill(audit::Options),
     /// Compares the Encrypt throughput of a production node with that of a release.
     AuditCost(audit_cost::Options),
+    /// Compares batches of Encrypt with single gRPC calls.
+    BenchBatches(bench::Options),
+    /// Compares Encrypt by a grantee with many grants with Encrypt by a grantee with one.
+    BenchGrants(bench_grants::Options),
+    /// Compares cryptographic operations with OpenBao's transit engine.
+    BenchOpenbao(bench_openbao::Options),
     /// Checks that unauthenticated requests stop no caller and displace no record of a change.
     AuditFlood(audit_flood::Options),
     /// Measures the size, the memory and the search time of a large audit trail.
@@ -104,6 +110,9 @@ async fn main() -> ExitCode {
         Check::Syscalls(options) => syscalls::run(&options).await,
         Check::AuditUnderKill(options) => audit::run(&options).await,
         Check::AuditCost(options) => audit_cost::run(&options).await,
+        Check::BenchBatches(options) => bench_batches::run(&options).await,
+        Check::BenchGrants(options) => bench_grants::run(&options).await,
+        Check::BenchOpenbao(options) => bench_openbao::run(&options).await,
         Check::AuditFlood(options) => audit_flood::run(&options).await,
         Check::AuditSize(options) => audit_size::run(&options).await,
         Check::Retries(options) => retries::run(&options).await,

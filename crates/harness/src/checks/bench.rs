@@ -75,7 +75,7 @@ pub async fn run(options: &Options) -> Result<CheckReport> {
             json_rate: measure_http_rate(node.target().address, &request, options)
                 .await
                 .context("AWS JSON")?,
-            grpc_rate: measure_grpc_rate(&encrypt, options).await.context("gRPC")?,
+            grpc_rate: encrypt.measure_grpc_rate(options).await.context("gRPC")?,
         });
     }
     let authorisation = measure_policy_cost(&node, &encrypt, options).await?;
@@ -180,6 +180,19 @@ impl EncryptCall {
         Ok(Self { target, key, reply })
     }
 
+    pub(super) fn grpc_message(&self) -> kms::EncryptRequest {
+        kms::EncryptRequest {
+            key_id: Some(self.key.clone()),
+            plaintext: Some(vec![7; PLAINTEXT_LEN].into()),
+            ..Default::default()
+        }
+    }
+
+    pub(super) async fn measure_grpc_rate(&self, options: &Options) -> Result<f64> {
+        let check = |_: kms::EncryptResponse| Ok(());
+        measure_grpc_rate(&self.target, GRPC_PATH, &self.grpc_message(), check, options).await
+    }
+
     /// Signs a request. The node and the bare server get the same request, for a fair comparison.
     pub(super) fn request(&self) -> Result<Request<Full<Bytes>>> {
         let input = json!({ "KeyId": self.key, "Plaintext": base64_plaintext() });
@@ -187,7 +200,7 @@ impl EncryptCall {
     }
 }
 
-fn base64_plaintext() -> String {
+pub(super) fn base64_plaintext() -> String {
     use base64::Engine;
     base64::engine::general_purpose::STANDARD.encode([7; PLAINTEXT_LEN])
 }
@@ -254,15 +267,20 @@ pub(super) async fn measure_http_rate(
     Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }
 
-async fn measure_grpc_rate(encrypt: &EncryptCall, options: &Options) -> Result<f64> {
-    let target = &encrypt.target;
+/// Repeats one call, and returns the calls per second. `check` looks at each response.
+pub(super) async fn measure_grpc_rate<I, O>(
+    target: &Target,
+    path: &'static str,
+    message: &I,
+    check: fn(O) -> Result<()>,
+    options: &Options,
+) -> Result<f64>
+where
+    I: prost::Message + Clone + 'static,
+    O: prost::Message + Default + 'static,
+{
     let endpoint = Endpoint::from_shared(format!("http://{}", target.address))?;
     let token = format!("Bearer {}:{}", target.access_key_id, target.secret_access_key);
-    let message = kms::EncryptRequest {
-        key_id: Some(encrypt.key.clone()),
-        plaintext: Some(vec![7; PLAINTEXT_LEN].into()),
-        ..Default::default()
-    };
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
     let start = Instant::now();
     let worker = |_| {
@@ -274,9 +292,9 @@ async fn measure_grpc_rate(encrypt: &EncryptCall, options: &Options) -> Result<f
                 client.ready().await?;
                 let mut request = tonic::Request::new(message.clone());
                 request.metadata_mut().insert("authorization", token.parse()?);
-                let codec = ProstCodec::<kms::EncryptRequest, kms::EncryptResponse>::default();
-                let path = PathAndQuery::from_static(GRPC_PATH);
-                client.unary(request, path, codec).await?;
+                let (path, codec) =
+                    (PathAndQuery::from_static(path), ProstCodec::<I, O>::default());
+                check(client.unary(request, path, codec).await?.into_inner())?;
                 count += 1;
             }
             Ok(count)

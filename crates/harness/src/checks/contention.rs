@@ -26,7 +26,7 @@ pub struct Options {
     #[arg(long, default_value_t = 2)]
     seconds: u64,
     /// Minimum ratio of the total mutation rate of all callers to that of a single caller.
-    #[arg(long, default_value_t = 0.8)]
+    #[arg(long, default_value_t = 1.0)]
     least: f64,
 }
 

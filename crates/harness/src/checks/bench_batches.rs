@@ -1,0 +1,56 @@
+//! Compares the items per second in batches of Encrypt with single gRPC calls.
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use prost::Message;
+
+use super::CheckReport;
+use super::bench::{EncryptCall, Options, measure_grpc_rate, median};
+use crate::node::{Mode, Node};
+
+const BATCH_PATH: &str = "/keystead.kms.v1.BatchService/BatchEncrypt";
+const ITEMS: u8 = 100;
+
+/// `BatchEncryptRequest`, with the items already encoded.
+#[derive(Clone, Message)]
+struct BatchRequest {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    items: Vec<Bytes>,
+}
+
+#[derive(Message)]
+struct BatchResponse {
+    #[prost(message, repeated, tag = "1")]
+    results: Vec<ItemResult>,
+}
+
+#[derive(Message)]
+struct ItemResult {
+    #[prost(message, optional, tag = "1")]
+    response: Option<keystead_api::kms::EncryptResponse>,
+}
+
+pub async fn run(options: &Options) -> Result<CheckReport> {
+    let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
+    let encrypt = EncryptCall::prepare(node.target()).await?;
+    let (target, single) = (node.target(), encrypt.grpc_message());
+    let batch = BatchRequest { items: vec![single.encode_to_vec().into(); ITEMS.into()] };
+    let check = |reply: BatchResponse| {
+        let succeeded = reply.results.iter().filter(|result| result.response.is_some()).count();
+        ensure!(succeeded == usize::from(ITEMS), "only {succeeded} items succeeded");
+        Ok(())
+    };
+    let mut rounds = Vec::new();
+    for _ in 0..options.rounds {
+        let alone = encrypt.measure_grpc_rate(options).await?;
+        let batches = measure_grpc_rate(target, BATCH_PATH, &batch, check, options).await?;
+        rounds.push((alone, batches * f64::from(ITEMS)));
+    }
+    let summary = format!(
+        "{:.0}/s in single calls, {:.0}/s in batches of {ITEMS} (ratio {:.1})",
+        median(rounds.iter().map(|(alone, _)| *alone)),
+        median(rounds.iter().map(|(_, batched)| *batched)),
+        median(rounds.iter().map(|(alone, batched)| batched / alone)),
+    );
+    Ok(CheckReport { summary, violations: Vec::new() })
+}
