@@ -116,7 +116,7 @@ impl AuditTrail {
         }
         let is_change = event.is_local_change();
         let lines = event.finish_lines();
-        self.submit(|batch| add_lines(batch, &lines, is_change)).await
+        self.submit(move |batch| add_lines(batch, &lines, is_change)).await
     }
 
     /// Writes an event without waiting for the result.

@@ -113,7 +113,7 @@ fn credential_field(headers: &HeaderMap, index: usize) -> Option<&str> {
 impl Authorization<'_> {
     /// The credential scope without the access key.
     pub fn scope(&self) -> String {
-        format!("{}/{}/{}/{SCOPE_TERMINATOR}", self.scope_date, self.region, self.service)
+        [self.scope_date, self.region, self.service, SCOPE_TERMINATOR].join("/")
     }
 
     /// Whether the header (lower case) is among the signed ones.
@@ -285,7 +285,8 @@ fn split_credential(credential: &str) -> Result<[&str; 5], Rejection> {
 
 /// Splits `SignedHeaders`. Names must ascend strictly, so that each header is read only once.
 fn split_signed_headers(list: &str) -> Result<Vec<&str>, Rejection> {
-    let names: Vec<&str> = list.split(';').take(MAX_SIGNED_HEADERS + 1).collect();
+    let mut names = Vec::with_capacity(8);
+    names.extend(list.split(';').take(MAX_SIGNED_HEADERS + 1));
     let lower_case =
         |name: &&str| !name.is_empty() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
     let ascending = names.windows(2).all(|pair| pair[0] < pair[1]);

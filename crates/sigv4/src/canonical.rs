@@ -54,7 +54,7 @@ pub fn canonical_request(
 /// Builds the string to sign: algorithm, date, credential scope and the canonical request's hash.
 pub fn string_to_sign(date: &AmzDate, scope: &str, canonical_request: &[u8]) -> String {
     let hash = lower_hex(&sha256(canonical_request));
-    format!("{ALGORITHM}\n{}\n{scope}\n{hash}", date.text)
+    [ALGORITHM, &date.text, scope, &hash].join("\n")
 }
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.

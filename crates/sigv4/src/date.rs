@@ -2,8 +2,7 @@
 
 use keystead_types::UnixMillis;
 use time::format_description::well_known::Rfc2822;
-use time::macros::format_description;
-use time::{OffsetDateTime, PrimitiveDateTime};
+use time::{Date, OffsetDateTime};
 
 /// The date of a request, and the header that it came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,10 +55,17 @@ pub(crate) fn format_iso_basic(seconds: i64) -> String {
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
 }
 
+/// Every signed request needs this, and the general parser is slow.
 fn parse_iso_basic(text: &str) -> Option<OffsetDateTime> {
-    let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-    // The format accepts a sign before the year, so check the length to reject that.
-    Some(PrimitiveDateTime::parse(text, format).ok().filter(|_| text.len() == 16)?.assume_utc())
+    let (date, time) = text.strip_suffix('Z')?.split_at_checked(8)?;
+    let time = time.strip_prefix('T').filter(|time| time.len() == 6)?;
+    if !date.bytes().chain(time.bytes()).all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let pair = |digits: &str, at: usize| digits[at..at + 2].parse::<u8>().ok();
+    let (year, month) = (date[..4].parse().ok()?, pair(date, 4)?.try_into().ok()?);
+    let date = Date::from_calendar_date(year, month, pair(date, 6)?).ok()?;
+    Some(date.with_hms(pair(time, 0)?, pair(time, 2)?, pair(time, 4)?).ok()?.assume_utc())
 }
 
 #[cfg(test)]

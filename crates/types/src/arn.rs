@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::short_text::ShortText;
 use crate::{AccountId, AliasName, InvalidIdentifier, KeyId, Region};
 
 /// The only supported partition.
@@ -57,8 +58,12 @@ pub struct KeyArn {
 
 impl fmt::Display for KeyArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { region, account, id } = self;
-        write!(f, "arn:{PARTITION}:kms:{region}:{account}:key/{id}")
+        // The name of a Region has at most 32 bytes.
+        let mut text = ShortText::<112>::new();
+        text.push("arn:").push(PARTITION).push(":kms:").push(self.region.as_str()).push(":");
+        self.account.append_to(&mut text);
+        self.id.append_to(text.push(":key/"));
+        text.fmt(f)
     }
 }
 

@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use crate::short_text::{ShortText, write_hex};
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid {kind}: {text:?}")]
 pub struct InvalidIdentifier {
@@ -53,20 +55,21 @@ impl AccountId {
     pub fn number(self) -> u64 {
         self.0
     }
+
+    pub(crate) fn append_to<const N: usize>(self, text: &mut ShortText<N>) {
+        if self == Self::AWS {
+            text.push("aws")
+        } else {
+            text.push_digits(self.0, 12)
+        };
+    }
 }
 
 impl fmt::Display for AccountId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == Self::AWS {
-            return f.write_str("aws");
-        }
-        let mut digits = [b'0'; 12];
-        let mut rest = self.0;
-        for digit in digits.iter_mut().rev() {
-            *digit += (rest % 10) as u8;
-            rest /= 10;
-        }
-        f.write_str(std::str::from_utf8(&digits).map_err(|_| fmt::Error)?)
+        let mut text = ShortText::<12>::new();
+        self.append_to(&mut text);
+        text.fmt(f)
     }
 }
 
@@ -132,15 +135,21 @@ impl KeyId {
     pub fn is_multi_region(&self) -> bool {
         self.multi_region
     }
+
+    pub(crate) fn append_to<const N: usize>(&self, text: &mut ShortText<N>) {
+        if self.multi_region {
+            text.push("mrk-").push_hex(&self.bytes);
+        } else {
+            text.push_uuid(&self.bytes);
+        }
+    }
 }
 
 impl fmt::Display for KeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.multi_region {
-            write!(f, "mrk-{}", lower_hex(&self.bytes))
-        } else {
-            write_uuid(&self.bytes, f)
-        }
+        let mut text = ShortText::<UUID_LEN>::new();
+        self.append_to(&mut text);
+        text.fmt(f)
     }
 }
 
@@ -175,7 +184,7 @@ macro_rules! hex_id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&lower_hex(&self.0))
+                ShortText::<64>::new().push_hex(&self.0).fmt(f)
             }
         }
 
@@ -283,7 +292,7 @@ macro_rules! uuid_type {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_uuid(&self.0, f)
+                ShortText::<UUID_LEN>::new().push_uuid(&self.0).fmt(f)
             }
         }
 
@@ -339,32 +348,14 @@ fn set_uuid_v4_bits(bytes: &mut [u8; 16]) {
     bytes[8] = (bytes[8] & 0x3f) | 0x80;
 }
 
-const LOWER_HEX: &[u8; 16] = b"0123456789abcdef";
-
 pub fn lower_hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        text.push(char::from(LOWER_HEX[usize::from(byte >> 4)]));
-        text.push(char::from(LOWER_HEX[usize::from(byte & 15)]));
-    }
-    text
+    let mut text = vec![0; 2 * bytes.len()];
+    write_hex(bytes, &mut text);
+    String::from_utf8(text).expect("invariant: hexadecimal digits are ASCII")
 }
 
+const UUID_LEN: usize = 36;
 const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
-
-fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let mut text = [b'-'; 36];
-    let mut at = 0;
-    for byte in bytes {
-        if UUID_HYPHENS.contains(&at) {
-            at += 1;
-        }
-        text[at] = LOWER_HEX[usize::from(byte >> 4)];
-        text[at + 1] = LOWER_HEX[usize::from(byte & 15)];
-        at += 2;
-    }
-    f.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
-}
 
 fn parse_uuid(text: &str) -> Option<[u8; 16]> {
     let text: &[u8; 36] = text.as_bytes().try_into().ok()?;

@@ -11,6 +11,7 @@ mod network;
 mod oidc;
 mod principal;
 mod service;
+mod short_text;
 mod time;
 
 pub use arn::{AliasArn, Arn, KeyArn, KmsArn, PARTITION};

@@ -7,6 +7,7 @@ use ::time::OffsetDateTime;
 use ::time::format_description::well_known::Rfc3339;
 
 use crate::InvalidIdentifier;
+use crate::short_text::ShortText;
 
 /// Milliseconds since 1970-01-01T00:00:00Z.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -37,8 +38,12 @@ impl UnixMillis {
 /// Formats as RFC 3339 in UTC with whole seconds, like CloudTrail's `eventTime`.
 impl fmt::Display for UnixMillis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = self.to_utc().replace_nanosecond(0).map_err(|_| fmt::Error)?;
-        f.write_str(&seconds.format(&Rfc3339).map_err(|_| fmt::Error)?)
+        let utc = self.to_utc();
+        let ((year, month, day), (hour, minute, second)) = (utc.to_calendar_date(), utc.to_hms());
+        let mut text = ShortText::<20>::new();
+        text.push_digits(year.unsigned_abs(), 4).push("-").push_digits(u8::from(month), 2);
+        text.push("-").push_digits(day, 2).push("T").push_digits(hour, 2);
+        text.push(":").push_digits(minute, 2).push(":").push_digits(second, 2).push("Z").fmt(f)
     }
 }
 

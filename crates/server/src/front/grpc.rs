@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use http::{HeaderMap, HeaderValue, Response, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use http_body_util::{BodyExt, Full};
 use keystead_access::credentials::{AuthenticationError, Credentials, ROLE_ARN_METADATA};
 use keystead_access::pipeline::Reply;
@@ -190,8 +190,10 @@ fn ok_response(framed: Bytes, request_id: RequestId) -> Response<Body> {
     let mut response = Response::new(Body::new(body));
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    if let Ok(id) = HeaderValue::from_str(&request_id.to_string()) {
-        headers.insert("x-amzn-requestid", id);
+    if let Ok(mut id) = HeaderValue::try_from(request_id.to_string()) {
+        // This keeps a value that never recurs out of the table of HPACK.
+        id.set_sensitive(true);
+        headers.insert(const { HeaderName::from_static("x-amzn-requestid") }, id);
     }
     response
 }

@@ -19,7 +19,7 @@ const TARGET_PREFIX: &str = "TrentService.";
 pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
     let HttpRequest { head, body, mut context, .. } = request;
     let request_id = Some(context.request_id);
-    let Some(region) = front.region_or_default(scoped_region(&head.headers)) else {
+    let Some(region) = front.region_or_default(|| scoped_region(&head.headers)) else {
         return error_response(&messages::internal(), request_id);
     };
     let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();

@@ -49,6 +49,9 @@ pub use sealed::serve_sealed_until;
 /// tags, or an attestation document of 256 KiB in base64.
 const MAX_BODY_BYTES: usize = 1024 * 1024;
 
+/// The usual number of headers in a response.
+const RESPONSE_HEADERS: usize = 7;
+
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -118,7 +121,11 @@ impl Frontend {
     }
 
     /// Returns the Region that a request was signed for, or the default if that one is not served.
-    fn region_or_default(&self, scope: Option<&str>) -> Option<&Arc<ServedRegion>> {
+    fn region_or_default<'a>(
+        &self,
+        scope: impl FnOnce() -> Option<&'a str>,
+    ) -> Option<&Arc<ServedRegion>> {
+        let scope = (self.regions.len() > 1).then(scope).flatten();
         scope.and_then(|name| self.region(name)).or_else(|| self.default_region())
     }
 }
@@ -261,7 +268,7 @@ fn add_common_headers(response: &mut Response<Body>, request_id: Option<RequestI
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(no_cache));
     headers.insert(header::EXPIRES, HeaderValue::from_static("0"));
     headers.insert(header::PRAGMA, HeaderValue::from_static("no-cache"));
-    let id = request_id.and_then(|id| HeaderValue::from_str(&id.to_string()).ok());
+    let id = request_id.and_then(|id| HeaderValue::try_from(id.to_string()).ok());
     if let Some(id) = id {
         headers.insert(const { HeaderName::from_static("x-amzn-requestid") }, id);
     }
@@ -270,6 +277,7 @@ fn add_common_headers(response: &mut Response<Body>, request_id: Option<RequestI
 fn full_response(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Body> {
     let mut response = Response::new(Body::new(Full::new(body)));
     *response.status_mut() = status;
+    response.headers_mut().reserve(RESPONSE_HEADERS);
     let content_type = HeaderValue::from_static(content_type);
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     response

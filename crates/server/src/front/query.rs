@@ -30,8 +30,8 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         action,
     );
     // Clients sign IAM and global STS requests for us-east-1. This node may not serve that Region.
-    let region =
-        front.region_or_default(scope_part(2).flatten().or_else(|| scoped_region(&head.headers)));
+    let region = front
+        .region_or_default(|| scope_part(2).flatten().or_else(|| scoped_region(&head.headers)));
     let signed = ReceivedRequest { head, presigned, body: body.unwrap_or_default() };
     context.credentials = Credentials::Signature(Box::new(signed));
     let result = match region {
