@@ -10,7 +10,7 @@ from expect import ABSENT_ID
 from node import ACCOUNT, eventually
 from people import new_user
 from policies import allow
-from protos import PACKAGE, generated, message
+from protos import PACKAGE, generated, message  # noqa: F401 (a fixture)
 from test_token_proof import with_tls
 
 pytestmark = pytest.mark.dev("the callers have access keys")
@@ -20,7 +20,7 @@ Code = grpc.StatusCode
 
 
 @pytest.fixture(scope="module")
-def batch(generated, channels):
+def batch(generated, channels):  # noqa: F811
     """Calls the batch of an operation, and returns its results."""
     stubs = importlib.import_module(f"{PACKAGE}.batch_pb2_grpc")
 
@@ -102,7 +102,8 @@ def test_each_item_has_its_own_decision_and_record(node, kms, batch):
     ]
     assert [it.WhichOneof("outcome") for it in results].count("response") == 1
     events = records(node, results)
-    assert {(it["eventName"], it["userIdentity"]["arn"]) for it in events} == {("Encrypt", user.arn)}
+    assert {it["eventName"] for it in events} == {"Encrypt"}
+    assert {it["userIdentity"]["arn"] for it in events} == {user.arn}
     assert [it.get("errorCode") for it in events[:3]] == ["AccessDenied", None, "DisabledException"]
 
 
