@@ -1,8 +1,6 @@
 //! Builds the query for the policy evaluator, with all policies and grants that apply. Real and
 //! simulated requests both use this code, so their results cannot differ.
 
-use std::collections::BTreeMap;
-
 use keystead_policy::{
     Caller, ExplanationEntry, Grant, ImplicitDenyReason, NamedDocument, Policies, Query,
     RulesVersion, Verdict,
@@ -243,9 +241,7 @@ pub struct PreparedGrant<'a> {
 impl<'a> PreparedGrant<'a> {
     pub fn new(grant: &'a keystead_state::Grant) -> Self {
         let GrantConstraints { context_equals, context_subset, .. } = &grant.constraints;
-        let pairs = |map: &'a BTreeMap<String, String>| {
-            map.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
-        };
+        let pairs = |pairs: &'a keystead_state::Pairs| pairs.iter().collect();
         Self {
             id: grant.id.to_string(),
             grant,

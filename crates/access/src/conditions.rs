@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::Context;
-use keystead_state::{GrantConstraints, Key, View};
+use keystead_state::{GrantConstraints, Key, Pairs, View};
 use keystead_types::{
     AccountId, KeyId, KeySpec, KeyUsage, KmsArn, Origin, Principal, Region, ServiceName, UnixMillis,
 };
@@ -21,7 +21,7 @@ pub struct KeyProperties<'a> {
     pub origin: Origin,
     /// The primary Region, if this is a multi-Region key.
     pub primary_region: Option<&'a Region>,
-    pub tags: &'a BTreeMap<String, String>,
+    pub tags: &'a Pairs,
 }
 
 impl<'a> From<&'a Key> for KeyProperties<'a> {
@@ -263,13 +263,8 @@ impl ConditionInputs<'_> {
         self.add_tags_and_aliases(key.id, key.tags, context);
     }
 
-    fn add_tags_and_aliases(
-        &self,
-        id: KeyId,
-        tags: &BTreeMap<String, String>,
-        context: &mut Context,
-    ) {
-        for (name, value) in tags {
+    fn add_tags_and_aliases(&self, id: KeyId, tags: &Pairs, context: &mut Context) {
+        for (name, value) in tags.iter() {
             context.add(&format!("aws:ResourceTag/{name}"), value);
         }
         for alias in self.view.aliases_of_key(id) {
@@ -290,7 +285,7 @@ fn add_grant_constraints(constraints: &GrantConstraints, context: &mut Context) 
             context.add("kms:GrantConstraintType", name);
         }
     }
-    for (key, value) in context_equals.iter().chain(context_subset).flatten() {
+    for (key, value) in context_equals.iter().chain(context_subset).flat_map(Pairs::iter) {
         context.add(&format!("kms:EncryptionContext:{key}"), value);
         context.add("kms:EncryptionContextKeys", key);
     }

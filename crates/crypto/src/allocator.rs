@@ -9,6 +9,42 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::arch::asm;
 use std::ptr;
 
+use libmimalloc_sys::{mi_free, mi_malloc, mi_malloc_aligned, mi_zalloc_aligned};
+
+/// Every block of mimalloc has at least this alignment.
+const MIMALLOC_ALIGNMENT: usize = 8;
+
+/// mimalloc. The crate `mimalloc` always asks for an alignment, which takes a slower path and often
+/// a larger block.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct MiMalloc;
+
+// SAFETY: each function returns null, or a new block with the size and alignment of the layout.
+unsafe impl GlobalAlloc for MiMalloc {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: any size is valid, and the alignment of a layout is a power of two.
+        unsafe {
+            match layout.align() {
+                ..=MIMALLOC_ALIGNMENT => mi_malloc(layout.size()).cast(),
+                alignment => mi_malloc_aligned(layout.size(), alignment).cast(),
+            }
+        }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: as in `alloc`.
+        unsafe { mi_zalloc_aligned(layout.size(), layout.align()).cast() }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, _: Layout) {
+        // SAFETY: the caller got the block from this allocator, and gives it up.
+        unsafe { mi_free(block.cast()) }
+    }
+}
+
 /// The allocator; declare it as `#[global_allocator]` in the binary.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct ZeroingAllocator<A = System> {
@@ -67,6 +103,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for ZeroingAllocator<A> {
 ///
 /// # Safety
 /// `block` must be valid for writes of `len` bytes.
+#[inline]
 unsafe fn erase(block: *mut u8, len: usize) {
     // SAFETY: the caller guarantees that the block is writable. The compiler must assume that the
     // empty assembly reads the block, so it cannot remove the write.
@@ -128,6 +165,20 @@ mod tests {
         }
         assert_eq!(allocator.inner.freed_blocks.load(Ordering::Relaxed), 8);
         assert_eq!(allocator.inner.dirty_blocks.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn blocks_of_mimalloc_are_aligned() {
+        for (size, alignment) in (1..200).flat_map(|size| (0..9).map(move |bits| (size, 1 << bits)))
+        {
+            let layout = Layout::from_size_align(size, alignment).unwrap();
+            // SAFETY: the size is not zero, and each block is freed once.
+            unsafe {
+                let blocks = [(); 4].map(|()| MiMalloc.alloc(layout));
+                assert!(blocks.iter().all(|block| block.addr() % alignment == 0), "{layout:?}");
+                blocks.into_iter().for_each(|block| MiMalloc.dealloc(block, layout));
+            }
+        }
     }
 
     #[test]

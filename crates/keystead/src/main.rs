@@ -1,8 +1,7 @@
 //! The `keystead` binary. Link-time optimisation of the whole program uses this crate's
 //! `opt-level`. The commands are optimised for size, so they have their own crate, `keystead-cli`.
 
-use keystead_crypto::allocator::ZeroingAllocator;
-use mimalloc::MiMalloc;
+use keystead_crypto::allocator::{MiMalloc, ZeroingAllocator};
 
 /// Erases memory when it is freed.
 #[global_allocator]

@@ -99,7 +99,7 @@ impl PeerExchange {
                 .code()
                 .into(),
             policy: policy_text::policy_with_current_arns(&view, &key.policy),
-            tags: key.tags.clone().into_iter().collect(),
+            tags: key.tags.to_map().into_iter().collect(),
             aliases: view.aliases_of_key(id).map(AliasName::to_string).collect(),
         };
         let letter =

@@ -11,6 +11,8 @@ use std::fmt;
 
 use keystead_crypto::digest::sha256;
 
+use crate::rows;
+
 /// The digest of a state. Equal states have equal digests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StateDigest(u128);
@@ -25,12 +27,12 @@ impl StateDigest {
         self.0.to_be_bytes()
     }
 
-    pub(crate) fn add(&mut self, row: &[u8], record: &[u8]) {
-        self.0 = self.0.wrapping_add(hash(row, record));
+    pub(crate) fn add(&mut self, RowHash(hash): RowHash) {
+        self.0 = self.0.wrapping_add(u128::from_be_bytes(hash));
     }
 
-    pub(crate) fn subtract(&mut self, row: &[u8], record: &[u8]) {
-        self.0 = self.0.wrapping_sub(hash(row, record));
+    pub(crate) fn subtract(&mut self, RowHash(hash): RowHash) {
+        self.0 = self.0.wrapping_sub(u128::from_be_bytes(hash));
     }
 }
 
@@ -40,9 +42,17 @@ impl fmt::Display for StateDigest {
     }
 }
 
-/// Hashes a row key and its record. The key's first byte implies its length: no separator needed.
-fn hash(row: &[u8], record: &[u8]) -> u128 {
-    let mut half = [0; 16];
-    half.copy_from_slice(&sha256(&[row, record].concat())[..16]);
-    u128::from_be_bytes(half)
+/// What a row adds to the digest. The default is that of a missing row.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RowHash([u8; 16]);
+
+impl RowHash {
+    /// Hashes a row key and its record. The key's first byte implies its length: no separator needed.
+    pub(crate) fn of(row: &[u8], record: &[u8]) -> Self {
+        // The audit record of a change is long, and `apply` only copies it: a checksum will do.
+        let is_copied = row.first() == Some(&rows::CHANGE_RECORD);
+        let checksum = is_copied.then(|| crc32fast::hash(record).to_be_bytes());
+        let hash = sha256(&[row, checksum.as_ref().map_or(record, |sum| sum)].concat());
+        Self(std::array::from_fn(|at| hash[at]))
+    }
 }

@@ -17,10 +17,12 @@ mod differences;
 mod digest;
 mod erasures;
 mod forward_access_calls;
-mod grants_by_grantee;
+mod grant_index;
 mod key_events;
 mod key_ref;
 mod key_stores;
+mod large_map;
+mod loader;
 mod model;
 mod quotas;
 mod reason;
@@ -47,12 +49,13 @@ pub use digest::StateDigest;
 pub use erasures::{Erasures, MaterialDeletion};
 pub use key_events::{key_events, may_cause_key_events};
 pub use key_stores::{Backend, KeyStore, KeyStores};
+pub use loader::{LOAD_PHASES, ParsedRow, RowParser, ViewLoader};
 pub use model::{
     AccessKey, Account, Alias, DiscardedChanges, DomainKey, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
-    MaterialState, MultiRegion, OidcProvider, PeerStreams, Permissions, Policy, PolicyVersion,
-    RefusedOffer, RegionIdentity, RegionPeer, RelatedKeysSecret, Replica, Revision, Role,
-    RotationSchedule, User, WrappedRootKey, policy_size,
+    MaterialState, MultiRegion, OidcProvider, Pairs, PeerStreams, Permissions, Policy,
+    PolicyVersion, RefusedOffer, RegionIdentity, RegionPeer, RelatedKeysSecret, Replica, Revision,
+    Role, RotationSchedule, User, WrappedRootKey, policy_size,
 };
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;

@@ -9,7 +9,7 @@ use crate::erasures::{ErasureReport, MaterialDeletion};
 use crate::forward_access_calls::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
-use crate::records::{self, UnreadableState};
+use crate::records;
 use crate::request_results::ResultChunk;
 use crate::transition::Transition;
 use crate::view::View;
@@ -18,15 +18,18 @@ use crate::{proto, rows};
 /// A row key, and a function that encodes the row's record on demand.
 type LazyRow<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
 
-struct RecordKind {
+/// Loads a row (key and record) into a View. Returns `None` if the row is malformed.
+pub(crate) type Load = fn(&mut Transition<'_>, &[u8], &[u8]) -> Option<()>;
+
+pub(crate) struct RecordKind {
     /// The first byte of the row keys.
     tag: u8,
     /// The name for error messages.
-    name: &'static str,
+    pub(crate) name: &'static str,
     /// Returns all rows of this kind, in any order.
     rows: for<'v> fn(&'v View) -> Vec<LazyRow<'v>>,
-    /// Loads a row (key and record) into a View. Returns `None` if the row is malformed.
-    load: fn(&mut Transition<'_>, &[u8], &[u8]) -> Option<()>,
+    /// `None` for the kinds that `loader` reads in bulk.
+    pub(crate) load: Option<Load>,
 }
 
 /// All record kinds, ordered by tag, so that policies load before the records that refer to them.
@@ -42,12 +45,12 @@ const KINDS: [RecordKind; 28] = [
                 move |c| records::encode_cluster(c, clock),
             )
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let record: proto::ClusterRecord = decode(value)?;
             into.view.clock = UnixMillis(record.clock_ms);
             into.put_cluster(records::read_cluster(record)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::DOMAIN_KEY,
@@ -55,19 +58,19 @@ const KINDS: [RecordKind; 28] = [
         rows: |view| {
             to_rows(view.domain_keys(), |d| rows::domain_key(d.epoch), records::encode_domain_key)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_domain_key(records::read_domain_key(decode(value)?));
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::ACCOUNT,
         name: "account",
         rows: |view| to_rows(view.accounts(), |a| rows::account(a.id), records::encode_account),
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_account(records::read_account(&decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::ACCESS_KEY,
@@ -76,10 +79,10 @@ const KINDS: [RecordKind; 28] = [
             let all = view.access_keys.values().map(Arc::as_ref);
             to_rows(all, |c| rows::access_key(&c.id), records::encode_access_key)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_access_key(records::read_access_key(decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::POLICY_TEXT,
@@ -88,47 +91,40 @@ const KINDS: [RecordKind; 28] = [
             let all = view.policies.values().map(|shared| shared.policy.as_ref());
             to_rows(all, |p| rows::policy_text(&p.id), records::encode_policy)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let record: proto::PolicyRecord = decode(value)?;
             let principals = record.principals.into_iter().collect();
             let read = if record.trust { Policy::new_trust_policy } else { Policy::new };
             into.put_policy(Arc::new(read(&record.text, principals)));
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::KEY,
         name: "key",
         rows: |view| {
-            to_rows(view.keys.values().map(Arc::as_ref), |k| rows::key(&k.id), records::encode_key)
+            let all = view.keys.values().map(|entry| &*entry.key);
+            to_rows(all, |k| rows::key(&k.id), records::encode_key)
         },
-        load: |into, _, value| {
-            let record: proto::KeyRecord = decode(value)?;
-            let policy = into.interned_policy(&record.policy_id)?;
-            into.put_key(records::read_key(record, policy)?);
-            Some(())
-        },
+        load: None,
     },
     RecordKind {
         tag: rows::ALIAS,
         name: "alias",
         rows: |view| {
-            let all = view.aliases.values().map(Arc::as_ref);
+            let all = view.aliases.values();
             to_rows(all, |a| rows::alias(a.account, &a.name), records::encode_alias)
         },
-        load: |into, _, value| {
-            into.put_alias(records::read_alias(&decode(value)?)?);
-            Some(())
-        },
+        load: None,
     },
     RecordKind {
         tag: rows::CA,
         name: "authority",
         rows: |view| to_rows(view.ca(), |_| rows::ca(), records::encode_ca),
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_ca(records::read_ca(decode(value)?));
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::REQUEST_CHUNK,
@@ -140,11 +136,11 @@ const KINDS: [RecordKind; 28] = [
             };
             view.request_chunks.iter().map(row).collect()
         },
-        load: |into, row, value| {
+        load: Some(|into, row, value| {
             let number = rows::chunk_number(row)?;
             into.load_request_chunk(number, ResultChunk::decode(number, value)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::GROUP,
@@ -156,11 +152,11 @@ const KINDS: [RecordKind; 28] = [
                 records::encode_group,
             )
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let group = records::read_group(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_group(group);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::MANAGED_POLICY,
@@ -169,12 +165,12 @@ const KINDS: [RecordKind; 28] = [
             let all = view.iam.policies.all().map(Arc::as_ref);
             to_rows(all, |p| rows::managed_policy(p.id), records::encode_managed_policy)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let policy =
                 records::read_managed_policy(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_managed_policy(policy);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::USER,
@@ -186,23 +182,20 @@ const KINDS: [RecordKind; 28] = [
                 records::encode_user,
             )
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let user = records::read_user(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_user(user);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::GRANT,
         name: "grant",
         rows: |view| {
-            let all = view.grants.values().map(Arc::as_ref);
+            let all = view.grants.all().map(Arc::as_ref);
             to_rows(all, |g| rows::grant(&g.key, &g.id), records::encode_grant)
         },
-        load: |into, _, value| {
-            into.put_grant(records::read_grant(decode(value)?)?);
-            Some(())
-        },
+        load: None,
     },
     RecordKind {
         tag: rows::KEY_USE,
@@ -214,12 +207,12 @@ const KINDS: [RecordKind; 28] = [
                 |u| u.to_record().encode_to_vec(),
             )
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let found = KeyUse::from_record(&decode(value)?)?;
             into.view.key(&found.key)?;
             into.put_key_use(found);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::DELETED_MATERIAL,
@@ -228,10 +221,10 @@ const KINDS: [RecordKind; 28] = [
             let row = |lost: &MaterialDeletion| rows::deleted_material(&lost.key);
             to_rows(view.erasures.deletions(), row, |lost| lost.to_record().encode_to_vec())
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_deleted_material(MaterialDeletion::from_record(&decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::ERASURE_REPORT,
@@ -243,10 +236,10 @@ const KINDS: [RecordKind; 28] = [
             };
             view.erasures.reports().map(row).collect()
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_erasure_report(ErasureReport::from_record(&decode(value)?));
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::ROLE,
@@ -258,11 +251,11 @@ const KINDS: [RecordKind; 28] = [
                 records::encode_role,
             )
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let role = records::read_role(decode(value)?, &|id| into.interned_policy(id))?;
             into.put_role(role);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::OIDC_PROVIDER,
@@ -271,10 +264,10 @@ const KINDS: [RecordKind; 28] = [
             let all = view.iam.oidc_providers.all().map(Arc::as_ref);
             to_rows(all, |p| rows::oidc_provider(p.id), records::encode_oidc_provider)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_oidc_provider(records::read_oidc_provider(decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::REGION_IDENTITY,
@@ -282,10 +275,10 @@ const KINDS: [RecordKind; 28] = [
         rows: |view| {
             to_rows(view.region_identity(), |_| rows::region_identity(), records::encode_identity)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_region_identity(records::read_identity(decode(value)?));
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::REGION_PEER,
@@ -294,10 +287,10 @@ const KINDS: [RecordKind; 28] = [
             let all = view.region_peers().map(Arc::as_ref);
             to_rows(all, |p| rows::region_peer(&p.region), records::encode_peer)
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_region_peer(records::read_peer(decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::REGION_STREAM,
@@ -309,11 +302,11 @@ const KINDS: [RecordKind; 28] = [
             })
             .collect()
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let (region, stream) = records::read_stream(&decode(value)?)?;
             into.put_region_stream(&region, stream);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::OUTGOING_MESSAGE,
@@ -326,12 +319,12 @@ const KINDS: [RecordKind; 28] = [
             })
             .collect()
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let record: proto::OutgoingRecord = decode(value)?;
             let region = record.region.parse().ok()?;
             into.put_outbox_message(region, record.sequence, Arc::new(record.message?));
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::FORWARDED_CALL,
@@ -343,10 +336,10 @@ const KINDS: [RecordKind; 28] = [
             };
             view.forwarded_calls.iter().map(row).collect()
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_forwarded_call(ForwardedCall::from_record(&decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::IDENTITY_USE,
@@ -355,10 +348,10 @@ const KINDS: [RecordKind; 28] = [
             let all = view.last_identity_uses.values();
             to_rows(all, |u| rows::identity_use(&u.id), |u| u.to_record().encode_to_vec())
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             let found = IdentityUse::from_record(&decode(value)?);
             into.view.has_access_key_or_role(&found.id).then(|| into.put_identity_use(found))
-        },
+        }),
     },
     RecordKind {
         tag: rows::KEY_STORE,
@@ -370,10 +363,10 @@ const KINDS: [RecordKind; 28] = [
                 |s| s.to_record().encode_to_vec(),
             )
         },
-        load: |into, _, value| {
+        load: Some(|into, _, value| {
             into.put_key_store(KeyStore::from_record(decode(value)?)?);
             Some(())
-        },
+        }),
     },
     RecordKind {
         tag: rows::AUDIT,
@@ -381,7 +374,7 @@ const KINDS: [RecordKind; 28] = [
         rows: |view| {
             to_rows(view.audit.record.as_deref(), |_| rows::audit(), Message::encode_to_vec)
         },
-        load: |into, _, value| decode(value).map(|record| into.put_audit(record)),
+        load: Some(|into, _, value| decode(value).map(|record| into.put_audit(record))),
     },
     RecordKind {
         tag: rows::CHANGE_RECORD,
@@ -390,7 +383,7 @@ const KINDS: [RecordKind; 28] = [
             let all = view.audit.changes_after(0);
             to_rows(all, |change| rows::change_record(change.number), Message::encode_to_vec)
         },
-        load: |into, _, value| decode(value).map(|change| into.put_change_record(change)),
+        load: Some(|into, _, value| decode(value).map(|change| into.put_change_record(change))),
     },
     RecordKind {
         tag: rows::ANCHOR,
@@ -398,7 +391,7 @@ const KINDS: [RecordKind; 28] = [
         rows: |view| {
             to_rows(view.audit.anchors(), |one| rows::anchor(&one.origin), Message::encode_to_vec)
         },
-        load: |into, _, value| decode(value).map(|anchor| into.put_anchor(anchor)),
+        load: Some(|into, _, value| decode(value).map(|anchor| into.put_anchor(anchor))),
     },
 ];
 
@@ -426,7 +419,7 @@ pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
     M::decode(value).ok()
 }
 
-fn kind_of(row: &[u8]) -> Option<&'static RecordKind> {
+pub(crate) fn kind_of(row: &[u8]) -> Option<&'static RecordKind> {
     KINDS.iter().find(|kind| row.first() == Some(&kind.tag))
 }
 
@@ -442,37 +435,5 @@ impl View {
             rows.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
             rows.into_iter().map(|(key, record)| (key, record()))
         })
-    }
-
-    /// Builds a View from stored rows.
-    ///
-    /// # Errors
-    /// Fails if this version does not understand a row or record.
-    pub fn from_rows(
-        rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
-        applied: u64,
-    ) -> Result<Self, UnreadableState> {
-        let mut view = Self::default();
-        for (key, value) in rows {
-            let kind = kind_of(&key).ok_or(UnreadableState::CorruptRecord("unknown"))?;
-            // The cluster's row comes first, so before any row that only a newer version knows.
-            if kind.tag == rows::CLUSTER
-                && let Some(proto::ClusterRecord { version, .. }) = decode(&value)
-                && version > crate::CLUSTER_VERSION
-            {
-                return Err(UnreadableState::TooNew {
-                    needed: version,
-                    supported: crate::CLUSTER_VERSION,
-                });
-            }
-            // Discard the rows that the Transition would write: they are already stored.
-            (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)
-                .ok_or(UnreadableState::CorruptRecord(kind.name))?;
-        }
-        view.applied_index = applied;
-        if !view.iam.is_consistent() {
-            return Err(UnreadableState::CorruptRecord("incomplete IAM"));
-        }
-        Ok(view)
     }
 }

@@ -6,7 +6,7 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::materials::KeyAttributes;
 use keystead_region::region::RegionServer;
-use keystead_state::proto;
+use keystead_state::{Pairs, proto};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::key_material::parse_enum;
@@ -92,13 +92,14 @@ impl Operation for CreateKey {
             }
             _ => Some(region.generate_material(&call.view, account, id, spec, usage).await?),
         };
+        let condition_tags = Pairs::from(&tags);
         let condition_values = KeyProperties {
             id,
             spec,
             usage,
             origin,
             primary_region: input.multi_region().then(|| call.region.name()),
-            tags: &tags,
+            tags: &condition_tags,
         };
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
         let lockout_check = checked.then(|| call.lockout_check(&condition_values, call.account()));

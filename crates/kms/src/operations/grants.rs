@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::NamedPrincipal;
 use keystead_region::convert;
-use keystead_state::{Grant, GrantConstraints, GrantPrincipal, proto};
+use keystead_state::{Grant, GrantConstraints, GrantPrincipal, Pairs, proto};
 use keystead_types::{AccountId, KeyArn, Principal};
 
 use super::Call;
@@ -71,8 +71,8 @@ fn constraints_to_response(constraints: &GrantConstraints) -> Option<kms::GrantC
         return None;
     }
     Some(kms::GrantConstraints {
-        encryption_context_subset: context_subset.clone().unwrap_or_default(),
-        encryption_context_equals: context_equals.clone().unwrap_or_default(),
+        encryption_context_subset: context_subset.as_ref().map(Pairs::to_map).unwrap_or_default(),
+        encryption_context_equals: context_equals.as_ref().map(Pairs::to_map).unwrap_or_default(),
         source_arn: source_arn.as_deref().map(str::to_owned),
     })
 }

@@ -1,7 +1,5 @@
 //! ListResourceTags: lists the tags of a key.
 
-use std::ops::Bound;
-
 use keystead_api::kms;
 use keystead_region::paging;
 
@@ -24,14 +22,13 @@ impl Operation for ListResourceTags {
         let key = call.key(0)?;
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string())]);
         let after: Option<String> = list.decode_marker(input.marker.as_deref())?;
-        let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let page = list.page(
             paging::page_limit(input.limit, 50, 50),
-            key.tags.range::<str, _>((start, Bound::Unbounded)),
-            |(name, _)| (*name).clone(),
+            key.tags.iter().filter(|(name, _)| Some(*name) > after.as_deref()),
+            |(name, _)| (*name).to_owned(),
             |(name, value)| kms::Tag {
-                tag_key: Some(name.clone()),
-                tag_value: Some(value.clone()),
+                tag_key: Some(name.to_owned()),
+                tag_value: Some(value.to_owned()),
             },
         )?;
         Ok(kms::ListResourceTagsResponse {

@@ -90,7 +90,7 @@ fn authorise_on_replica(
     details: &ReplicaDetails,
 ) -> Result<(), Error> {
     let policy = Arc::new(Policy::from_other_region(&call.view, &details.policy));
-    let replica = Key { policy, tags: details.tags.clone(), ..Key::clone(key) };
+    let replica = Key { policy, tags: (&details.tags).into(), ..Key::clone(key) };
     let mut condition_values = ConditionValues::default();
     condition_values.add("kms:PrimaryRegion", arn.region.as_str());
     condition_values.set_aliases(&details.aliases);

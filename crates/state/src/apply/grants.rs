@@ -1,5 +1,7 @@
 //! Commands that create and remove grants.
 
+use std::sync::Arc;
+
 use keystead_policy::NamedPrincipal;
 
 use super::{OpResult, done, key_unless_stale, policies};
@@ -64,12 +66,12 @@ fn find_equivalent(next: &Transition<'_>, grant: &Grant) -> Option<keystead_type
 /// Binds a user or role to its current unique id. Rejects a principal that does not exist.
 fn resolve_principal(
     next: &Transition<'_>,
-    principal: GrantPrincipal,
-) -> Result<GrantPrincipal, Reason> {
-    let named = match policies::resolve_principal(next.view, &principal.resolved) {
+    principal: Arc<GrantPrincipal>,
+) -> Result<Arc<GrantPrincipal>, Reason> {
+    let resolved = match policies::resolve_principal(next.view, &principal.resolved) {
         Some(Some((_, id))) => NamedPrincipal::UniqueId(id),
-        Some(None) => principal.resolved,
+        Some(None) => return Ok(principal),
         None => return Err(Reason::GrantPrincipal),
     };
-    Ok(GrantPrincipal { name: principal.name, resolved: named })
+    Ok(Arc::new(GrantPrincipal { name: principal.name.clone(), resolved }))
 }

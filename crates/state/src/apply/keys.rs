@@ -79,7 +79,7 @@ pub(super) fn create(
         current_material: material.is_some().then_some(0),
         materials: material.into_iter().collect(),
         policy,
-        tags: op.tags.clone(),
+        tags: (&op.tags).into(),
         deletion_at: None,
         pending_window_days: 0,
         backing_key: op.stored.clone().map(Box::new),

@@ -9,7 +9,7 @@ use keystead_types::{
 };
 
 use super::{OpResult, parse_key_id, rotation};
-use crate::model::{Alias, Key, Material, MaterialState, Policy};
+use crate::model::{Alias, Key, Material, MaterialState, Pairs, Policy};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::records::read_material;
@@ -64,7 +64,7 @@ impl Key {
             materials: Box::default(),
             current_material: None,
             policy: Arc::new(Policy::new(&op.policy, BTreeMap::new())),
-            tags: BTreeMap::new(),
+            tags: Pairs::default(),
             deletion_at: None,
             pending_window_days: 0,
             backing_key: None,

@@ -29,7 +29,7 @@ pub(super) fn prune_expired(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
     let newest = chunk.newest_time();
     if next.view.is_result_expired(newest)
-        || next.view.request_log_indexes.size() >= MAX_REQUEST_RESULTS
+        || next.view.request_log_indexes.len() >= MAX_REQUEST_RESULTS
     {
         next.remove_request_chunk(number);
     }

@@ -1,5 +1,7 @@
 //! Commands for key tags. Policy conditions can test tags, so any change may remove a permission.
 
+use std::collections::BTreeSet;
+
 use super::{
     OpResult, Refusal, customer_key_unless_stale, done, parse_key_id, refuse_pending_deletion,
 };
@@ -16,7 +18,8 @@ pub(super) fn tag(
 ) -> OpResult {
     let mut key = key_to_change(next, at, op.key.as_ref(), op.ignores_tags)?;
     let before = key.tags.len();
-    key.tags.extend(op.tags.clone());
+    let added = op.tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    key.tags = key.tags.iter().chain(added).collect();
     // If the quota was lowered, a key may already exceed it. Its tags can still get new values.
     if key.tags.len() > quotas.tags_per_key.max(before) {
         return Err(Reason::TagLimit.into());
@@ -27,9 +30,8 @@ pub(super) fn tag(
 
 pub(super) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagKey) -> OpResult {
     let mut key = key_to_change(next, at, op.key.as_ref(), op.ignores_tags)?;
-    for name in &op.tag_keys {
-        key.tags.remove(name);
-    }
+    let removed = BTreeSet::from_iter(op.tag_keys.iter().map(String::as_str));
+    key.tags = key.tags.iter().filter(|(name, _)| !removed.contains(name)).collect();
     next.put_key(key);
     Ok(done())
 }

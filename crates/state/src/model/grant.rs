@@ -1,10 +1,11 @@
 //! Grants.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_policy::NamedPrincipal;
 use keystead_types::{AccountId, GrantId, GrantOperation, KeyId, UnixMillis};
+
+use crate::model::Pairs;
 
 /// A permission for one principal to use one key, in addition to policies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,8 +16,8 @@ pub struct Grant {
     pub issuing_account: AccountId,
     /// The name, which makes `CreateGrant` idempotent; empty if the grant has none.
     pub name: Box<str>,
-    pub grantee: GrantPrincipal,
-    pub retiring_principal: Option<GrantPrincipal>,
+    pub grantee: Arc<GrantPrincipal>,
+    pub retiring_principal: Option<Arc<GrantPrincipal>>,
     /// The allowed operations, sorted and without duplicates.
     pub operations: Box<[GrantOperation]>,
     pub constraints: GrantConstraints,
@@ -34,10 +35,10 @@ pub struct GrantPrincipal {
 
 impl GrantPrincipal {
     /// Returns the value by which grants are indexed: a user's or role's unique id, else the name.
-    pub(crate) fn index_key(&self) -> Arc<str> {
+    pub(crate) fn index_key(&self) -> &str {
         match &self.resolved {
-            NamedPrincipal::UniqueId(id) => id.as_str().into(),
-            _ => self.name.clone(),
+            NamedPrincipal::UniqueId(id) => id,
+            _ => &self.name,
         }
     }
 }
@@ -46,9 +47,9 @@ impl GrantPrincipal {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GrantConstraints {
     /// The encryption context must equal these pairs.
-    pub context_equals: Option<BTreeMap<String, String>>,
+    pub context_equals: Option<Pairs>,
     /// The encryption context must include these pairs.
-    pub context_subset: Option<BTreeMap<String, String>>,
+    pub context_subset: Option<Pairs>,
     /// The request's `aws:SourceArn` must match: the resource on whose behalf a service calls.
     pub source_arn: Option<Box<str>>,
 }
@@ -57,10 +58,11 @@ impl GrantConstraints {
     /// Returns whether an encryption context meets all constraints, even if names had to match in
     /// case. Otherwise only the policy evaluator can tell.
     pub(crate) fn are_met_exactly(&self, context: &[(&str, &str)]) -> bool {
-        let mut required = self.context_equals.iter().chain(&self.context_subset).flatten();
+        let mut required =
+            self.context_equals.iter().chain(&self.context_subset).flat_map(Pairs::iter);
         self.source_arn.is_none()
             && self.context_equals.as_ref().is_none_or(|pairs| pairs.len() == context.len())
-            && required.all(|(name, value)| context.contains(&(name.as_str(), value.as_str())))
+            && required.all(|pair| context.contains(&pair))
     }
 }
 
@@ -72,8 +74,8 @@ impl Grant {
         let Self { id, created, .. } = *self;
         let (grantee, retiring) = (self.grantee.clone(), self.retiring_principal.clone());
         named(&self.grantee) == named(&other.grantee)
-            && self.retiring_principal.as_ref().map(named)
-                == other.retiring_principal.as_ref().map(named)
+            && self.retiring_principal.as_deref().map(named)
+                == other.retiring_principal.as_deref().map(named)
             && *self == Self { id, created, grantee, retiring_principal: retiring, ..other.clone() }
     }
 }

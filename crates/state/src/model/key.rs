@@ -1,6 +1,5 @@
 //! Keys, their key material, their last use and their aliases.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_types::{
@@ -8,7 +7,7 @@ use keystead_types::{
     MaterialId, Origin, RequestId, UnixMillis,
 };
 
-use crate::model::{MultiRegion, Policy};
+use crate::model::{MultiRegion, Pairs, Policy};
 use crate::proto::StoredKey;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +86,7 @@ pub struct Key {
     /// The index in `materials` of the current key material, once there is one.
     pub current_material: Option<u32>,
     pub policy: Arc<Policy>,
-    pub tags: BTreeMap<String, String>,
+    pub tags: Pairs,
     /// The end of the deletion window, while the key is pending deletion.
     pub deletion_at: Option<UnixMillis>,
     /// In `PendingReplicaDeletion`: the deletion window, which starts once no replica is left.

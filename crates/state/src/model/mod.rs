@@ -8,6 +8,7 @@ mod iam;
 mod identity_use;
 mod key;
 mod multi_region;
+mod pairs;
 mod policy;
 mod regions;
 mod related_keys;
@@ -20,6 +21,7 @@ pub use iam::{Group, ManagedPolicy, OidcProvider, Permissions, PolicyVersion, Ro
 pub use identity_use::IdentityUse;
 pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, RotationSchedule};
 pub use keystead_crypto::seal::WrappedRootKey;
+pub use pairs::Pairs;
 pub use policy::{Policy, policy_size};
 pub use regions::{PeerStreams, RegionIdentity, RegionPeer};
 pub(crate) use regions::{new_stream_id, stream_generation};

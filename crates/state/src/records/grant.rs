@@ -1,12 +1,12 @@
 //! Converts between `Grant` and `GrantRecord`, the form of a grant on disk and in commands.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use keystead_policy::NamedPrincipal;
 use keystead_types::{AccountId, GrantId, GrantOperation, KeyId, UnixMillis};
 use prost::Message;
 
-use crate::model::{Grant, GrantConstraints, GrantPrincipal};
+use crate::model::{Grant, GrantConstraints, GrantPrincipal, Pairs};
 use crate::proto;
 use crate::records::enum_from_code;
 
@@ -18,7 +18,7 @@ pub(crate) fn encode_grant(grant: &Grant) -> Vec<u8> {
         issuing_account: grant.issuing_account.number(),
         name: grant.name.to_string(),
         grantee: Some(principal_record(&grant.grantee)),
-        retiring: grant.retiring_principal.as_ref().map(principal_record),
+        retiring: grant.retiring_principal.as_deref().map(principal_record),
         operations: grant.operations.iter().map(|operation| operation.code().into()).collect(),
         constraints: Some(constraints_record(&grant.constraints)),
         created_ms: grant.created.0,
@@ -65,7 +65,7 @@ fn principal_record(principal: &GrantPrincipal) -> proto::GrantPrincipalRecord {
     proto::GrantPrincipalRecord { name: principal.name.to_string(), unique_id }
 }
 
-fn read_principal(record: proto::GrantPrincipalRecord) -> Option<GrantPrincipal> {
+fn read_principal(record: proto::GrantPrincipalRecord) -> Option<Arc<GrantPrincipal>> {
     let named = if !record.unique_id.is_empty() {
         NamedPrincipal::UniqueId(record.unique_id)
     } else if record.name.contains(':') {
@@ -75,12 +75,11 @@ fn read_principal(record: proto::GrantPrincipalRecord) -> Option<GrantPrincipal>
     } else {
         NamedPrincipal::Service(record.name.clone())
     };
-    Some(GrantPrincipal { name: record.name.into(), resolved: named })
+    Some(Arc::new(GrantPrincipal { name: record.name.into(), resolved: named }))
 }
 
 fn constraints_record(constraints: &GrantConstraints) -> proto::GrantConstraintsRecord {
-    let context =
-        |pairs: &BTreeMap<String, String>| proto::EncryptionContextRecord { pairs: pairs.clone() };
+    let context = |pairs: &Pairs| proto::EncryptionContextRecord { pairs: pairs.to_map() };
     proto::GrantConstraintsRecord {
         equals: constraints.context_equals.as_ref().map(context),
         subset: constraints.context_subset.as_ref().map(context),
@@ -90,8 +89,8 @@ fn constraints_record(constraints: &GrantConstraints) -> proto::GrantConstraints
 
 fn read_constraints(record: proto::GrantConstraintsRecord) -> GrantConstraints {
     GrantConstraints {
-        context_equals: record.equals.map(|context| context.pairs),
-        context_subset: record.subset.map(|context| context.pairs),
+        context_equals: record.equals.map(|context| Pairs::from(&context.pairs)),
+        context_subset: record.subset.map(|context| Pairs::from(&context.pairs)),
         source_arn: Some(record.source_arn.into_boxed_str()).filter(|arn| !arn.is_empty()),
     }
 }

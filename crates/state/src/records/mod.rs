@@ -16,7 +16,7 @@ use prost::Message;
 
 use crate::model::{
     AccessKey, Account, Alias, Cluster, DomainKey, Key, Material, MaterialRotation, MaterialState,
-    Policy, RotationSchedule, StoredCa, WrappedRootKey,
+    Pairs, Policy, RotationSchedule, StoredCa, WrappedRootKey,
 };
 use crate::proto;
 
@@ -215,7 +215,7 @@ pub(crate) fn encode_key(key: &Key) -> Vec<u8> {
         materials: key.materials.iter().map(material_record).collect(),
         current_material: key.current_material,
         policy_id: key.policy.id.to_vec(),
-        tags: key.tags.clone(),
+        tags: key.tags.to_map(),
         deletion_ms: key.deletion_at.map(|deletion_at| deletion_at.0),
         pending_window_days: key.pending_window_days,
         stored: key.backing_key.as_deref().cloned(),
@@ -248,7 +248,7 @@ pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<
         materials: record.materials.into_iter().map(read_material).collect::<Option<_>>()?,
         current_material: record.current_material,
         policy,
-        tags: record.tags,
+        tags: Pairs::from(&record.tags),
         deletion_at: record.deletion_ms.map(UnixMillis),
         pending_window_days: record.pending_window_days,
         backing_key: record.stored.map(Box::new),

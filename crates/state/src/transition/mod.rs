@@ -3,23 +3,20 @@
 
 mod audit;
 mod iam;
+mod keys;
 mod regions;
 
 use std::collections::BTreeMap;
-use std::hash::Hash;
 use std::sync::Arc;
 
-use keystead_types::{AccountId, AliasName, KeyId, KeyManager, UnixMillis};
+use keystead_types::{KeyId, UnixMillis};
 use prost::Message;
-use rpds::HashTrieMapSync;
 
-use crate::erasures::{ErasureReport, MaterialDeletion, removes_material};
+use crate::digest::RowHash;
+use crate::erasures::{ErasureReport, MaterialDeletion};
 use crate::forward_access_calls::ForwardedCall;
 use crate::key_stores::KeyStore;
-use crate::model::{
-    AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
-    StoredCa,
-};
+use crate::model::{AccessKey, Account, Cluster, DomainKey, IdentityUse, Policy, StoredCa};
 use crate::records;
 use crate::request_results::{RequestResult, ResultChunk, chunk_number};
 use crate::rows::{self, RowChange};
@@ -53,37 +50,44 @@ impl<'v> Transition<'v> {
 
     /// Writes a row. `old` is the record that is replaced, if any.
     fn put_row(&mut self, key: Vec<u8>, old: Option<Vec<u8>>, new: Vec<u8>) {
-        if let Some(old) = old {
-            self.view.digest.subtract(&key, &old);
-        }
-        self.view.digest.add(&key, &new);
+        let old = old.map(|old| RowHash::of(&key, &old));
+        self.replace_row(key, old.unwrap_or_default(), new);
+    }
+
+    /// Writes a row in place of one whose hash is known, and returns the new hash.
+    fn replace_row(&mut self, key: Vec<u8>, old: RowHash, new: Vec<u8>) -> RowHash {
+        let hash = RowHash::of(&key, &new);
+        self.view.digest.subtract(old);
+        self.view.digest.add(hash);
         self.changes.push(RowChange { key, value: Some(new) });
+        hash
     }
 
     /// Deletes a row. `old` is the record that is deleted, if any.
     fn delete_row(&mut self, key: Vec<u8>, old: Option<Vec<u8>>) {
         if let Some(old) = old {
-            self.view.digest.subtract(&key, &old);
+            self.view.digest.subtract(RowHash::of(&key, &old));
         }
         self.changes.push(RowChange { key, value: None });
     }
 
     pub(crate) fn put_cluster(&mut self, cluster: Cluster) {
-        let record = |cluster: &Cluster| records::encode_cluster(cluster, self.view.clock);
-        self.put_row(rows::cluster(), self.view.cluster.as_deref().map(record), record(&cluster));
         self.view.cluster = Some(Arc::new(cluster));
+        self.write_cluster_row();
+    }
+
+    fn write_cluster_row(&mut self) {
+        let Some(cluster) = self.view.cluster.as_deref() else { return };
+        let record = records::encode_cluster(cluster, self.view.clock);
+        self.view.cluster_hash = self.replace_row(rows::cluster(), self.view.cluster_hash, record);
     }
 
     /// Moves the replicated clock forward, never back.
     pub(crate) fn advance_clock(&mut self, time: UnixMillis) {
-        if time <= self.view.clock {
-            return;
+        if time > self.view.clock {
+            self.view.clock = time;
+            self.write_cluster_row();
         }
-        if let Some(cluster) = self.view.cluster.as_deref() {
-            let old = records::encode_cluster(cluster, self.view.clock);
-            self.put_row(rows::cluster(), Some(old), records::encode_cluster(cluster, time));
-        }
-        self.view.clock = time;
     }
 
     /// Records the current time as the start of key usage tracking, unless tracking has started.
@@ -147,117 +151,6 @@ impl<'v> Transition<'v> {
         self.view.policies.insert_mut(policy.id, InternedPolicy { policy, refcount: 0 });
     }
 
-    pub(crate) fn put_key(&mut self, mut key: Key) {
-        let old = self.view.keys.get(&key.id).cloned();
-        if let Some(old) = &old {
-            self.propagate_shared_change(old, &mut key);
-        }
-        self.put_row(
-            rows::key(&key.id),
-            old.as_deref().map(records::encode_key),
-            records::encode_key(&key),
-        );
-        match old {
-            Some(old) => {
-                self.reindex_key(&old, &key);
-                if removes_material(&old, Some(&key)) {
-                    self.record_deleted_material(&key);
-                }
-            }
-            None => {
-                self.view.keys_by_account.insert_mut((key.account, key.id));
-                if key.id.is_multi_region() {
-                    self.view.regions.multi_region_keys.insert_mut(key.id);
-                }
-                if let Some(stored) = &key.backing_key {
-                    self.view.key_stores.keys.insert_mut(stored.index_entry());
-                }
-                self.adjust_key_count(&key, true);
-                self.index_key(&key);
-            }
-        }
-        self.view.keys.insert_mut(key.id, Arc::new(key));
-    }
-
-    /// Updates the indices only if an indexed field has changed, which is rare.
-    fn reindex_key(&mut self, old: &Key, new: &Key) {
-        let indexed =
-            |key: &Key| (key.policy.id, key.deletion_at, key.next_rotation_at(), key.next_expiry());
-        if indexed(old) != indexed(new) {
-            // Increment first: if the policy is unchanged, its count must not drop to zero.
-            self.adjust_policy_refcount(&new.policy.id, true);
-            self.unindex_key(old);
-            self.index_dates(new);
-        }
-    }
-
-    fn index_key(&mut self, key: &Key) {
-        self.adjust_policy_refcount(&key.policy.id, true);
-        self.index_dates(key);
-    }
-
-    fn index_dates(&mut self, key: &Key) {
-        if let Some(deletion_at) = key.deletion_at {
-            self.view.keys_by_deletion_time.insert_mut((deletion_at, key.id));
-        }
-        if let Some(rotation) = key.next_rotation_at() {
-            self.view.keys_by_rotation_time.insert_mut((rotation, key.id));
-        }
-        if let Some(expiry) = key.next_expiry() {
-            self.view.keys_by_material_expiry.insert_mut((expiry, key.id));
-        }
-    }
-
-    /// Removes a key with its aliases, grants and wrapped key material.
-    pub(crate) fn remove_key(&mut self, key: &Key) {
-        let grants: Vec<Arc<Grant>> = self.view.grants_on(key.id, None).cloned().collect();
-        for grant in grants {
-            self.remove_grant(&grant);
-        }
-        let names: Vec<AliasName> = self.view.aliases_of_key(key.id).cloned().collect();
-        for name in names {
-            self.remove_alias(key.account, &name);
-        }
-        if let Some(old) = self.view.last_key_uses.get(&key.id) {
-            self.delete_row(rows::key_use(&key.id), Some(old.to_record().encode_to_vec()));
-            self.view.last_key_uses.remove_mut(&key.id);
-        }
-        self.unindex_key(key);
-        if self.view.keys_by_account.remove_mut(&(key.account, key.id)) {
-            self.adjust_key_count(key, false);
-        }
-        if let Some(stored) = &key.backing_key {
-            self.view.key_stores.keys.remove_mut(&stored.index_entry());
-        }
-        self.delete_row(
-            rows::key(&key.id),
-            self.view.keys.get(&key.id).map(|old| records::encode_key(old)),
-        );
-        self.view.keys.remove_mut(&key.id);
-        self.view.regions.multi_region_keys.remove_mut(&key.id);
-        if removes_material(key, None) {
-            self.record_deleted_material(key);
-        }
-    }
-
-    /// Updates the account's key count. AWS managed keys do not count towards the quota.
-    fn adjust_key_count(&mut self, key: &Key, add: bool) {
-        if key.manager == KeyManager::Customer {
-            adjust_count(&mut self.view.key_counts, key.account, add);
-        }
-    }
-
-    /// Records that every node must erase key material of this key.
-    fn record_deleted_material(&mut self, key: &Key) {
-        let (index, at) = (self.index(), self.view.clock);
-        self.put_deleted_material(MaterialDeletion {
-            key: key.id,
-            account: key.account,
-            index,
-            at,
-        });
-    }
-
     pub(crate) fn put_deleted_material(&mut self, lost: MaterialDeletion) {
         let old =
             self.view.erasures.last_deletion(&lost.key).map(|old| old.to_record().encode_to_vec());
@@ -317,13 +210,6 @@ impl<'v> Transition<'v> {
         self.view.key_stores.by_id.remove_mut(id);
     }
 
-    pub(crate) fn put_key_use(&mut self, key_use: KeyUse) {
-        let old =
-            self.view.last_key_uses.get(&key_use.key).map(|old| old.to_record().encode_to_vec());
-        self.put_row(rows::key_use(&key_use.key), old, key_use.to_record().encode_to_vec());
-        self.view.last_key_uses.insert_mut(key_use.key, key_use);
-    }
-
     pub(crate) fn put_identity_use(&mut self, reported: IdentityUse) {
         let old = self
             .view
@@ -342,82 +228,15 @@ impl<'v> Transition<'v> {
         }
     }
 
-    fn unindex_key(&mut self, key: &Key) {
-        self.adjust_policy_refcount(&key.policy.id, false);
-        if let Some(deletion_at) = key.deletion_at {
-            self.view.keys_by_deletion_time.remove_mut(&(deletion_at, key.id));
-        }
-        if let Some(rotation) = key.next_rotation_at() {
-            self.view.keys_by_rotation_time.remove_mut(&(rotation, key.id));
-        }
-        if let Some(expiry) = key.next_expiry() {
-            self.view.keys_by_material_expiry.remove_mut(&(expiry, key.id));
-        }
-    }
-
     /// Increments or decrements a policy's reference count, and deletes the policy at zero.
     pub(crate) fn adjust_policy_refcount(&mut self, id: &[u8; 32], add: bool) {
-        let Some(shared) = self.view.policies.get(id).cloned() else { return };
-        let refcount = if add { shared.refcount + 1 } else { shared.refcount.saturating_sub(1) };
-        if refcount == 0 {
+        let Some(shared) = self.view.policies.get_mut(id) else { return };
+        shared.refcount = if add { shared.refcount + 1 } else { shared.refcount.saturating_sub(1) };
+        if shared.refcount == 0 {
+            let record = records::encode_policy(&shared.policy);
             self.view.policies.remove_mut(id);
-            self.delete_row(rows::policy_text(id), Some(records::encode_policy(&shared.policy)));
-        } else {
-            self.view.policies.insert_mut(*id, InternedPolicy { refcount, ..shared });
+            self.delete_row(rows::policy_text(id), Some(record));
         }
-    }
-
-    pub(crate) fn put_alias(&mut self, alias: Alias) {
-        let row = rows::alias(alias.account, &alias.name);
-        let old = self.view.alias(alias.account, &alias.name).map(records::encode_alias);
-        self.put_row(row, old, records::encode_alias(&alias));
-        self.unindex_alias(alias.account, &alias.name);
-        self.view.aliases_by_key.insert_mut((alias.target, alias.name.clone()));
-        self.view.aliases.insert_mut((alias.account, alias.name.clone()), Arc::new(alias));
-    }
-
-    pub(crate) fn remove_alias(&mut self, account: AccountId, name: &AliasName) {
-        let old = self.view.alias(account, name).map(records::encode_alias);
-        self.delete_row(rows::alias(account, name), old);
-        self.unindex_alias(account, name);
-        self.view.aliases.remove_mut(&(account, name.clone()));
-    }
-
-    fn unindex_alias(&mut self, account: AccountId, name: &AliasName) {
-        if let Some(target) = self.view.alias(account, name).map(|alias| alias.target) {
-            self.view.aliases_by_key.remove_mut(&(target, name.clone()));
-        }
-    }
-
-    pub(crate) fn put_grant(&mut self, grant: Grant) {
-        let old = self.view.grants.get(&grant.id).map(|old| records::encode_grant(old));
-        self.put_row(rows::grant(&grant.key, &grant.id), old, records::encode_grant(&grant));
-        let (key, id) = (grant.key, grant.id);
-        if !self.view.grants_by_key.contains(&(key, id)) {
-            adjust_count(&mut self.view.grant_counts, key, true);
-        }
-        self.view.grants_by_key.insert_mut((key, id));
-        self.view.grants_by_grantee.insert(&grant);
-        if let Some(retiring) = &grant.retiring_principal {
-            self.view.grants_by_retiring_principal.insert_mut((retiring.index_key(), id));
-        }
-        self.view.grants.insert_mut(id, Arc::new(grant));
-    }
-
-    pub(crate) fn remove_grant(&mut self, grant: &Grant) {
-        let (key, id) = (grant.key, grant.id);
-        if self.view.grants_by_key.remove_mut(&(key, id)) {
-            adjust_count(&mut self.view.grant_counts, key, false);
-        }
-        self.view.grants_by_grantee.remove(grant);
-        if let Some(retiring) = &grant.retiring_principal {
-            self.view.grants_by_retiring_principal.remove_mut(&(retiring.index_key(), id));
-        }
-        self.delete_row(
-            rows::grant(&key, &id),
-            self.view.grants.get(&id).map(|old| records::encode_grant(old)),
-        );
-        self.view.grants.remove_mut(&id);
     }
 
     /// Appends a command's result to its chunk (one row that holds many results). The digest adds
@@ -430,17 +249,17 @@ impl<'v> Transition<'v> {
         let Some(chunk) = self.view.request_chunks.get_mut(&number) else { return };
         let chunk = Arc::make_mut(chunk);
         chunk.push(request);
-        self.view.request_log_indexes.insert_mut(request.id, request.index);
+        self.view.request_log_indexes.insert(request.id, request.index);
         let key = rows::request_chunk(number);
-        self.view.digest.add(&key, &request.to_record().encode_to_vec());
+        self.view.digest.add(RowHash::of(&key, &request.to_record().encode_to_vec()));
         self.changes.push(RowChange { key, value: Some(chunk.encoded_record().to_vec()) });
     }
 
     pub(crate) fn load_request_chunk(&mut self, number: u64, chunk: ResultChunk) {
         let key = rows::request_chunk(number);
         for request in chunk.results() {
-            self.view.digest.add(&key, &request.to_record().encode_to_vec());
-            self.view.request_log_indexes.insert_mut(request.id, request.index);
+            self.view.digest.add(RowHash::of(&key, &request.to_record().encode_to_vec()));
+            self.view.request_log_indexes.insert(request.id, request.index);
         }
         self.view.request_chunks.insert_mut(number, Arc::new(chunk));
     }
@@ -449,28 +268,13 @@ impl<'v> Transition<'v> {
         let Some(chunk) = self.view.request_chunks.get(&number).cloned() else { return };
         let key = rows::request_chunk(number);
         for request in chunk.results() {
-            self.view.digest.subtract(&key, &request.to_record().encode_to_vec());
+            self.view.digest.subtract(RowHash::of(&key, &request.to_record().encode_to_vec()));
             // An expired request may have been sent again, and then also appears in a later chunk.
             if self.view.request_log_indexes.get(&request.id) == Some(&request.index) {
-                self.view.request_log_indexes.remove_mut(&request.id);
+                self.view.request_log_indexes.remove(&request.id);
             }
         }
         self.view.request_chunks.remove_mut(&number);
         self.changes.push(RowChange { key, value: None });
-    }
-
-    pub(crate) fn key(&self, id: &KeyId) -> Option<Arc<Key>> {
-        self.view.keys.get(id).cloned()
-    }
-}
-
-/// Increments or decrements a count, and removes the entry at zero.
-fn adjust_count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, add: bool) {
-    let before = counts.get(&of).copied().unwrap_or_default();
-    match if add { before + 1 } else { before.saturating_sub(1) } {
-        0 => {
-            counts.remove_mut(&of);
-        }
-        now => counts.insert_mut(of, now),
     }
 }

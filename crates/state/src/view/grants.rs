@@ -1,11 +1,10 @@
 //! Queries for grants.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use keystead_types::{GrantId, KeyId};
 
-use crate::grants_by_grantee::Fingerprint;
+use crate::grant_index::Fingerprint;
 use crate::model::Grant;
 use crate::view::View;
 
@@ -16,7 +15,7 @@ const FEW_GRANTS: usize = 4;
 
 impl View {
     pub fn grant_count(&self, key: KeyId) -> usize {
-        self.grant_counts.get(&key).copied().unwrap_or_default()
+        self.grants.count_on(key)
     }
 
     pub fn grant(&self, id: &GrantId) -> Option<&Arc<Grant>> {
@@ -29,14 +28,7 @@ impl View {
         key: KeyId,
         after: Option<GrantId>,
     ) -> impl Iterator<Item = &Arc<Grant>> {
-        let start = match after {
-            Some(id) => Bound::Excluded((key, id)),
-            None => Bound::Included((key, GrantId::new([0; 32]))),
-        };
-        self.grants_by_key
-            .range((start, Bound::Unbounded))
-            .take_while(move |(on, _)| *on == key)
-            .filter_map(|(_, id)| self.grants.get(id))
+        self.grants.on_key(key, after)
     }
 
     /// Returns a grantee's grants on a key, ordered by id. `grantee` is the unique id of a user or
@@ -46,9 +38,9 @@ impl View {
         key: KeyId,
         grantee: &str,
     ) -> impl Iterator<Item = &Arc<Grant>> {
-        let mut ids = Vec::from_iter(self.grants_by_grantee.ids(key, &grantee.into(), None));
-        ids.sort_unstable();
-        ids.into_iter().filter_map(|id| self.grants.get(id))
+        let mut grants = Vec::from_iter(self.grants.of_grantee(key, grantee, None));
+        grants.sort_unstable_by_key(|grant| grant.id);
+        grants.into_iter()
     }
 
     /// Like [`Self::grants_for_grantee`], but may leave out grants that do not allow `operation`
@@ -64,11 +56,13 @@ impl View {
         if context.len() > MAX_INDEXED_PAIRS {
             return self.grants_for_grantee(key, grantee).map(Arc::as_ref).filter(allows).collect();
         }
-        let (grantee, mut found) = (grantee.into(), Vec::new());
-        let has_many = self.grants_by_grantee.ids(key, &grantee, None).nth(FEW_GRANTS).is_some();
-        if has_many {
+        let indexed =
+            |fingerprint| self.grants.of_grantee(key, grantee, fingerprint).map(Arc::as_ref);
+        let mut found = Vec::from_iter(indexed(None).take(FEW_GRANTS + 1));
+        if found.len() > FEW_GRANTS {
+            found.clear();
             for fingerprint in Fingerprint::of_subsets(context.iter().map(|(_, value)| *value)) {
-                for grant in self.indexed_grants(key, &grantee, Some(fingerprint)).filter(allows) {
+                for grant in indexed(Some(fingerprint)).filter(allows) {
                     found.push(grant);
                     if grant.constraints.are_met_exactly(context) {
                         break;
@@ -76,7 +70,7 @@ impl View {
                 }
             }
         } else {
-            found.extend(self.indexed_grants(key, &grantee, None).filter(allows));
+            found.retain(allows);
         }
         found.sort_unstable_by_key(|grant| grant.id);
         found
@@ -85,18 +79,8 @@ impl View {
     /// Returns the grant with the least id that is [equivalent](Grant::is_equivalent) to `grant`.
     pub(crate) fn equivalent_grant(&self, grant: &Grant) -> Option<&Grant> {
         let fingerprint = Some(Fingerprint::of(&grant.constraints));
-        self.indexed_grants(grant.key, &grant.grantee.index_key(), fingerprint)
-            .find(|other| other.is_equivalent(grant))
-    }
-
-    fn indexed_grants(
-        &self,
-        key: KeyId,
-        grantee: &Arc<str>,
-        fingerprint: Option<Fingerprint>,
-    ) -> impl Iterator<Item = &Grant> + use<'_> {
-        let ids = self.grants_by_grantee.ids(key, grantee, fingerprint);
-        ids.filter_map(|id| self.grants.get(id)).map(Arc::as_ref)
+        let similar = self.grants.of_grantee(grant.key, grant.grantee.index_key(), fingerprint);
+        similar.map(Arc::as_ref).find(|other| other.is_equivalent(grant))
     }
 
     /// Returns the grants with this retiring principal, ordered by id and starting after `after`.
@@ -106,14 +90,6 @@ impl View {
         retiring: &str,
         after: Option<GrantId>,
     ) -> impl Iterator<Item = &Arc<Grant>> {
-        let retiring: Arc<str> = retiring.into();
-        let start = match after {
-            Some(id) => Bound::Excluded((retiring.clone(), id)),
-            None => Bound::Included((retiring.clone(), GrantId::new([0; 32]))),
-        };
-        self.grants_by_retiring_principal
-            .range((start, Bound::Unbounded))
-            .take_while(move |(by, _)| *by == retiring)
-            .filter_map(|(_, id)| self.grants.get(id))
+        self.grants.retirable_by(retiring, after)
     }
 }

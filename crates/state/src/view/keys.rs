@@ -16,7 +16,7 @@ use crate::{proto, rows};
 impl View {
     /// Returns the number of keys in all accounts.
     pub fn key_count(&self) -> usize {
-        self.keys.size()
+        self.keys.len()
     }
 
     /// Returns the number of keys in an account, in any key state, not counting AWS managed keys.
@@ -25,7 +25,7 @@ impl View {
     }
 
     pub fn key(&self, id: &KeyId) -> Option<&Arc<Key>> {
-        self.keys.get(id)
+        self.keys.get(id).map(|entry| &entry.key)
     }
 
     /// Returns a key as a request sees it: without expired key material, and `Unavailable` while
@@ -73,14 +73,14 @@ impl View {
         self.keys_by_account
             .range((start, Bound::Unbounded))
             .take_while(move |(owner, _)| *owner == account)
-            .filter_map(|(_, id)| self.keys.get(id))
+            .filter_map(|(_, id)| self.key(id))
     }
 
     /// Returns all keys after `after`, ordered by account and id.
     pub fn all_keys(&self, after: Option<(AccountId, KeyId)>) -> impl Iterator<Item = &Arc<Key>> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let ids = self.keys_by_account.range((start, Bound::Unbounded));
-        ids.filter_map(|(_, id)| self.keys.get(id))
+        ids.filter_map(|(_, id)| self.key(id))
     }
 
     /// Returns a digest of the keys, policies, aliases and grants, for comparing members or a
@@ -99,7 +99,7 @@ impl View {
     }
 
     pub fn alias(&self, account: AccountId, name: &AliasName) -> Option<&Alias> {
-        self.aliases.get(&(account, name.clone())).map(|alias| &**alias)
+        self.aliases.get(&(account, name.clone()))
     }
 
     /// Returns an account's aliases whose names come after `after`, ordered by name.
@@ -114,7 +114,7 @@ impl View {
         };
         self.aliases
             .range((start, Bound::Unbounded))
-            .map(|(_, alias)| &**alias)
+            .map(|(_, alias)| alias)
             .take_while(move |alias| alias.account == account)
     }
 
@@ -139,7 +139,7 @@ impl View {
         self.keys_by_rotation_time
             .iter()
             .take_while(move |(due, _)| *due <= clock)
-            .filter_map(|(_, id)| self.keys.get(id))
+            .filter_map(|(_, id)| self.key(id))
     }
 
     /// Returns the keys with key material that has expired by `clock`, earliest first.

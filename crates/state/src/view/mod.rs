@@ -13,21 +13,22 @@ use std::sync::Arc;
 
 use directory::IamDirectory;
 use keystead_types::{
-    AccessKeyId, AccountId, AliasName, ClusterId, GrantId, Incarnation, KeyId, NodeId, Region,
-    ServiceName, UnixMillis,
+    AccessKeyId, AccountId, AliasName, ClusterId, Incarnation, KeyId, NodeId, Region, ServiceName,
+    UnixMillis,
 };
 use regions::Regions;
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::audit::Audit;
-use crate::digest::StateDigest;
+use crate::digest::{RowHash, StateDigest};
 use crate::erasures::Erasures;
 use crate::forward_access_calls::ForwardedCalls;
-use crate::grants_by_grantee::GrantsByGrantee;
+use crate::grant_index::GrantIndex;
 use crate::key_stores::KeyStores;
+use crate::large_map::{LargeMap, LargeSet};
 use crate::model::{
-    AccessKey, Account, Alias, Cluster, DomainKey, Grant, IdentityUse, Key, KeyUse, Policy,
-    StoredCa, WrappedRootKey,
+    AccessKey, Account, Alias, Cluster, DomainKey, IdentityUse, Key, KeyUse, Policy, StoredCa,
+    WrappedRootKey,
 };
 use crate::request_results::ResultChunk;
 
@@ -38,25 +39,26 @@ pub(crate) use iam::default_version_policy;
 pub use principals::PrincipalPolicies;
 
 /// A version of the state. Cloning is cheap; a clone never changes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct View {
     pub(crate) applied_index: u64,
     pub(crate) digest: StateDigest,
     pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) cluster_hash: RowHash,
     pub(crate) clock: UnixMillis,
     pub(crate) domain_keys: RedBlackTreeMapSync<u32, Arc<DomainKey>>,
     pub(crate) ca: Option<Arc<StoredCa>>,
     pub(crate) accounts: RedBlackTreeMapSync<AccountId, Account>,
     pub(crate) access_keys: HashTrieMapSync<AccessKeyId, Arc<AccessKey>>,
     pub(crate) policies: HashTrieMapSync<[u8; 32], InternedPolicy>,
-    pub(crate) keys: HashTrieMapSync<KeyId, Arc<Key>>,
-    pub(crate) last_key_uses: HashTrieMapSync<KeyId, KeyUse>,
+    pub(crate) keys: LargeMap<KeyId, KeyEntry>,
+    pub(crate) last_key_uses: LargeMap<KeyId, KeyUse>,
     /// The last use of each access key and role, by access key id or role id.
     pub(crate) last_identity_uses: HashTrieMapSync<Arc<str>, IdentityUse>,
-    pub(crate) keys_by_account: RedBlackTreeSetSync<(AccountId, KeyId)>,
+    pub(crate) keys_by_account: LargeSet<(AccountId, KeyId)>,
     pub(crate) key_counts: HashTrieMapSync<AccountId, usize>,
-    pub(crate) aliases: RedBlackTreeMapSync<(AccountId, AliasName), Arc<Alias>>,
-    pub(crate) aliases_by_key: RedBlackTreeSetSync<(KeyId, AliasName)>,
+    pub(crate) aliases: LargeMap<(AccountId, AliasName), Alias>,
+    pub(crate) aliases_by_key: LargeSet<(KeyId, AliasName)>,
     pub(crate) keys_by_deletion_time: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) keys_by_rotation_time: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) keys_by_material_expiry: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
@@ -66,13 +68,9 @@ pub struct View {
     pub(crate) forwarded_calls: ForwardedCalls,
     pub(crate) iam: IamDirectory,
     pub(crate) regions: Regions,
-    pub(crate) grants: HashTrieMapSync<GrantId, Arc<Grant>>,
-    pub(crate) grants_by_key: RedBlackTreeSetSync<(KeyId, GrantId)>,
-    pub(crate) grant_counts: HashTrieMapSync<KeyId, usize>,
-    pub(crate) grants_by_grantee: GrantsByGrantee,
-    pub(crate) grants_by_retiring_principal: RedBlackTreeSetSync<(Arc<str>, GrantId)>,
+    pub(crate) grants: GrantIndex,
     /// Results of commands are stored to answer retries. This maps a request id to its log index.
-    pub(crate) request_log_indexes: HashTrieMapSync<[u8; 32], u64>,
+    pub(crate) request_log_indexes: LargeMap<[u8; 32], u64>,
     /// The stored results, in chunks of consecutive log entries, by chunk number (oldest first).
     pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<ResultChunk>>,
 }
@@ -83,47 +81,11 @@ pub(crate) struct InternedPolicy {
     pub(crate) refcount: u64,
 }
 
-/// The branching factor of `request_log_indexes`, the largest map, whose keys are random. An insert
-/// copies every trie node on its path, so narrow nodes are cheaper despite the longer path.
-const REQUEST_TRIE_DEGREE: u8 = 8;
-
-impl Default for View {
-    fn default() -> Self {
-        Self {
-            applied_index: 0,
-            digest: StateDigest::default(),
-            cluster: None,
-            clock: UnixMillis::default(),
-            domain_keys: RedBlackTreeMapSync::default(),
-            ca: None,
-            accounts: RedBlackTreeMapSync::default(),
-            access_keys: HashTrieMapSync::default(),
-            policies: HashTrieMapSync::default(),
-            keys: HashTrieMapSync::default(),
-            last_key_uses: HashTrieMapSync::default(),
-            last_identity_uses: HashTrieMapSync::default(),
-            keys_by_account: RedBlackTreeSetSync::default(),
-            key_counts: HashTrieMapSync::default(),
-            aliases: RedBlackTreeMapSync::default(),
-            aliases_by_key: RedBlackTreeSetSync::default(),
-            keys_by_deletion_time: RedBlackTreeSetSync::default(),
-            keys_by_rotation_time: RedBlackTreeSetSync::default(),
-            keys_by_material_expiry: RedBlackTreeSetSync::default(),
-            key_stores: KeyStores::default(),
-            erasures: Erasures::default(),
-            audit: Audit::default(),
-            forwarded_calls: ForwardedCalls::default(),
-            iam: IamDirectory::default(),
-            regions: Regions::default(),
-            grants: HashTrieMapSync::default(),
-            grants_by_key: RedBlackTreeSetSync::default(),
-            grant_counts: HashTrieMapSync::default(),
-            grants_by_grantee: GrantsByGrantee::default(),
-            grants_by_retiring_principal: RedBlackTreeSetSync::default(),
-            request_log_indexes: HashTrieMapSync::new_sync_with_degree(REQUEST_TRIE_DEGREE),
-            request_chunks: RedBlackTreeMapSync::default(),
-        }
-    }
+/// A key, and what it adds to the digest. A change thus need not encode and hash the old key.
+#[derive(Debug, Clone)]
+pub(crate) struct KeyEntry {
+    pub(crate) key: Arc<Key>,
+    pub(crate) hash: RowHash,
 }
 
 impl View {
@@ -223,11 +185,11 @@ impl View {
     /// Returns about how many rows [`View::rows`] yields. A few rows are not counted.
     pub fn approx_row_count(&self) -> usize {
         let small = self.domain_keys.size() + self.accounts.size() + self.access_keys.size();
-        let others = self.policies.size() + self.aliases.size() + self.request_chunks.size();
+        let others = self.policies.size() + self.aliases.len() + self.request_chunks.size();
         let directory = &self.iam;
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();
         let iam = iam + directory.oidc_providers.size() + self.last_identity_uses.size();
-        let keys = self.keys.size() + self.last_key_uses.size() + self.grants.size();
+        let keys = self.keys.len() + self.last_key_uses.len() + self.grants.len();
         let keys = keys + self.key_stores.by_id.size();
         let reported = self.erasures.row_count() + self.forwarded_calls.count();
         let reported = reported + self.audit.changes.size() + self.audit.anchors.size();

@@ -12,6 +12,8 @@ mod iam_rights;
 mod imports;
 mod key_stores;
 mod key_usage;
+mod large_map;
+mod large_state;
 mod malformed;
 mod managed_keys;
 mod model;

@@ -408,7 +408,7 @@ fn model_key(key: &Key) -> ModelKey {
         materials: key.materials.iter().map(model_material).collect(),
         rotation: key.rotation.as_ref().map(|rotation| (rotation.period_days, rotation.next_at.0)),
         policy: key.policy.text.clone(),
-        tags: key.tags.clone(),
+        tags: key.tags.to_map(),
         deletion_at: key.deletion_at.map(|deletion_at| deletion_at.0),
         rights_removed_at: key.rights_removed_at,
     }

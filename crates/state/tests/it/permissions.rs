@@ -310,7 +310,7 @@ fn only_changes_that_ignore_tags_stay_valid_after_one_of_them() {
     assert_eq!(replica.run_authorised_at(before, disable(1)), stale());
     assert_eq!(replica.run(put_key_policy(&policy_allowing(&[ROOT]), true)), done());
     assert_eq!(replica.run_authorised_at(before, ignoring("d")), stale());
-    assert!(replica.view.key(&key_id(1)).unwrap().tags.keys().eq(["a", "b"]));
+    assert!(replica.view.key(&key_id(1)).unwrap().tags.to_map().keys().eq(["a", "b"]));
     assert_eq!(keystead_state::required_version(&ignoring("e")), 10);
 }
 

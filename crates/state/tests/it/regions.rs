@@ -202,7 +202,7 @@ fn a_replica_is_creating_until_the_shared_properties_arrive() {
     assert_eq!(replica.as_replica().unwrap().primary, region(REGION_A));
     assert_eq!(replica.as_replica().unwrap().replicas[0].region, region(REGION_B));
     assert_eq!((&*replica.description, &*primary.description), ("over there", ""));
-    assert_eq!(replica.tags["where"], "there");
+    assert_eq!(&replica.tags["where"], "there");
 }
 
 #[test]

@@ -142,7 +142,7 @@ fn first_release_rows_decode_to_the_expected_state() {
     assert_eq!(view.access_key(&"ACCESS0".parse().unwrap()).unwrap().account, account(ACCOUNTS[0]));
     let key = view.key(&key_id(1)).unwrap();
     assert_eq!((key.state, &*key.description), (KeyState::Disabled, "payroll"));
-    assert_eq!(key.tags["stage"], "test");
+    assert_eq!(&key.tags["stage"], "test");
     assert_eq!(
         view.aliases_of_key(key_id(2)).map(|name| name.as_str()).collect::<Vec<_>>(),
         ["alias/b"]

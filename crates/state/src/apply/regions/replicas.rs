@@ -139,7 +139,7 @@ fn new_replica_key(
         materials: Box::default(),
         current_material: None,
         policy: next.intern_policy(policy),
-        tags: offer.tags.clone(),
+        tags: (&offer.tags).into(),
         deletion_at: None,
         pending_window_days: 0,
         backing_key: None,
