@@ -232,7 +232,9 @@ async fn start(
     let root = seal::unseal(seals, &roots, format.cluster_id)?;
     let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
     let snapshots = match place {
-        DataLocation::Folder(folder) => SnapshotStore::open_dir(&folder.join(SNAPSHOTS_DIR))?,
+        DataLocation::Folder(folder) => {
+            SnapshotStore::open_dir_unverified(&folder.join(SNAPSHOTS_DIR))?
+        }
         DataLocation::Memory => SnapshotStore::in_memory(),
     };
     let mut options = NodeOptions::single_node(format, store, snapshots, keyring.clone());

@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::task::JoinHandle;
 
 use crate::barrier::{ReadIndexRound, ViewRound};
+use crate::blocking::run_maybe_blocking;
 use crate::node_core::Core;
 use crate::options::Timings;
 use crate::rounds::RoundRunner;
@@ -107,23 +108,33 @@ async fn run_rollback_detection(core: Arc<Core>) {
     core.broadcast_acks().await;
 }
 
-/// Builds a snapshot once enough entries were applied since the last one. A snapshot writes the
-/// whole state, so a large state gets fewer snapshots, which keeps the cost per entry constant.
+/// Replaces a damaged snapshot from an earlier run. Then builds a snapshot whenever enough entries
+/// were applied since the last one. A snapshot writes the whole state, so a large state gets fewer
+/// snapshots, which keeps the cost per entry constant.
 async fn make_snapshots(core: Arc<Core>, timings: Timings) {
+    let snapshots = Arc::clone(&core.snapshots);
+    let verifying = run_maybe_blocking(snapshots.is_blocking(), move || Ok(snapshots.is_damaged()));
+    if verifying.await.unwrap_or_default() && !trigger_snapshot(&core).await {
+        return;
+    }
     let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
     loop {
         let view = core.view_publisher.wait_for(last + timings.snapshot_threshold).await;
         let rows = view.approx_row_count() as u64;
         let enough = timings.snapshot_threshold.max(rows / timings.snapshot_rows_per_entry);
-        let view = core.view_publisher.wait_for(last + enough).await;
-        last = view.applied_index();
-        // Wait for disk space, because a failure to write the snapshot would stop the node.
-        while core.disk.is_full(core.clock.monotonic()) {
-            tokio::time::sleep(DISK_CHECK_INTERVAL).await;
-        }
-        if core.raft.trigger().snapshot().await.is_err() {
-            // The node has stopped.
+        drop(view);
+        last = core.view_publisher.wait_for(last + enough).await.applied_index();
+        if !trigger_snapshot(&core).await {
             return;
         }
     }
+}
+
+/// Returns false if the node has stopped.
+async fn trigger_snapshot(core: &Core) -> bool {
+    // Wait for disk space, because a failure to write the snapshot would stop the node.
+    while core.disk.is_full(core.clock.monotonic()) {
+        tokio::time::sleep(DISK_CHECK_INTERVAL).await;
+    }
+    core.raft.trigger().snapshot().await.is_ok()
 }

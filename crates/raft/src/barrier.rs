@@ -12,8 +12,12 @@
 //! A leader that was replaced before the round began fails this check: every majority includes a
 //! voter that elected the successor. So a confirmed leader's commit index covers all that was
 //! acknowledged before the round, provided that an entry of the leader's own term is committed.
+//!
+//! A follower sends its own vote when it asks for the read index. If it and the leader are a
+//! majority, as two of three voters are, the leader has its confirmation and needs no round.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -24,13 +28,66 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use tokio::time::{Instant, timeout_at};
 
+use crate::leadership::Leadership;
 use crate::node_core::Core;
 use crate::requests::{NotLeader, Unavailable};
 use crate::rounds::Round;
 use crate::traits::ConnectionPurpose;
-use crate::types::{LogId, StoredMembership, TypeConfig, Vote};
+use crate::types::{TypeConfig, Vote};
 
 type ServerMetricsWatch = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
+
+/// A round also collects the voters' clocks. If the last one is older than this, none is skipped.
+const MAX_ROUND_AGE: Duration = Duration::from_secs(1);
+
+impl Core {
+    /// Returns the vote with which this node may confirm a leader.
+    pub(crate) fn confirming_vote(&self) -> Option<Vote> {
+        let takes_part = self.rollback_guard.is_verified() && self.is_running();
+        self.log.vote().filter(|_| takes_part)
+    }
+
+    fn is_running(&self) -> bool {
+        !self.is_stopping() && self.health.failure().is_none()
+    }
+
+    /// Returns the read index at once if the `vote` of `follower` confirms this leader.
+    pub(crate) async fn read_index_confirmed_by(
+        &self,
+        follower: NodeId,
+        vote: Vote,
+    ) -> Option<u64> {
+        self.read_index_rounds.confirmation_age(&*self.clock).filter(|age| *age < MAX_ROUND_AGE)?;
+        let own = self.leadership().await.ok()?;
+        let is_confirmed = own.vote == vote && own.is_majority(&[self.node_id.0, follower.0]);
+        is_confirmed.then_some(own.commit_index)
+    }
+
+    /// Returns the state of this node if it takes itself for the leader, and knows the commit index.
+    async fn leadership(&self) -> Result<Leadership, Unavailable> {
+        let log_version = self.log.version();
+        if let Some(settled) =
+            self.settled_leadership.get(log_version).filter(|_| self.is_running())
+        {
+            return Ok(settled);
+        }
+        let taken = self.raft.with_raft_state(|state| {
+            let membership = Arc::clone(state.membership_state.effective());
+            let last = state.log_ids.last().copied();
+            (*state.vote_ref(), state.cluster_committed().copied(), last, membership)
+        });
+        let (vote, committed, last, membership) = taken.await.map_err(|_| Unavailable::Stopped)?;
+        let leads = vote.committed && vote.leader_id.node_id == self.node_id.0;
+        // A leader knows the commit index only once an entry of its own term is committed.
+        let own = committed.filter(|id| leads && id.leader_id == vote.leader_id);
+        let commit_index = own.ok_or(Unavailable::NoLeader)?.index;
+        let leadership = Leadership { vote, commit_index, membership };
+        if committed == last {
+            self.settled_leadership.set(log_version, leadership.clone());
+        }
+        Ok(leadership)
+    }
+}
 
 /// The barrier round of any node: gets a read index, and waits until the View includes it.
 pub(crate) struct ViewRound {
@@ -57,7 +114,7 @@ impl ViewRound {
         let peer = self.core.peers.get(leader, &member, ConnectionPurpose::Heartbeat);
         let limit = attempt.saturating_duration_since(self.core.clock.monotonic());
         let began = self.core.clock.monotonic();
-        match peer.read_index(limit).await {
+        match peer.read_index(self.core.confirming_vote(), limit).await {
             Ok(Ok(index)) => {
                 let took = self.core.clock.monotonic().saturating_duration_since(began);
                 metrics::histogram!("keystead_raft_read_index_seconds").record(took);
@@ -93,25 +150,9 @@ pub(crate) struct ReadIndexRound {
     server_metrics: ServerMetricsWatch,
 }
 
-/// A consistent copy of the leader's Raft state.
-struct LeaderState {
-    vote: Vote,
-    committed: Option<LogId>,
-    membership: Arc<StoredMembership>,
-}
-
 impl ReadIndexRound {
     pub(crate) fn new(core: Arc<Core>) -> Self {
         Self { server_metrics: core.raft.server_metrics(), core }
-    }
-
-    async fn leader_state(&self) -> Result<LeaderState, Unavailable> {
-        let taken = self.core.raft.with_raft_state(|state| LeaderState {
-            vote: *state.vote_ref(),
-            committed: state.cluster_committed().copied(),
-            membership: Arc::clone(state.membership_state.effective()),
-        });
-        taken.await.map_err(|_| Unavailable::Stopped)
     }
 }
 
@@ -120,15 +161,9 @@ impl Round for ReadIndexRound {
     type Output = u64;
 
     async fn confirm(&self, attempt: Instant, _latest: Instant) -> Result<u64, Unavailable> {
-        let leader_state = self.leader_state().await?;
-        let leads = leader_state.vote.committed
-            && leader_state.vote.leader_id.node_id == self.core.node_id.0;
-        // A leader knows the commit index only once an entry of its own term is committed.
-        let own = leader_state.committed.filter(|id| id.leader_id == leader_state.vote.leader_id);
-        let Some(committed) = own.filter(|_| leads) else { return Err(Unavailable::NoLeader) };
-        let followed =
-            majority_follows(&self.core, leader_state.vote, &leader_state.membership, attempt);
-        if followed.await { Ok(committed.index) } else { Err(Unavailable::NoLeader) }
+        let leadership = self.core.leadership().await?;
+        let followed = majority_follows(&self.core, &leadership, attempt).await;
+        if followed { Ok(leadership.commit_index) } else { Err(Unavailable::NoLeader) }
     }
 
     async fn leader_changed(&mut self) -> Option<bool> {
@@ -136,14 +171,10 @@ impl Round for ReadIndexRound {
     }
 }
 
-/// Returns whether a majority of the voters still follows the leader with this `vote`. A joint
-/// membership needs a majority of each voter set. Also records the clock time in each answer.
-async fn majority_follows(
-    core: &Core,
-    vote: Vote,
-    membership: &StoredMembership,
-    attempt: Instant,
-) -> bool {
+/// Returns whether a majority of the voters still follows this leader. Also records the clock time
+/// in each answer.
+async fn majority_follows(core: &Core, leadership: &Leadership, attempt: Instant) -> bool {
+    let (vote, membership) = (leadership.vote, &leadership.membership);
     let began = core.clock.monotonic();
     let (limit, asked) = (attempt.saturating_duration_since(began), core.clock.boottime());
     let mut followers = vec![core.node_id.0];
@@ -155,14 +186,7 @@ async fn majority_follows(
             Some(async move { (id, peer.confirm_leadership(vote, limit).await) })
         })
         .collect();
-    let sets = membership.membership().get_joint_config();
-    let enough = |followers: &[u64]| {
-        sets.iter().all(|voters| {
-            let count = followers.iter().filter(|id| voters.contains(id)).count();
-            count > voters.len() / 2
-        })
-    };
-    while !enough(&followers) {
+    while !leadership.is_majority(&followers) {
         let Some((id, answer)) = answers.next().await else { return false };
         let Ok(answer) = answer else { continue };
         core.time.record_voter_clock(NodeId(id), answer.clock, asked, core.clock.boottime());

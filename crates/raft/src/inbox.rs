@@ -140,20 +140,29 @@ impl Inbox {
     }
 
     /// Returns whether this node's vote is still the leader's `vote`, and this node's wall clock.
-    pub async fn confirm_leadership(&self, vote: Vote) -> Answer<LeadershipConfirmation> {
+    pub fn confirm_leadership(&self, vote: Vote) -> Answer<LeadershipConfirmation> {
         self.0.rollback_guard.ensure_verified()?;
-        let seen = self.0.raft.with_raft_state(|state| *state.vote_ref()).await;
-        let seen = seen.map_err(|error| NoAnswer(error.to_string()))?;
         Ok(LeadershipConfirmation {
-            follows_leader: seen == vote,
+            follows_leader: self.0.confirming_vote() == Some(vote),
             clock: self.0.clock.unix_millis(),
         })
     }
 
     /// On the leader, returns an index that includes everything acknowledged before the call.
-    pub async fn read_index(&self, limit: Duration) -> Answer<Result<u64, NotLeader>> {
+    /// `vote` is that of the `caller`.
+    pub async fn read_index(
+        &self,
+        caller: NodeId,
+        vote: Option<Vote>,
+        limit: Duration,
+    ) -> Answer<Result<u64, NotLeader>> {
         if !self.0.is_leader() {
             return Ok(Err(NotLeader { leader: self.0.leader().map(|(id, _)| id) }));
+        }
+        if let Some(vote) = vote
+            && let Some(index) = self.0.read_index_confirmed_by(caller, vote).await
+        {
+            return Ok(Ok(index));
         }
         match self.0.read_index(self.0.clock.monotonic() + limit).await {
             Ok(index) => Ok(Ok(index)),

@@ -23,6 +23,7 @@ mod erase;
 mod failpoint;
 mod health;
 mod inbox;
+mod leadership;
 mod log;
 mod machine;
 mod member;
@@ -38,6 +39,7 @@ pub mod peer;
 mod peer_cache;
 #[cfg(test)]
 mod pitfall_tests;
+mod proposal_queue;
 mod propose;
 mod proto_codec;
 mod removed_members;

@@ -25,6 +25,7 @@ use crate::divergence::Divergence;
 use crate::erase::{self, EraseError};
 use crate::health::Health;
 use crate::inbox::Inbox;
+use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, MachineDropSignal};
 use crate::member::Member;
@@ -32,6 +33,7 @@ use crate::network::NetworkFactory;
 use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
+use crate::proposal_queue::ProposalQueue;
 use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
@@ -117,6 +119,7 @@ impl Node {
             raft.runtime_config().elect(false);
             replay_log_if_sole_voter(&raft, format.node_id).await?;
 
+            let (proposals, writing) = ProposalQueue::new(raft.clone());
             let core = Arc::new(Core {
                 node_id: format.node_id,
                 cluster_identity: format.cluster_identity(),
@@ -140,6 +143,8 @@ impl Node {
                 time: TimeProposer::default(),
                 view_rounds: Arc::new(RoundQueue::new()),
                 read_index_rounds: Arc::new(RoundQueue::new()),
+                settled_leadership: SettledLeadership::default(),
+                proposals,
                 propose_timeout: options.propose_timeout,
                 stopping: AtomicBool::new(false),
                 was_reached: AtomicBool::new(false),
@@ -149,8 +154,9 @@ impl Node {
                 root_key_receiver: Mutex::default(),
                 member_service: OnceLock::new(),
             });
-            let (tasks, reads) =
+            let (mut tasks, reads) =
                 (background::spawn(&core, &options.timings), options.read_consistency);
+            tasks.push(tokio::spawn(writing));
             let state_machine_stop_signal = Mutex::new(Some(ended));
             Ok(Self {
                 core,
@@ -331,24 +337,22 @@ impl Node {
     /// process must then exit. After [`Node::shutdown`], this waits forever.
     pub fn wait_for_failure(&self) -> impl Future<Output = String> + Send + use<> {
         let health = self.core.health.clone();
-        let mut metrics = self.core.raft.metrics();
+        let (metrics, mut server_metrics) =
+            (self.core.raft.metrics(), self.core.raft.server_metrics());
         let core = Arc::downgrade(&self.core);
         async move {
             let consensus = async {
-                loop {
-                    let state = metrics.borrow_and_update().running_state.clone();
-                    match state {
-                        Err(openraft::errors::Fatal::Stopped) => std::future::pending().await,
-                        Err(fatal) => return fatal.to_string(),
-                        Ok(()) => {}
+                // These change rarely, unlike `metrics`, and their channel closes when Raft ends.
+                while server_metrics.changed().await.is_ok() {}
+                let state = metrics.borrow_watched().running_state.clone();
+                match state {
+                    Err(openraft::errors::Fatal::Stopped) => std::future::pending().await,
+                    Err(fatal) => fatal.to_string(),
+                    // Raft reported no error: it was shut down, or it panicked.
+                    Ok(()) if core.upgrade().is_none_or(|core| core.is_stopping()) => {
+                        std::future::pending().await
                     }
-                    if metrics.changed().await.is_err() {
-                        // Raft ended without reporting an error: it was shut down, or it panicked.
-                        if core.upgrade().is_none_or(|core| core.is_stopping()) {
-                            std::future::pending::<()>().await;
-                        }
-                        return "consensus ended unexpectedly".to_owned();
-                    }
+                    Ok(()) => "consensus ended unexpectedly".to_owned(),
                 }
             };
             tokio::select! {

@@ -17,11 +17,13 @@ use crate::codec::Codec;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
 use crate::health::Health;
+use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
 use crate::member::Member;
 use crate::peer::ClusterIdentity;
 use crate::peer_cache::PeerCache;
+use crate::proposal_queue::ProposalQueue;
 use crate::removed_members::RemovedMembers;
 use crate::requests::Unavailable;
 use crate::rollback_state::{AckTable, RollbackGuard};
@@ -56,6 +58,8 @@ pub(crate) struct Core {
     pub(crate) view_rounds: Arc<RoundQueue<Arc<View>>>,
     /// Requests from any member that wait for this node, as the leader, to confirm a read index.
     pub(crate) read_index_rounds: Arc<RoundQueue<u64>>,
+    pub(crate) settled_leadership: SettledLeadership,
+    pub(crate) proposals: ProposalQueue,
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
     /// Whether a leader's entries or heartbeats have arrived since the start.

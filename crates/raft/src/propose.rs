@@ -6,16 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_state::{Command, Outcome};
 use keystead_types::{NodeId, UnixMillis};
-use openraft::errors::{ClientWriteError, RaftError};
 use prost::Message;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::ProposeError;
 use crate::time::TimeProposer;
 use crate::traits::ConnectionPurpose;
-use crate::types::{Proposal, TypeConfig};
+use crate::types::Proposal;
 
 /// How long one attempt may take before the leader is looked up again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -140,12 +139,7 @@ impl Core {
             return Err(ProposeError::NoLeader { leader: None });
         }
         command.time_ms = self.query_time(TimeProposer::next_time).0;
-        let proposal = self.encrypt(&command)?;
-        let written = timeout(limit, self.raft.client_write(proposal)).await;
-        let response = written.map_err(|_| ProposeError::Timeout)?.map_err(to_propose_error)?;
-        let index = response.log_id.index;
-        // The outcome is never missing here: only blank and membership entries have none.
-        response.data.0.map(|outcome| (outcome, index)).ok_or(ProposeError::Stopped)
+        self.proposals.write(self.encrypt(&command)?, self.clock.monotonic() + limit).await
     }
 
     /// Returns the time that the clocks of a majority have reached, as far as this node knows.
@@ -168,17 +162,5 @@ impl Core {
         let sealed =
             self.codec.encrypt_command(&id, &plain).map_err(|_| ProposeError::EncryptionFailed)?;
         Ok(Proposal { id, sealed: Bytes::from(sealed) })
-    }
-}
-
-fn to_propose_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
-    match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            ProposeError::NoLeader { leader: forward.leader_id.map(NodeId) }
-        }
-        // This node discarded the entry, but another member may have it and still commit it.
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => ProposeError::Timeout,
-        RaftError::APIError(_) => ProposeError::NoLeader { leader: None },
-        RaftError::Fatal(_) => ProposeError::Stopped,
     }
 }

@@ -216,13 +216,19 @@ impl Peer for SimPeer {
         vote: Vote,
         limit: Duration,
     ) -> Result<LeadershipConfirmation, NoAnswer> {
-        self.route
-            .call(limit, move |inbox| async move { inbox.confirm_leadership(vote).await })
-            .await
+        self.route.call(limit, move |inbox| async move { inbox.confirm_leadership(vote) }).await
     }
 
-    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { inbox.read_index(limit).await }).await
+    async fn read_index(
+        &self,
+        vote: Option<Vote>,
+        limit: Duration,
+    ) -> Result<Result<u64, NotLeader>, NoAnswer> {
+        let own = self.route.network.inbox(self.route.from.0, None);
+        let caller = own.ok_or_else(|| NoAnswer("this node does not listen".into()))?.0.node_id();
+        self.route
+            .call(limit, move |inbox| async move { inbox.read_index(caller, vote, limit).await })
+            .await
     }
 
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer> {

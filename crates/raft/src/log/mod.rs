@@ -13,6 +13,7 @@ mod reader;
 
 use std::io;
 use std::ops::{Bound, RangeInclusive};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ack_watermark::{Watermark, WatermarkStore};
@@ -49,6 +50,9 @@ struct Shared {
     flusher: Flusher,
     watermarks: Arc<WatermarkStore>,
     state: Mutex<State>,
+    /// The vote, for readers that must not wait for `state`, which is locked during writes.
+    vote: Mutex<Option<Vote>>,
+    version: AtomicU64,
 }
 
 /// An in-memory copy of the log's metadata and its tail.
@@ -81,7 +85,9 @@ impl LogStore {
         let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
         let flusher =
             Flusher::start(Arc::clone(&store), Arc::clone(&watermarks), health.clone(), clock)?;
-        let shared = Shared { store, health, flusher, watermarks, state: Mutex::new(state) };
+        let (vote, version) = (Mutex::new(state.vote), AtomicU64::new(0));
+        let shared =
+            Shared { store, health, flusher, watermarks, state: Mutex::new(state), vote, version };
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -93,6 +99,16 @@ impl LogStore {
     /// Returns the id of the last entry, even if that entry was purged.
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.shared.lock().last
+    }
+
+    /// Returns the vote. It changes before this node grants a later one, or follows a later leader.
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a number that grows before the vote changes, and before new entries can be read.
+    pub(crate) fn version(&self) -> u64 {
+        self.shared.version.load(Ordering::SeqCst)
     }
 
     /// Syncs what was written and ends the flusher's thread.
@@ -115,6 +131,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.shared.version.fetch_add(1, Ordering::SeqCst);
+        *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner) = Some(*vote);
         let durable = {
             let mut state = self.shared.lock();
             let mut batch = Batch::default();
@@ -154,6 +172,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: Send,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
+        self.shared.version.fetch_add(1, Ordering::SeqCst);
         let mut state = self.shared.lock();
         let batch = state.batch_to_append(&entries)?;
         let count = entries.len();

@@ -118,6 +118,17 @@ pub(super) fn install_if_needed(
     installation.run(&current.snapshot).map(|_| ())
 }
 
+/// Verifies the snapshot if the node will install it at its start, and ignores it if it is damaged.
+pub(super) fn verify_if_needed(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
+    let last_in_snapshot = snapshots.current().and_then(|current| current.meta.last_log_id);
+    if store.get(Column::RaftMeta, &INSTALL_MARKER_ROW)?.is_some()
+        || last_in_snapshot > rows::last_applied(store)?
+    {
+        snapshots.discard_if_damaged();
+    }
+    Ok(())
+}
+
 /// Wipes the stored state if an installation was interrupted. Startup then installs the snapshot.
 pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
     if store.get(Column::RaftMeta, &INSTALL_MARKER_ROW)?.is_none() {

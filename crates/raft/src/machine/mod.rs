@@ -8,6 +8,7 @@
 
 mod digests;
 mod install;
+mod load;
 pub mod offline;
 mod publisher;
 mod replace;
@@ -104,8 +105,9 @@ impl Machine {
             (store.is_blocking(), Arc::clone(&store), codec.clone());
         let kept = Arc::clone(&snapshots);
         let (position, view) = run_maybe_blocking(blocks, move || {
+            install::verify_if_needed(&*load_store, &kept)?;
             install::wipe_if_interrupted(&*load_store, &kept)?;
-            rows::load(&*load_store, &load_codec)
+            load::load(&*load_store, &load_codec)
         })
         .await?;
         let publisher = Arc::new(ViewPublisher::new(view, position.last_log_id));

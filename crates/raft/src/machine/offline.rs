@@ -12,7 +12,7 @@ use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
 
 use super::snapshot::SnapshotStore;
-use super::{AppliedPosition, apply_command, install, rows};
+use super::{AppliedPosition, apply_command, install, load, rows};
 use crate::codec::Codec;
 use crate::health::Health;
 use crate::log;
@@ -46,7 +46,7 @@ pub fn read(
 ) -> io::Result<StoredState> {
     let codec = Codec::new(keyring, format.cluster_id);
     install::install_if_needed(store, &codec, &Health::new(), &Arc::new(snapshots))?;
-    let (position, mut view) = rows::load(&**store, &codec)?;
+    let (position, mut view) = load::load(&**store, &codec)?;
     let mut membership = position.membership.membership().clone();
     let mut last = position.last_log_id;
     let next = last.map_or(0, |log_id| log_id.index.saturating_add(1));
@@ -114,7 +114,7 @@ pub fn tamper(
     command: &keystead_state::Command,
 ) -> io::Result<keystead_state::Outcome> {
     let codec = Codec::new(keyring, format.cluster_id);
-    let (_, mut view) = rows::load(store, &codec)?;
+    let (_, mut view) = load::load(store, &codec)?;
     let index = view.applied_index();
     let applied = keystead_state::apply(&mut view, index, command).map_err(io::Error::other)?;
     let (mut changes, mut batch) = (rows::PendingRowChanges::default(), Batch::default());

@@ -3,21 +3,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Bound;
 
-use keystead_state::{ROW_TAGS, RowChange, View};
+use keystead_state::{RowChange, View};
 
 use super::AppliedPosition;
 use crate::codec::Codec;
 use crate::proto_codec::ProtoCodec;
-use crate::traits::{Batch, Column, Order, Row, Store};
+use crate::traits::{Batch, Column, Store};
 use crate::types::{LogId, StoredMembership};
 
 const LAST_APPLIED_ROW_KEY: [u8; 1] = [0x01];
 
 const MEMBERSHIP_ROW_KEY: [u8; 1] = [0x02];
 
-const ROWS_PER_SCAN: usize = 1024;
 /// How many bytes of rows are written at a time.
 const BATCH_BYTES: usize = 4 << 20;
 
@@ -91,19 +89,6 @@ pub(super) fn wipe(batch: &mut Batch) {
     batch.delete_range(Column::State, [0x00], [0xff]);
 }
 
-/// Loads the applied position and the View.
-///
-/// # Errors
-/// A row is damaged, is stored under the wrong row key, or was encrypted with another root key.
-pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosition, View)> {
-    let position = read_position(store)?;
-    let mut rows = StateRows::new(store, codec);
-    let loaded = View::from_rows(&mut rows, position.last_log_id.map_or(0, |log_id| log_id.index));
-    rows.failure.map_or(Ok(()), Err)?;
-    let view = loaded.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok((position, view))
-}
-
 pub(super) fn read_position(store: &dyn Store) -> io::Result<AppliedPosition> {
     let membership = store
         .get(Column::State, &MEMBERSHIP_ROW_KEY)?
@@ -117,51 +102,6 @@ pub(super) fn read_position(store: &dyn Store) -> io::Result<AppliedPosition> {
 pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
     let found = store.get(Column::State, &LAST_APPLIED_ROW_KEY)?;
     found.map(|bytes| LogId::decode(bytes, "last applied log id")).transpose()
-}
-
-/// Iterates over the View's decrypted rows in order. An error ends it and is kept in `failure`.
-struct StateRows<'a> {
-    store: &'a dyn Store,
-    codec: &'a Codec,
-    cursor: Bound<Vec<u8>>,
-    fetched_rows: std::vec::IntoIter<Row>,
-    failure: Option<io::Error>,
-}
-
-impl<'a> StateRows<'a> {
-    fn new(store: &'a dyn Store, codec: &'a Codec) -> Self {
-        let cursor = Bound::Included(vec![*ROW_TAGS.start()]);
-        Self { store, codec, cursor, fetched_rows: Vec::new().into_iter(), failure: None }
-    }
-
-    fn next_row(&mut self) -> io::Result<Option<Row>> {
-        if self.fetched_rows.as_slice().is_empty() {
-            let end = Bound::Excluded(vec![ROW_TAGS.end().saturating_add(1)]);
-            let range = (self.cursor.clone(), end);
-            let rows = self.store.scan(Column::State, range, Order::Ascending, ROWS_PER_SCAN)?;
-            if let Some((key, _)) = rows.last() {
-                self.cursor = Bound::Excluded(key.clone());
-            }
-            self.fetched_rows = rows.into_iter();
-        }
-        let Some((key, sealed)) = self.fetched_rows.next() else { return Ok(None) };
-        let value = self.codec.decrypt_row(&key, &sealed)?;
-        Ok(Some((key, value)))
-    }
-}
-
-impl Iterator for StateRows<'_> {
-    type Item = Row;
-
-    fn next(&mut self) -> Option<Row> {
-        if self.failure.is_some() {
-            return None;
-        }
-        self.next_row().unwrap_or_else(|error| {
-            self.failure = Some(error);
-            None
-        })
-    }
 }
 
 #[cfg(test)]

@@ -277,8 +277,13 @@ impl Peer for GrpcPeer {
         })
     }
 
-    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
-        let asked = Asked::ReadIndex(proto::ReadIndexRequest { limit_ms: millis(limit) });
+    async fn read_index(
+        &self,
+        vote: Option<Vote>,
+        limit: Duration,
+    ) -> Result<Result<u64, NotLeader>, NoAnswer> {
+        let vote = vote.as_ref().map(convert::to_bytes);
+        let asked = Asked::ReadIndex(proto::ReadIndexRequest { limit_ms: millis(limit), vote });
         let Told::ReadIndex(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(mismatched_response_error());
         };

@@ -82,15 +82,17 @@ impl PeerService {
             Asked::Confirm(asked) => {
                 let vote = convert::decode_vote(asked.vote).map_err(invalid_argument)?;
                 check_caller_vote(caller, &vote)?;
-                let answer = self.inbox.confirm_leadership(vote).await.map_err(unavailable)?;
+                let answer = self.inbox.confirm_leadership(vote).map_err(unavailable)?;
                 let (follows, clock_ms) = (answer.follows_leader, answer.clock.0);
                 Ok(Told::Confirm(proto::ConfirmResponse { follows, clock_ms }))
             }
             Asked::ReadIndex(asked) => {
                 self.require_member(caller)?;
+                let vote =
+                    asked.vote.map(convert::decode_vote).transpose().map_err(invalid_argument)?;
                 let answer = self
                     .inbox
-                    .read_index(duration_from_millis(asked.limit_ms))
+                    .read_index(caller, vote, duration_from_millis(asked.limit_ms))
                     .await
                     .map_err(unavailable)?;
                 Ok(Told::ReadIndex(convert::encode_read_index(answer)))

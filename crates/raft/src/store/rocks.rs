@@ -178,6 +178,8 @@ fn column_options() -> Options {
 
 fn read_options(range: KeyRange, order: Order) -> (IteratorMode<'static>, ReadOptions) {
     let mut options = ReadOptions::default();
+    // A scan reads each block once.
+    options.fill_cache(false);
     match range.0 {
         Bound::Included(key) => options.set_iterate_lower_bound(key),
         Bound::Excluded(key) => options.set_iterate_lower_bound(successor_key(key)),

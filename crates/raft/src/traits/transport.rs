@@ -130,7 +130,12 @@ pub trait Peer: Send + Sync + 'static {
     ) -> Result<LeadershipConfirmation, NoAnswer>;
 
     /// Asks the leader for an index that includes everything acknowledged before the call.
-    async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer>;
+    /// `vote` is that of this node, if it may confirm a leader.
+    async fn read_index(
+        &self,
+        vote: Option<Vote>,
+        limit: Duration,
+    ) -> Result<Result<u64, NotLeader>, NoAnswer>;
 
     /// Asks a member which cluster version it supports, and whether it can lead.
     async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer>;
@@ -284,7 +289,11 @@ impl Peer for UnreachablePeer {
         Err(NoAnswer(self.error_text()))
     }
 
-    async fn read_index(&self, _limit: Duration) -> Result<Result<u64, NotLeader>, NoAnswer> {
+    async fn read_index(
+        &self,
+        _vote: Option<Vote>,
+        _limit: Duration,
+    ) -> Result<Result<u64, NotLeader>, NoAnswer> {
         Err(NoAnswer(self.error_text()))
     }
 

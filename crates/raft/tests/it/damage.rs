@@ -199,4 +199,28 @@ async fn a_damaged_snapshot_file_is_ignored() {
     file.read_exact_at(&mut byte, middle).unwrap();
     file.write_all_at(&[!byte[0]], middle).unwrap();
     assert_eq!(snapshots().current_digest(), None);
+
+    let unverified = SnapshotStore::open_dir_unverified(folder.path()).unwrap();
+    let node = Node::start(
+        cluster.options(Arc::new(disk.after_crash(disk.unsynced_batch_count())), unverified),
+    )
+    .await
+    .unwrap();
+    let rebuilt = async {
+        while !is_intact_copy(folder.path()) {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout_at(test_deadline(), rebuilt).await.expect("a new snapshot");
+    node.shutdown().await.unwrap();
+}
+
+/// Opens a copy, because opening the directory would remove a draft that the node is writing.
+fn is_intact_copy(folder: &Path) -> bool {
+    let copy = TempDir::new().unwrap();
+    for entry in fs::read_dir(folder).unwrap().flatten() {
+        // The node may have removed the file meanwhile.
+        let _ = fs::copy(entry.path(), copy.path().join(entry.file_name()));
+    }
+    SnapshotStore::open_dir(copy.path()).unwrap().current_digest().is_some()
 }

@@ -26,28 +26,38 @@ pub struct SnapshotStore {
 struct StoredSnapshot {
     snapshot: Snapshot<SnapshotData>,
     digest: [u8; 32],
+    /// False until the bytes of a file from an earlier run were compared with their digest.
+    is_verified: bool,
 }
 
 impl SnapshotStore {
     /// Opens a store in this directory, which is created if necessary. Removes the files that an
     /// interrupted write left behind.
     pub fn open_dir(folder: &Path) -> io::Result<Self> {
+        let store = Self::open_dir_unverified(folder)?;
+        store.discard_if_damaged();
+        Ok(store)
+    }
+
+    /// Like [`Self::open_dir`], but does not read all of the only snapshot, which may take seconds. A
+    /// node verifies it at its start if it needs it, and otherwise afterwards.
+    pub fn open_dir_unverified(folder: &Path) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
-        let mut newest: Option<(PathBuf, StoredSnapshot)> = None;
-        let mut superseded = Vec::new();
+        let (mut found, mut superseded) = (Vec::new(), Vec::new());
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
             if path.file_name().is_some_and(|name| name == DRAFT_FILE) {
                 superseded.push(path);
             } else if path.extension().is_some_and(|suffix| suffix == EXTENSION) {
-                let Some(kept) = open_file(&path) else { continue };
-                let newer = newest
-                    .as_ref()
-                    .is_none_or(|(_, other)| kept.last_log_id() > other.last_log_id());
-                let older = if newer { newest.replace((path, kept)) } else { Some((path, kept)) };
-                superseded.extend(older.map(|(path, _)| path));
+                found.extend(open_file(&path).map(|kept| (path, kept)));
             }
         }
+        if found.len() > 1 {
+            found.retain(|(_, kept)| kept.is_intact(folder));
+        }
+        found.sort_by_key(|(_, kept)| kept.last_log_id());
+        let newest = found.pop();
+        superseded.extend(found.into_iter().map(|(path, _)| path));
         for path in superseded {
             fs::remove_file(path)?;
         }
@@ -76,6 +86,25 @@ impl SnapshotStore {
 
     pub(crate) fn current(&self) -> Option<Snapshot<SnapshotData>> {
         self.lock().as_ref().map(|kept| kept.snapshot.clone())
+    }
+
+    /// Returns whether the current snapshot differs from its digest. This reads all of it, once.
+    pub(crate) fn is_damaged(&self) -> bool {
+        let current = self.lock().clone();
+        let Some((kept, folder)) = current.zip(self.dir.as_deref()) else { return false };
+        if !kept.is_intact(folder) {
+            return true;
+        }
+        // A snapshot that has replaced it meanwhile was written by this process.
+        self.lock().iter_mut().for_each(|kept| kept.is_verified = true);
+        false
+    }
+
+    /// Call this only before Raft starts, which expects a snapshot to stay.
+    pub(crate) fn discard_if_damaged(&self) {
+        if self.is_damaged() {
+            *self.lock() = None;
+        }
     }
 
     /// Discards the current snapshot if it ends before `index`, up to which the log is purged. Such
@@ -155,7 +184,11 @@ impl SnapshotStore {
             }
         };
         let (_, digest) = header_and_plaintext_digest(&data)?;
-        let kept = StoredSnapshot { snapshot: Snapshot { meta, snapshot: data }, digest };
+        let kept = StoredSnapshot {
+            snapshot: Snapshot { meta, snapshot: data },
+            digest,
+            is_verified: true,
+        };
         let snapshot = kept.snapshot.clone();
         let mut current = self.lock();
         if current.as_ref().is_none_or(|current| current.last_log_id() <= kept.last_log_id()) {
@@ -200,6 +233,11 @@ impl StoredSnapshot {
     fn last_log_id(&self) -> Option<LogId> {
         self.snapshot.meta.last_log_id
     }
+
+    fn is_intact(&self, folder: &Path) -> bool {
+        let report = |error: &_| log_unreadable(&folder.join(file_name(self.last_log_id())), error);
+        self.is_verified || verify_digest(&self.snapshot.snapshot).inspect_err(report).is_ok()
+    }
 }
 
 /// Opens a snapshot file, or returns `None` if it is unreadable. The node can start without it,
@@ -207,20 +245,18 @@ impl StoredSnapshot {
 fn open_file(path: &Path) -> Option<StoredSnapshot> {
     let read = || {
         let data = SnapshotData::from_file(File::open(path)?)?;
-        verify_digest(&data)?;
         let (header, digest) = header_and_plaintext_digest(&data)?;
         Ok::<_, io::Error>(StoredSnapshot {
             snapshot: Snapshot { meta: header.meta, snapshot: data },
             digest,
+            is_verified: false,
         })
     };
-    match read() {
-        Ok(kept) => Some(kept),
-        Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "a snapshot cannot be read");
-            None
-        }
-    }
+    read().inspect_err(|error| log_unreadable(path, error)).ok()
+}
+
+fn log_unreadable(path: &Path, error: &io::Error) {
+    tracing::warn!(path = %path.display(), %error, "a snapshot cannot be read");
 }
 
 fn file_name(last: Option<LogId>) -> String {
