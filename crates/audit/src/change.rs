@@ -1,7 +1,5 @@
 //! Turns a replicated record of a change into its line. Every member gets the same line.
 
-use std::fmt;
-
 use keystead_api::messages;
 use keystead_audit_store::ChangeId;
 use keystead_crypto::digest::sha256;
@@ -11,11 +9,10 @@ use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{ChangeRecord, KeyEvent, Outcome, Reason};
 use keystead_types::{AccountId, KeyArn, Origin, Region, RequestId, UnixMillis, lower_hex};
 use prost::Message;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
-use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use crate::parameters::cloudtrail_date;
+use crate::patched_object::PatchedObject;
 use crate::text::push_line;
 use crate::{Event, EventType, Parameters, ids};
 
@@ -48,7 +45,7 @@ pub fn change_line(view: &View, change: &ChangeRecord) -> Vec<u8> {
             event.additional_data_mut().keystead_change = Some(id);
             push_line(&mut line, &event);
         }
-    } else if let Ok(mut record) = serde_json::from_slice::<OrderedObject>(&change.record) {
+    } else if let Some(mut record) = PatchedObject::parse(&change.record) {
         if let Some(data) = record.field("additionalEventData") {
             (data["keysteadIndex"], data["keysteadChange"]) = (json!(change.index), json!(id));
         }
@@ -56,8 +53,8 @@ pub fn change_line(view: &View, change: &ChangeRecord) -> Vec<u8> {
             set_dates(response, time);
         }
         let outcome = Outcome::decode(&change.outcome[..]).unwrap_or_default();
-        outcome.result.iter().for_each(|result| record.add_outcome(result));
-        push_line(&mut line, &record);
+        outcome.result.iter().for_each(|result| add_outcome(&mut record, result));
+        line = record.to_line();
     }
     line
 }
@@ -118,78 +115,34 @@ fn date(time: UnixMillis) -> Option<String> {
     cloudtrail_date(i64::try_from(time.seconds()).ok()?)
 }
 
-/// A JSON object that keeps the order of its fields.
-struct OrderedObject(Vec<(String, Value)>);
-
-impl OrderedObject {
-    /// Returns a field that is an object or `null`.
-    fn field(&mut self, name: &str) -> Option<&mut Value> {
-        let value = self.0.iter_mut().find(|(key, _)| key == name).map(|(_, value)| value);
-        value.filter(|value| value.is_object() || value.is_null())
-    }
-
-    fn set(&mut self, object: &str, name: &str, value: Value) {
-        if let Some(object) = self.field(object) {
-            object[name] = value;
+/// Adds what only `apply` decides.
+fn add_outcome(record: &mut PatchedObject<'_>, result: &OutcomeResult) {
+    const RESPONSE: &str = "responseElements";
+    match result {
+        OutcomeResult::DeletionScheduled(scheduled) => {
+            record.set(RESPONSE, "keyState", json!("PendingDeletion"));
+            record.set(RESPONSE, "deletionDate", json!(date(UnixMillis(scheduled.deletion_ms))));
         }
-    }
-
-    /// Adds what only `apply` decides.
-    fn add_outcome(&mut self, result: &OutcomeResult) {
-        const RESPONSE: &str = "responseElements";
-        match result {
-            OutcomeResult::DeletionScheduled(scheduled) => {
-                self.set(RESPONSE, "keyState", json!("PendingDeletion"));
-                self.set(RESPONSE, "deletionDate", json!(date(UnixMillis(scheduled.deletion_ms))));
-            }
-            OutcomeResult::GrantCreated(grant) => {
-                self.set(RESPONSE, "grantId", json!(lower_hex(&grant.grant_id)));
-            }
-            OutcomeResult::KeyStoreCreated(store) => {
-                self.set(RESPONSE, "customKeyStoreId", json!(store.id));
-            }
-            OutcomeResult::PolicyVersionCreated(created) => {
-                let version = self.field(RESPONSE).and_then(|all| all.get_mut("policyVersion"));
-                if let Some(Value::Object(version)) = version {
-                    version.insert("versionId".into(), json!(format!("v{}", created.version)));
-                }
-            }
-            OutcomeResult::MaterialImported(material) => self.set_material(&material.material_id),
-            OutcomeResult::MaterialDeleted(material) => self.set_material(&material.material_id),
-            _ => {}
+        OutcomeResult::GrantCreated(grant) => {
+            record.set(RESPONSE, "grantId", json!(lower_hex(&grant.grant_id)));
         }
-    }
-
-    fn set_material(&mut self, id: &[u8]) {
-        if !id.is_empty() {
-            self.set("additionalEventData", "keyMaterialId", json!(lower_hex(id)));
+        OutcomeResult::KeyStoreCreated(store) => {
+            record.set(RESPONSE, "customKeyStoreId", json!(store.id));
         }
+        OutcomeResult::PolicyVersionCreated(created) => {
+            let version = record.field(RESPONSE).and_then(|all| all.get_mut("policyVersion"));
+            if let Some(Value::Object(version)) = version {
+                version.insert("versionId".into(), json!(format!("v{}", created.version)));
+            }
+        }
+        OutcomeResult::MaterialImported(material) => set_material(record, &material.material_id),
+        OutcomeResult::MaterialDeleted(material) => set_material(record, &material.material_id),
+        _ => {}
     }
 }
 
-impl Serialize for OrderedObject {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
-    }
-}
-
-impl<'de> Deserialize<'de> for OrderedObject {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for OrderedObject {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
-        while let Some(field) = fields.next_entry()? {
-            self.0.push(field);
-        }
-        Ok(self)
+fn set_material(record: &mut PatchedObject<'_>, id: &[u8]) {
+    if !id.is_empty() {
+        record.set("additionalEventData", "keyMaterialId", json!(lower_hex(id)));
     }
 }

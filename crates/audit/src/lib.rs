@@ -16,6 +16,7 @@ mod io_error;
 mod operator;
 mod outputs;
 mod parameters;
+mod patched_object;
 mod plain_file;
 mod queue;
 mod recent;

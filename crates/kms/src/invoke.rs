@@ -52,7 +52,12 @@ impl Kms {
             KmsHandler::<O, _> { kms: self, request, input: LazyLock::new(|| input.validate()) };
         let mut event = request.audit_event(KMS_SOURCE, O::NAME, self.region.name());
         event.read_only = Some(O::READ_ONLY);
-        pipeline::run(&handler, &self.region, &self.audit, request, event).await
+        let key_use = O::RULES.required_usage.map(|_| self.region.throttle.changes.begin_key_use());
+        let reply = pipeline::run(&handler, &self.region, &self.audit, request, event).await;
+        if let (Some(key_use), Ok(_)) = (key_use, &reply.result) {
+            key_use.succeeded();
+        }
+        reply
     }
 
     /// Audits a request that is unreadable or names no operation. Returns the error to send back.

@@ -5,6 +5,7 @@ use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_state::Command;
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
+use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{AliasArn, KeyState, Origin};
 
@@ -42,6 +43,10 @@ pub fn command(call: &Call<'_>, operation: StateChange) -> Result<Command, Error
 /// Like [`submit_allowing_rejection`], for the result of [`command`].
 pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome::Result, Failure> {
     let _step = call.request.trace.child_span("commit");
+    let _turn = match &command.operation {
+        Some(operation) if is_urgent(operation) => None,
+        _ => call.region.throttle.changes.wait_for_turn(call.account()).await,
+    };
     let applied = call.region.propose_recorded(command, call.record.as_deref()).await?;
     call.record_log_index(applied.index);
     match applied.outcome.result {
@@ -49,6 +54,19 @@ pub async fn submit_command(call: &Call<'_>, command: Command) -> Result<outcome
         Some(result) => Ok(result),
         None => Err(messages::internal().into()),
     }
+}
+
+/// Returns whether people make this change to stop the use of a key.
+fn is_urgent(operation: &Operation) -> bool {
+    use Operation::{DeleteMaterial, DisableKey, PutKeyPolicy, RemoveGrant, ScheduleKeyDeletion};
+    matches!(
+        operation,
+        DisableKey(_)
+            | RemoveGrant(_)
+            | PutKeyPolicy(_)
+            | ScheduleKeyDeletion(_)
+            | DeleteMaterial(_)
+    )
 }
 
 /// Like [`submit`], but discards the outcome.

@@ -1,6 +1,9 @@
 //! Runs CPU-bound work that takes milliseconds to seconds, without delaying other requests.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, available_parallelism};
 
 use keystead_api::{Error, messages};
@@ -13,6 +16,8 @@ use crate::throttle::FairSemaphore;
 
 /// The maximum number of waiting requests. A longer queue would only add latency.
 const MAX_WAITING: usize = 1000;
+/// Jobs wait beside each thread, so that it is not idle while the next request is woken.
+const JOBS_PER_THREAD: usize = 3;
 /// The nice value of background threads: the lowest priority.
 const NICENESS: i32 = 19;
 
@@ -20,14 +25,17 @@ const NICENESS: i32 = 19;
 /// served in round-robin order.
 #[derive(Debug)]
 pub struct SlowWorkPool {
-    thread_permits: Arc<FairSemaphore<AccountId>>,
-    low_priority: bool,
+    permits: Arc<FairSemaphore<AccountId>>,
+    /// `None` if each job gets a thread of its own, at the lowest priority.
+    workers: Option<Arc<Workers>>,
 }
+
+type Job = Box<dyn FnOnce() + Send>;
 
 impl SlowWorkPool {
     /// Uses half of the processors (at least one), at the lowest priority.
     pub fn in_background() -> Self {
-        Self { low_priority: true, ..Self::with_threads((cpu_count() / 2).max(1)) }
+        Self { permits: FairSemaphore::new((cpu_count() / 2).max(1), MAX_WAITING), workers: None }
     }
 
     /// Uses all processors, at normal priority.
@@ -35,8 +43,10 @@ impl SlowWorkPool {
         Self::with_threads(cpu_count())
     }
 
-    fn with_threads(running: usize) -> Self {
-        Self { thread_permits: FairSemaphore::new(running, MAX_WAITING), low_priority: false }
+    fn with_threads(threads: usize) -> Self {
+        let workers = Workers(Mutex::new(Queue { jobs: VecDeque::new(), idle_threads: threads }));
+        let permits = FairSemaphore::new(threads * JOBS_PER_THREAD, MAX_WAITING);
+        Self { permits, workers: Some(Arc::new(workers)) }
     }
 
     /// Runs `work` for an account. Work that has started runs to completion and keeps its permit,
@@ -49,38 +59,78 @@ impl SlowWorkPool {
         account: AccountId,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let thread = self.thread_permits.acquire(account).await.ok_or_else(|| {
+        let permit = self.permits.acquire(account).await.ok_or_else(|| {
             crate::metrics::count_throttled("slow_work", "none");
             messages::throttled()
         })?;
-        let work = move || {
-            let _thread = thread;
-            work()
-        };
-        if self.low_priority {
-            run_on_low_priority_thread(work).await
-        } else {
-            spawn_blocking(work).await.map_err(|_| messages::internal())
+        let (done, result) = oneshot::channel();
+        let job = Box::new(move || {
+            let output = work();
+            drop(permit);
+            // Sending fails if the request was cancelled, which is harmless.
+            let _ = done.send(output);
+        });
+        match &self.workers {
+            Some(workers) => workers.submit(job),
+            None => run_on_low_priority_thread(job),
         }
+        result.await.map_err(|_| messages::internal())
     }
 }
 
-/// Runs `work` on a new thread. A thread keeps its lowered priority, so it must not be reused.
-async fn run_on_low_priority_thread<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Error> {
-    let (done, result) = oneshot::channel();
+/// Threads that each take the next job as soon as they have finished one.
+struct Workers(Mutex<Queue>);
+
+struct Queue {
+    jobs: VecDeque<Job>,
+    idle_threads: usize,
+}
+
+impl Workers {
+    fn submit(self: &Arc<Self>, job: Job) {
+        let mut queue = self.queue();
+        queue.jobs.push_back(job);
+        if queue.idle_threads > 0 {
+            queue.idle_threads -= 1;
+            drop(queue);
+            let workers = self.clone();
+            spawn_blocking(move || {
+                while let Some(job) = workers.next_job() {
+                    // A panic fails only its own request.
+                    let _ = catch_unwind(AssertUnwindSafe(job));
+                }
+            });
+        }
+    }
+
+    fn next_job(&self) -> Option<Job> {
+        let mut queue = self.queue();
+        let job = queue.jobs.pop_front();
+        queue.idle_threads += usize::from(job.is_none());
+        job
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Workers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Workers").finish_non_exhaustive()
+    }
+}
+
+/// Runs `job` on a new thread. A thread keeps its lowered priority, so it must not be reused.
+fn run_on_low_priority_thread(job: Job) {
     let started = thread::Builder::new().name("keystead-slow".into()).spawn(move || {
         // On Linux this affects only the calling thread. On failure, the work runs anyway.
         let _ = setpriority_process(None, NICENESS);
-        // Sending fails if the request was cancelled, which is harmless.
-        let _ = done.send(work());
+        job();
     });
-    started.map_err(|error| {
+    if let Err(error) = started {
         tracing::error!(%error, "no thread could be started");
-        messages::internal()
-    })?;
-    result.await.map_err(|_| messages::internal())
+    }
 }
 
 fn cpu_count() -> usize {

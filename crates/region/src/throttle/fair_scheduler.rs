@@ -3,15 +3,17 @@
 //!
 //! A request's account is known only after authentication, which is much of the work. So a request
 //! is scheduled under the account that last used its connection, or else under its IP address.
+//!
+//! Turns cost time. While only one account has ever called, a few of its requests run without them.
 
 use super::fair_semaphore::FairSemaphore;
 use keystead_types::AccountId;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::net::IpAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::task::Poll;
 use std::thread::available_parallelism;
 
@@ -27,7 +29,24 @@ pub fn waive_further_turns() {
 
 /// Shares the processors fairly between accounts.
 #[derive(Debug)]
-pub struct FairScheduler(Arc<FairSemaphore<SchedulingKey>>);
+pub struct FairScheduler {
+    turns: Arc<FairSemaphore<SchedulingKey>>,
+    /// The only account that has called, `NO_ACCOUNT` or `SEVERAL_ACCOUNTS`.
+    only_account: AtomicU64,
+    without_turns: AtomicUsize,
+}
+
+/// More requests without turns could delay Raft's tasks, which wait in the same queue.
+const MAX_WITHOUT_TURNS: usize = 64;
+
+/// Counts a request as running without turns until it is dropped.
+struct WithoutTurns<'a>(&'a AtomicUsize);
+
+impl Drop for WithoutTurns<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum SchedulingKey {
@@ -45,6 +64,7 @@ pub struct Connection {
 
 /// The value of `Connection::account` until an account is known. No account has this number.
 const NO_ACCOUNT: u64 = u64::MAX;
+const SEVERAL_ACCOUNTS: u64 = u64::MAX - 1;
 
 impl Connection {
     pub fn new(peer: IpAddr) -> Arc<Self> {
@@ -75,16 +95,55 @@ impl Default for FairScheduler {
 impl FairScheduler {
     /// Creates a scheduler with one permit for each processor.
     pub fn new() -> Self {
-        Self(FairSemaphore::new(available_parallelism().map_or(1, usize::from), usize::MAX))
+        Self::with_permits(available_parallelism().map_or(1, usize::from))
+    }
+
+    fn with_permits(permits: usize) -> Self {
+        Self {
+            turns: FairSemaphore::new(permits, usize::MAX),
+            only_account: AtomicU64::new(NO_ACCOUNT),
+            without_turns: AtomicUsize::new(0),
+        }
     }
 
     /// Runs a request, and acquires a permit for each poll of its future. A request that waits for
     /// the disk, for other nodes or for slow work holds no permit.
     pub async fn run<T>(&self, by: &Connection, answering: impl Future<Output = T>) -> T {
-        let mut answering = pin!(answering);
+        let answering = pin!(answering);
+        let answer = match self.try_without_turns(by) {
+            Some(_counted) => answering.await,
+            None => self.run_in_turns(by, answering).await,
+        };
+        self.note_account(by.account.load(Ordering::Relaxed));
+        answer
+    }
+
+    fn try_without_turns(&self, by: &Connection) -> Option<WithoutTurns<'_>> {
+        let account = by.account.load(Ordering::Relaxed);
+        if account == NO_ACCOUNT || account != self.only_account.load(Ordering::Relaxed) {
+            return None;
+        }
+        let counted = WithoutTurns(&self.without_turns);
+        (counted.0.fetch_add(1, Ordering::Relaxed) < MAX_WITHOUT_TURNS).then_some(counted)
+    }
+
+    fn note_account(&self, account: u64) {
+        let noted = |only| match only {
+            _ if account == NO_ACCOUNT || only == account || only == SEVERAL_ACCOUNTS => None,
+            NO_ACCOUNT => Some(account),
+            _ => Some(SEVERAL_ACCOUNTS),
+        };
+        let _ = self.only_account.fetch_update(Ordering::Relaxed, Ordering::Relaxed, noted);
+    }
+
+    async fn run_in_turns<F: Future>(
+        &self,
+        by: &Connection,
+        mut answering: Pin<&mut F>,
+    ) -> F::Output {
         loop {
-            let turn = self.0.acquire(by.scheduling_key()).await;
-            if self.0.permits_in_use() > 1 {
+            let turn = self.turns.acquire(by.scheduling_key()).await;
+            if self.turns.permits_in_use() > 1 {
                 // The runtime runs ready tasks first in, first out. So yield here, to let all ready
                 // tasks queue for a permit before this poll starts.
                 yield_to_ready_tasks().await;
@@ -125,7 +184,7 @@ mod tests {
 
     #[tokio::test]
     async fn busy_account_does_not_starve_another_account() {
-        let scheduler = Arc::new(FairScheduler(FairSemaphore::new(2, usize::MAX)));
+        let scheduler = Arc::new(FairScheduler::with_permits(2));
         let order = Arc::new(Mutex::new(Vec::new()));
         let requests = [1; 40].into_iter().chain([2, 2]).map(|account| {
             let (scheduler, order) = (scheduler.clone(), order.clone());

@@ -5,6 +5,7 @@
 //! key owner's. Excess requests fail at once with `ThrottlingException`, which SDKs retry.
 
 mod bucket;
+mod change_pacer;
 mod class;
 mod fair_scheduler;
 mod fair_semaphore;
@@ -13,6 +14,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::available_parallelism;
 use std::time::Instant;
 
 use bucket::Bucket;
@@ -20,6 +22,7 @@ use keystead_api::{Error, messages};
 use keystead_types::AccountId;
 use quick_cache::sync::Cache;
 
+pub use change_pacer::{ChangePacer, KeyUseInProgress};
 pub use class::Class;
 pub use fair_scheduler::{Connection, FairScheduler, waive_further_turns};
 pub use fair_semaphore::FairSemaphore;
@@ -84,6 +87,7 @@ impl RequestQuotas {
 /// The admission control of one Region.
 #[derive(Debug)]
 pub struct Throttle {
+    pub changes: ChangePacer,
     quotas: RequestQuotas,
     started: Instant,
     in_flight: AtomicUsize,
@@ -112,6 +116,7 @@ pub struct Admitted<'a> {
 impl Throttle {
     pub fn new(quotas: RequestQuotas) -> Self {
         Self {
+            changes: ChangePacer::new(available_parallelism().map_or(1, usize::from)),
             quotas,
             started: Instant::now(),
             in_flight: AtomicUsize::new(0),
