@@ -10,10 +10,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 use keystead_harness::checks::{
-    CheckReport, audit, audit_cost, audit_flood, audit_size, bench, bench_batches, bench_cluster,
-    bench_grants, bench_openbao, chaos, contention, dump_materials, fairness, listings, memory,
-    mutations, noisy_neighbour, retries, revocation, sim, slow_keys, slow_member, soak,
-    stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
+    CheckReport, audit, audit_cost, audit_flood, audit_size, bare_server, bench, bench_batches,
+    bench_cluster, bench_grants, bench_latency, bench_openbao, bench_start, chaos, contention,
+    dump_materials, fairness, listings, memory, mutations, noisy_neighbour, retries, revocation,
+    sim, slow_keys, slow_member, soak, stdio_crypto, syscalls, tamper, timing, tls, wycheproof,
 };
 use keystead_harness::proxy::ReplyDroppingProxy;
 
@@ -31,11 +31,15 @@ enum Check {
     /// Kills a node at random; checks that every response is audited and no secret is logged.
     AuditUnderKill(audit::Options),
     /// Compares the Encrypt throughput of a production node with that of a release.
-    AuditCost(audit_cost::Options),
+    AuditCost(bench::Options),
     /// Compares batches of Encrypt with single gRPC calls.
     BenchBatches(bench::Options),
     /// Compares Encrypt by a grantee with many grants with Encrypt by a grantee with one.
     BenchGrants(bench_grants::Options),
+    /// Measures the latency of Encrypt at several loads.
+    BenchLatency(bench::Options),
+    /// Measures the start and the memory of a node with many keys.
+    BenchStart(bench_start::Options),
     /// Compares cryptographic operations with OpenBao's transit engine.
     BenchOpenbao(bench_openbao::Options),
     /// Checks that unauthenticated requests stop no caller and displace no record of a change.
@@ -88,7 +92,7 @@ enum Check {
     Tamper(tamper::Options),
     /// Runs the bare HTTP server that `bench` compares with.
     #[command(hide = true)]
-    BareServer(bench::BareServerOptions),
+    BareServer(bare_server::Options),
 }
 
 #[derive(Args)]
@@ -112,6 +116,8 @@ async fn main() -> ExitCode {
         Check::AuditCost(options) => audit_cost::run(&options).await,
         Check::BenchBatches(options) => bench_batches::run(&options).await,
         Check::BenchGrants(options) => bench_grants::run(&options).await,
+        Check::BenchLatency(options) => bench_latency::run(&options).await,
+        Check::BenchStart(options) => bench_start::run(&options).await,
         Check::BenchOpenbao(options) => bench_openbao::run(&options).await,
         Check::AuditFlood(options) => audit_flood::run(&options).await,
         Check::AuditSize(options) => audit_size::run(&options).await,
@@ -140,7 +146,7 @@ async fn main() -> ExitCode {
         }
         Check::Tamper(options) => tamper::run(options).map(|()| CheckReport::default()),
         Check::BareServer(options) => {
-            bench::serve_bare(&options).await.map(|()| CheckReport::default())
+            bare_server::serve(&options).await.map(|()| CheckReport::default())
         }
     };
     report(outcome)

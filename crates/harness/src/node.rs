@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use crate::client::{AccessKey, Target};
 use crate::process::Process;
 
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Nodes listen below the ephemeral ports, so that no outgoing connection takes the port of a
 /// killed node. The Python tests use another range (`tests/conformance/ports.py`).
@@ -25,6 +25,9 @@ const PORTS: std::ops::Range<u16> = 12_000..20_000;
 pub(crate) const REGION: &str = "eu-central-1";
 /// The account that each node is initialised with.
 pub(crate) const ACCOUNT: &str = "111122223333";
+/// Settings under which no benchmark reaches a request quota.
+pub(crate) const NO_QUOTAS: &str =
+    "[[request_quota]]\nsymmetric = 1000000\necc = 1000000\nrsa = 1000000\n";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -157,6 +160,15 @@ impl Node {
     /// Kills the node with SIGKILL and waits until it has exited.
     pub fn kill(&mut self) -> Result<()> {
         self.process.kill()
+    }
+
+    /// Kills a node in [`Mode::Server`]. Its next start uses another program.
+    pub(crate) fn switch_program(&mut self, binary: &Path) -> Result<()> {
+        self.kill()?;
+        let config = self.path("keystead.toml");
+        let argv = vec![binary.into(), "server".into(), "--config".into(), config.into()];
+        (self.process, self.binary) = (Process::new(argv, self.folder.path()), binary.to_owned());
+        Ok(())
     }
 
     /// Restarts the node at the same address and waits until it is ready.

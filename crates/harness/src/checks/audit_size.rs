@@ -15,7 +15,7 @@ use keystead_audit::event_id;
 use keystead_types::{RequestId, UnixMillis, lower_hex};
 use serde_json::{Value, json};
 
-use super::bench::median;
+use super::rounds::median;
 use super::{CheckReport, CommonArgs};
 use crate::client::Client;
 use crate::node::{ACCOUNT, Mode, Node};

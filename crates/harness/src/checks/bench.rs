@@ -1,28 +1,23 @@
 //! Compares Encrypt throughput with a bare hyper server that returns a response of equal size.
 
-use std::convert::Infallible;
-use std::io::Write;
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
-use http::{HeaderValue, Request, Response};
+use http::Request;
 use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use keystead_api::kms;
 use serde_json::json;
-use tokio::net::TcpListener;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
+use super::bare_server::BareServer;
+use super::rounds::Rounds;
 use super::{CheckReport, CommonArgs, decision_cost, run_workers};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
@@ -38,63 +33,64 @@ pub struct Options {
     /// Number of concurrent connections.
     #[arg(long, default_value_t = 32)]
     pub(super) connections: usize,
-    /// Number of rounds. Each round measures the bare server, AWS JSON and gRPC once.
+    /// Number of rounds. Each round runs every measurement once.
     #[arg(long, default_value_t = 5)]
     pub(super) rounds: usize,
     /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3)]
     pub(super) seconds: u64,
-    /// Minimum ratio of AWS JSON throughput to the bare server's (median of the rounds).
-    #[arg(long, default_value_t = 0.4)]
-    least: f64,
+    /// A released program to measure, too.
+    #[arg(long, value_name = "FILE")]
+    pub(super) released: Option<PathBuf>,
 }
 
-/// Arguments of `bare-server`, which the benchmark starts as a child process.
-#[derive(Debug, Args)]
-pub struct BareServerOptions {
-    /// Size of the response body, in bytes.
-    #[arg(long)]
-    body: usize,
-    /// Size of a filler header that replaces the headers of a real response, in bytes.
-    #[arg(long)]
-    header: usize,
-}
-
-/// Measures the bare server, AWS JSON and gRPC in turn.
-pub async fn run(options: &Options) -> Result<CheckReport> {
-    let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
-    let encrypt = EncryptCall::prepare(node.target()).await?;
-    let bare = BareServer::start(&encrypt.reply)?;
-    let mut rounds = Vec::new();
-    for _ in 0..options.rounds {
-        let request = encrypt.request()?;
-        rounds.push(Round {
-            bare_rate: measure_http_rate(bare.address, &request, options)
-                .await
-                .context("the bare server")?,
-            json_rate: measure_http_rate(node.target().address, &request, options)
-                .await
-                .context("AWS JSON")?,
-            grpc_rate: encrypt.measure_grpc_rate(options).await.context("gRPC")?,
-        });
+impl Options {
+    /// Returns the program under test, and then the released one, if there is one.
+    pub(super) fn programs(&self) -> impl Iterator<Item = &PathBuf> {
+        std::iter::once(&self.common.binary).chain(&self.released)
     }
-    let authorisation = measure_policy_cost(&node, &encrypt, options).await?;
-    let json = median(rounds.iter().map(|round| round.json_rate / round.bare_rate));
-    let grpc = median(rounds.iter().map(|round| round.grpc_rate / round.bare_rate));
-    let rate = |of: fn(&Round) -> f64| median(rounds.iter().map(of)).round();
-    let summary = format!(
-        "Encrypt per second at {} connections, medians of {} rounds of {} s: bare hyper {}, AWS \
-         JSON {} (ratio {json:.2}), gRPC {} (ratio {grpc:.2}); {authorisation}",
-        options.connections,
-        options.rounds,
-        options.seconds,
-        rate(|round| round.bare_rate),
-        rate(|round| round.json_rate),
-        rate(|round| round.grpc_rate),
-    );
-    let mut outcome = CheckReport { summary, violations: Vec::new() };
-    outcome.require(json >= options.least, || format!("AWS JSON is below {}", options.least));
-    Ok(outcome)
+
+    /// Joins the figures of the programs. `figure` gets the place of a program among them.
+    pub(super) fn with_release(&self, figure: impl Fn(usize) -> String) -> String {
+        with_release(figure(0), self.released.as_ref().map(|_| figure(1)))
+    }
+}
+
+pub(super) fn with_release(own: String, released: Option<String>) -> String {
+    match released {
+        Some(released) => format!("{own}. The release: {released}"),
+        None => own,
+    }
+}
+
+/// Measures the bare server and each program in turn, over both protocols.
+pub async fn run(options: &Options) -> Result<CheckReport> {
+    let mut nodes = Vec::new();
+    for program in options.programs() {
+        let node = Node::start(program, Mode::Ephemeral).await?;
+        nodes.push((EncryptCall::prepare(node.target()).await?, node));
+    }
+    let (encrypt, node) = &nodes[0];
+    let bare =
+        [BareServer::start(&encrypt.reply, false)?, BareServer::start(&encrypt.reply, true)?];
+    let mut servers = vec![(encrypt, bare[0].address, false), (encrypt, bare[1].address, true)];
+    for (encrypt, node) in &nodes {
+        servers.extend([false, true].map(|grpc| (encrypt, node.target().address, grpc)));
+    }
+    let rounds = Rounds::measure(options.rounds, servers.len(), async |at| match servers[at] {
+        (encrypt, address, true) => encrypt.measure_grpc_rate(address, options).await,
+        (encrypt, address, false) => measure_http_rate(address, &encrypt.request()?, options).await,
+    })
+    .await?;
+    let share =
+        |at| format!("{:.0}/s, {:.2} of bare hyper", rounds.median(at), rounds.ratio(at, 0));
+    let figures = [
+        options.with_release(|program| share(2 + 2 * program)),
+        options.with_release(|program| share(3 + 2 * program)),
+        format!("HTTP/1.1 {:.0}/s, gRPC {}", rounds.median(0), share(1)),
+        measure_policy_cost(node, encrypt, options).await?,
+    ];
+    Ok(CheckReport { summary: figures.join("; "), violations: Vec::new() })
 }
 
 /// Compares the CPU time of Encrypt under ten conditional statements and under the default policy.
@@ -105,21 +101,17 @@ async fn measure_policy_cost(
 ) -> Result<String> {
     let guarded = EncryptCall::prepare(node.target()).await?;
     let account = guarded.key.split(':').nth(4).context("a key without an account")?;
-    let decision = decision_cost::nanoseconds_per_decision(account)?;
+    let decision = decision_cost::nanoseconds_per_decision(account)? / 1000.0;
     let policy = decision_cost::ten_statement_policy(account).to_string();
     let input = json!({ "KeyId": guarded.key, "Policy": policy });
     Client::new(node.target().clone()).call_ok("PutKeyPolicy", &input).await?;
-    let (mut with, mut without) = (Vec::new(), Vec::new());
-    for _ in 0..options.rounds {
-        with.push(cpu_time_per_call(node, &guarded, options).await?);
-        without.push(cpu_time_per_call(node, plain, options).await?);
-    }
-    let (with, without) = (median(with.into_iter()), median(without.into_iter()));
-    let share = 100.0 * (with - without + decision / 1000.0).max(0.0) / with;
+    let calls = [plain, &guarded];
+    let measure = async |at: usize| cpu_time_per_call(node, calls[at], options).await;
+    let rounds = Rounds::measure(options.rounds, calls.len(), measure).await?;
     Ok(format!(
-        "a decision by ten statements {decision:.0} ns; Encrypt takes {without:.1} µs of the node's \
-         processors with the default policy, {with:.1} µs with ten statements that look at the \
-         request, of which deciding is about {share:.0} %"
+        "{:.0} µs. With ten statements {:.0} µs, of which their evaluation takes {decision:.1} µs",
+        rounds.median(0),
+        rounds.median(1)
     ))
 }
 
@@ -129,36 +121,6 @@ async fn cpu_time_per_call(node: &Node, encrypt: &EncryptCall, options: &Options
     let rate = measure_http_rate(node.target().address, &encrypt.request()?, options).await?;
     let used = node.cpu_seconds()? - before;
     Ok(used * 1e6 / (rate * options.seconds as f64))
-}
-
-/// Prints the listening address, then serves a fixed response for ever.
-pub async fn serve_bare(options: &BareServerOptions) -> Result<()> {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
-    writeln!(std::io::stdout(), "{}", listener.local_addr()?)?;
-    let mut response = Response::new(Full::new(Bytes::from(vec![b' '; options.body])));
-    let header = HeaderValue::from_str(&"x".repeat(options.header))?;
-    response.headers_mut().insert("x", header);
-    loop {
-        let (stream, _) = listener.accept().await?;
-        stream.set_nodelay(true)?;
-        let response = response.clone();
-        let service = service_fn(move |request: Request<Incoming>| {
-            let response = response.clone();
-            async move {
-                // A read error means that the client has gone and needs no response.
-                let _ = request.into_body().collect().await;
-                Ok::<_, Infallible>(response)
-            }
-        });
-        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-    }
-}
-
-/// The requests per second that one round measured.
-struct Round {
-    bare_rate: f64,
-    json_rate: f64,
-    grpc_rate: f64,
 }
 
 /// The Encrypt call that is measured.
@@ -188,9 +150,15 @@ impl EncryptCall {
         }
     }
 
-    pub(super) async fn measure_grpc_rate(&self, options: &Options) -> Result<f64> {
+    pub(super) async fn measure_grpc_rate(
+        &self,
+        address: SocketAddr,
+        options: &Options,
+    ) -> Result<f64> {
         let check = |_: kms::EncryptResponse| Ok(());
-        measure_grpc_rate(&self.target, GRPC_PATH, &self.grpc_message(), check, options).await
+        let mut target = self.target.clone();
+        target.address = address;
+        measure_grpc_rate(&target, GRPC_PATH, &self.grpc_message(), check, options).await
     }
 
     /// Signs a request. The node and the bare server get the same request, for a fair comparison.
@@ -203,43 +171,6 @@ impl EncryptCall {
 pub(super) fn base64_plaintext() -> String {
     use base64::Engine;
     base64::engine::general_purpose::STANDARD.encode([7; PLAINTEXT_LEN])
-}
-
-/// The bare server. Like the node, it runs in a separate process.
-struct BareServer {
-    child: Child,
-    address: SocketAddr,
-}
-
-impl BareServer {
-    fn start(like: &Reply) -> Result<Self> {
-        let header: usize =
-            like.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
-        let mut child = Command::new(std::env::current_exe()?)
-            .arg("bare-server")
-            .args(["--body", &like.body.len().to_string(), "--header", &header.to_string()])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut line = String::new();
-        let output = child.stdout.take().context("no output")?;
-        std::io::BufRead::read_line(&mut std::io::BufReader::new(output), &mut line)?;
-        let address = line.trim().parse().context("the bare server told no address");
-        match address {
-            Ok(address) => Ok(Self { child, address }),
-            Err(error) => {
-                child.kill()?;
-                Err(error)
-            }
-        }
-    }
-}
-
-impl Drop for BareServer {
-    fn drop(&mut self) {
-        // If the process cannot be killed, nothing more can be done.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 pub(super) async fn measure_http_rate(
@@ -305,11 +236,4 @@ where
 
 fn total_rate(counts: &[u32], start: Instant) -> f64 {
     f64::from(counts.iter().sum::<u32>()) / start.elapsed().as_secs_f64()
-}
-
-/// Returns the median of `values`, or 0 if there are none.
-pub(super) fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
 }

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::CheckReport;
-use super::bench::{EncryptCall, Options, measure_grpc_rate, median};
+use super::bench::{EncryptCall, Options, measure_grpc_rate};
+use super::rounds::Rounds;
 use crate::node::{Mode, Node};
 
 const BATCH_PATH: &str = "/keystead.kms.v1.BatchService/BatchEncrypt";
@@ -40,17 +41,14 @@ pub async fn run(options: &Options) -> Result<CheckReport> {
         ensure!(succeeded == usize::from(ITEMS), "only {succeeded} items succeeded");
         Ok(())
     };
-    let mut rounds = Vec::new();
-    for _ in 0..options.rounds {
-        let alone = encrypt.measure_grpc_rate(options).await?;
-        let batches = measure_grpc_rate(target, BATCH_PATH, &batch, check, options).await?;
-        rounds.push((alone, batches * f64::from(ITEMS)));
-    }
-    let summary = format!(
-        "{:.0}/s in single calls, {:.0}/s in batches of {ITEMS} (ratio {:.1})",
-        median(rounds.iter().map(|(alone, _)| *alone)),
-        median(rounds.iter().map(|(_, batched)| *batched)),
-        median(rounds.iter().map(|(alone, batched)| batched / alone)),
-    );
+    let rounds =
+        Rounds::measure(options.rounds, 2, async |at| match at {
+            0 => encrypt.measure_grpc_rate(target.address, options).await,
+            _ => Ok(measure_grpc_rate(target, BATCH_PATH, &batch, check, options).await?
+                * f64::from(ITEMS)),
+        })
+        .await?;
+    let summary =
+        format!("{:.0} items/s, {:.1} times single calls", rounds.median(1), rounds.ratio(1, 0));
     Ok(CheckReport { summary, violations: Vec::new() })
 }

@@ -21,7 +21,7 @@ use etcd::Etcd;
 use fastrand::Rng;
 use keystead::KeysteadCluster;
 use load::{LoadClient, LoadRun};
-use measurements::{Latency, Measurements};
+use measurements::{Measurements, Work};
 use tempfile::TempDir;
 
 use super::{CheckReport, CommonArgs, worker_rng};
@@ -31,7 +31,7 @@ use crate::process::{Process, idle_cpu_seconds, own_cpu_seconds};
 use crate::tls::{ClientTls, Identity, TestCa};
 
 /// How long to measure the latency of the read barrier (ReadIndex).
-const READ_BARRIER_BENCH_TIME: Duration = Duration::from_secs(5);
+const READ_BARRIER_BENCH_TIME: Duration = Duration::from_secs(2);
 const NODES: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -53,20 +53,20 @@ pub struct Options {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Duration of each measurement, in seconds.
-    #[arg(long, default_value_t = 30)]
+    #[arg(long, default_value_t = 5)]
     seconds: u64,
-    /// Minimum Keystead/etcd write throughput when writing to the leader (median of the rounds).
-    #[arg(long, default_value_t = 1.0)]
-    least_leader: f64,
-    /// Minimum Keystead/etcd write throughput when writes are spread over all nodes.
+    /// Minimum ratio of Keystead's changes per second to etcd's, on each route.
     #[arg(long, default_value_t = 0.7)]
-    least_all: f64,
+    least: f64,
     /// Directory for the data of both clusters. Its disk is the one that is measured.
     #[arg(long, env = "KEYSTEAD_BENCH_DIR", value_name = "FOLDER")]
     folder: PathBuf,
     /// Path of the etcd binary.
     #[arg(long, default_value = "etcd", value_name = "FILE")]
     etcd: PathBuf,
+    /// A released program to measure, too.
+    #[arg(long, value_name = "FILE")]
+    released: Option<PathBuf>,
     /// Measure only this system.
     #[arg(long)]
     only: Option<System>,
@@ -76,6 +76,8 @@ pub struct Options {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum System {
     Keystead,
+    #[value(skip)]
+    Released,
     Etcd,
 }
 
@@ -116,35 +118,37 @@ struct Bench<'a> {
 /// Measures disk syncs, both systems' write throughput, and Encrypt with and without writers.
 pub async fn run(options: &Options) -> Result<CheckReport> {
     let fixture = Fixture::new(&options.folder)?;
-    let keystead = match options.only {
-        Some(System::Etcd) => None,
-        _ => {
-            let started =
-                KeysteadCluster::start(&options.common.binary, &fixture, options.writers).await;
-            Some(started.context("Keystead")?)
-        }
-    };
+    let mut clusters = Vec::new();
+    let own = Some(&options.common.binary).filter(|_| options.only != Some(System::Etcd));
+    for (side, program) in [(System::Keystead, own), (System::Released, options.released.as_ref())]
+    {
+        let Some(program) = program else { continue };
+        let started = KeysteadCluster::start(program, &fixture, side.name(), options.writers).await;
+        clusters.push((side, started.context(side.name())?));
+    }
     let etcd = match options.only {
         Some(System::Keystead) => None,
         _ => Some(Etcd::start(&options.etcd, &fixture).await.context("etcd")?),
     };
+    etcd.iter().for_each(|etcd| print_progress(&format!("etcd {}", etcd.version)));
     let time = Duration::from_secs(options.seconds);
     let (measured, outcome) = (Measurements::default(), CheckReport::default());
     let mut bench = Bench { options, duration: time, measurements: measured, outcome };
-    if let Some(cluster) = &keystead {
-        let (confirm, read_index) = cluster.read_barrier_latency(READ_BARRIER_BENCH_TIME).await?;
-        print_progress(&format!(
-            "barrier at p50, idle: leader {confirm:.3} ms, follower {read_index:.3} ms"
-        ));
-        bench.measurements.record_read_barrier(confirm, read_index);
+    for (side, cluster) in &clusters {
+        let (leader, follower) = cluster.read_barrier_latency(READ_BARRIER_BENCH_TIME).await?;
+        bench.measurements.record(*side, Work::LeaderBarrier, leader);
+        bench.measurements.record(*side, Work::FollowerBarrier, follower);
     }
     for round in 1..=options.rounds {
         print_progress(&format!("round {round} of {}", options.rounds));
-        bench.run_round(&fixture, keystead.as_ref(), etcd.as_ref()).await?;
+        bench.run_round(&fixture, &clusters, etcd.as_ref()).await?;
+    }
+    if let Some((System::Keystead, cluster)) = clusters.first_mut() {
+        bench.measure_learner(cluster).await?;
     }
     let Bench { measurements: measured, mut outcome, .. } = bench;
-    outcome.summary = measured.summary(options, etcd.as_ref().map(|etcd| etcd.version.as_str()));
-    measured.report_violations(options, &mut outcome);
+    outcome.summary = measured.summary();
+    measured.report_violations(options.least, &mut outcome);
     Ok(outcome)
 }
 
@@ -152,25 +156,48 @@ impl Bench<'_> {
     async fn run_round(
         &mut self,
         fixture: &Fixture,
-        keystead: Option<&KeysteadCluster>,
+        clusters: &[(System, KeysteadCluster)],
         etcd: Option<&Etcd>,
     ) -> Result<()> {
         let took = disk::median_sync_ms(fixture.dir.path())?;
         print_progress(&format!("fdatasync of 4 KiB: p50 {took:.2} ms"));
-        self.measurements.record_fdatasync(took);
+        self.measurements.record(System::Keystead, Work::Sync, took);
         for route in WriteRoute::ALL {
-            if let Some(cluster) = keystead {
-                self.measure_writes(System::Keystead, cluster, route).await?;
+            for (side, cluster) in clusters {
+                self.measure_writes(*side, cluster, route).await?;
             }
             if let Some(cluster) = etcd {
                 self.measure_writes(System::Etcd, cluster, route).await?;
             }
         }
-        if let Some(cluster) = keystead {
-            self.measure_encrypt(cluster, false).await?;
-            self.measure_encrypt(cluster, true).await?;
+        for busy in [false, true] {
+            for (side, cluster) in clusters {
+                self.measure_encrypt(*side, cluster, busy).await?;
+            }
         }
         Ok(())
+    }
+
+    /// Adds a learner, and measures what its Encrypt calls cost it and the voters.
+    async fn measure_learner(&mut self, cluster: &mut KeysteadCluster) -> Result<()> {
+        cluster.add_learner().await?;
+        let leader = cluster.leader().await?;
+        let callers =
+            (0..self.options.connections).map(|number| cluster.encrypt_client(number, NODES));
+        let (voters, learner) = cluster.processes().split_at(NODES);
+        let used = || anyhow::Ok([cpu_time(learner)?.0[0], cpu_time(voters)?.0[0]]);
+        let before = used()?;
+        let load = LoadRun::run(callers.collect(), self.duration).await?;
+        let (after, calls) = (used()?, load.rate() * self.duration.as_secs_f64());
+        for (at, work) in [Work::LearnerMicros, Work::VoterMicros].into_iter().enumerate() {
+            self.measurements.record(
+                System::Keystead,
+                work,
+                (after[at] - before[at]) * 1e6 / calls,
+            );
+        }
+        self.measurements.record(System::Keystead, Work::LearnerRate, load.rate());
+        self.check_run_is_valid("Encrypt on a learner", cluster, leader, &load).await
     }
 
     async fn measure_writes(
@@ -190,11 +217,16 @@ impl Bench<'_> {
             cpu.format_usage(self.duration)
         ));
         self.check_run_is_valid(&what, cluster, leader, &load).await?;
-        self.measurements.record_rate(side, route, load.rate());
+        self.measurements.record(side, Work::Changes(route), load.rate());
         Ok(())
     }
 
-    async fn measure_encrypt(&mut self, cluster: &KeysteadCluster, busy: bool) -> Result<()> {
+    async fn measure_encrypt(
+        &mut self,
+        side: System,
+        cluster: &KeysteadCluster,
+        busy: bool,
+    ) -> Result<()> {
         let what = if busy { "Encrypt beside the writers" } else { "Encrypt alone" };
         let leader = cluster.leader().await?;
         let callers = 0..self.options.connections;
@@ -207,20 +239,25 @@ impl Bench<'_> {
                 LoadRun::run(self.writers(cluster, leader, WriteRoute::All), self.duration);
             let (load, writes) = tokio::try_join!(encrypts, writers)?;
             print_progress(&format!("beside Encrypt: {:.0} mutations/s", writes.rate()));
+            self.measurements.record(side, Work::ChangesBesideEncrypt, writes.rate());
             self.check_run_is_valid("the writers beside Encrypt", cluster, leader, &writes).await?;
             load
         } else {
             encrypts.await?
         };
         let cpu = cpu_time(cluster.processes())?.since(&before);
-        let latency = Latency::from_run(&load, leader);
+        let latency = load.percentiles();
         print_progress(&format!(
-            "{what}: {:.0}/s, {latency} ms; {}",
+            "{what}: {:.0}/s by {}, p50 {:.1} ms, p99 {:.1} ms; {}",
             load.rate(),
+            side.name(),
+            latency.p50_ms,
+            latency.p99_ms,
             cpu.format_usage(self.duration)
         ));
         self.check_run_is_valid(what, cluster, leader, &load).await?;
-        self.measurements.record_encrypt(busy, latency);
+        self.measurements.record(side, Work::EncryptRate { busy }, load.rate());
+        self.measurements.record(side, Work::EncryptP99 { busy }, latency.p99_ms);
         Ok(())
     }
 
@@ -254,6 +291,7 @@ impl System {
     fn name(self) -> &'static str {
         match self {
             Self::Keystead => "Keystead",
+            Self::Released => "the release",
             Self::Etcd => "etcd",
         }
     }

@@ -4,7 +4,8 @@ use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 
-use super::bench::{self, measure_http_rate, median};
+use super::bench::{self, measure_http_rate};
+use super::rounds::Rounds;
 use super::{CheckReport, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
@@ -12,7 +13,7 @@ use crate::node::{Mode, Node};
 const GRANTEE_ACCOUNT: &str = "444455556666";
 const CREATORS: usize = 16;
 
-/// Arguments of `bench-grants`. `--least` is not used.
+/// Arguments of `bench-grants`.
 #[derive(Debug, Args)]
 #[group(skip)]
 pub struct Options {
@@ -24,26 +25,25 @@ pub struct Options {
 }
 
 pub async fn run(Options { load, grants }: &Options) -> Result<CheckReport> {
-    let node = Node::start(&load.common.binary, Mode::Server).await?;
-    let grantee = node.create_account(GRANTEE_ACCOUNT)?;
-    let mut requests = Vec::new();
-    for count in [1, *grants] {
-        let key = key_with_grants(node.target(), count).await?;
-        let context = json!({ "application": "disks", "volume": (count / 2).to_string() });
-        let input = json!({ "KeyId": key, "Plaintext": "AAAA", "EncryptionContext": context });
-        requests.push(grantee.signed_kms_request("Encrypt", input.to_string().into(), &[])?);
+    let (mut nodes, mut calls) = (Vec::new(), Vec::new());
+    for program in load.programs() {
+        let node = Node::start(program, Mode::Server).await?;
+        let grantee = node.create_account(GRANTEE_ACCOUNT)?;
+        for count in [1, *grants] {
+            let key = key_with_grants(node.target(), count).await?;
+            let context = json!({ "application": "disks", "volume": (count / 2).to_string() });
+            let input = json!({ "KeyId": key, "Plaintext": "AAAA", "EncryptionContext": context });
+            let request = grantee.signed_kms_request("Encrypt", input.to_string().into(), &[])?;
+            calls.push((grantee.address, request));
+        }
+        nodes.push(node);
     }
-    let mut rounds = Vec::new();
-    for _ in 0..load.rounds {
-        let with_one = measure_http_rate(grantee.address, &requests[0], load).await?;
-        rounds.push((with_one, measure_http_rate(grantee.address, &requests[1], load).await?));
-    }
-    let summary = format!(
-        "{:.0}/s with one grant, {:.0}/s with {grants} (ratio {:.2})",
-        median(rounds.iter().map(|(one, _)| *one)),
-        median(rounds.iter().map(|(_, many)| *many)),
-        median(rounds.iter().map(|(one, many)| many / one)),
-    );
+    let measure = async |at: usize| measure_http_rate(calls[at].0, &calls[at].1, load).await;
+    let rounds = Rounds::measure(load.rounds, calls.len(), measure).await?;
+    let summary = load.with_release(|program| {
+        let (one, many) = (2 * program, 2 * program + 1);
+        format!("{:.0}/s, {:.2} times that with one", rounds.median(many), rounds.ratio(many, one))
+    });
     Ok(CheckReport { summary, violations: Vec::new() })
 }
 

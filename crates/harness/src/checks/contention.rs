@@ -6,25 +6,20 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::json;
 
-use super::bench::median;
-use super::{CheckReport, CommonArgs, run_workers};
+use super::rounds::Rounds;
+use super::{CheckReport, bench, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
 /// Arguments of `contention`.
 #[derive(Debug, Args)]
+#[group(skip)]
 pub struct Options {
     #[command(flatten)]
-    common: CommonArgs,
+    load: bench::Options,
     /// Number of concurrent callers.
     #[arg(long, default_value_t = 6)]
     callers: usize,
-    /// Number of rounds. Each round measures one caller, then all callers.
-    #[arg(long, default_value_t = 5)]
-    rounds: usize,
-    /// Duration of each measurement, in seconds.
-    #[arg(long, default_value_t = 2)]
-    seconds: u64,
     /// Minimum ratio of the total mutation rate of all callers to that of a single caller.
     #[arg(long, default_value_t = 1.0)]
     least: f64,
@@ -32,23 +27,21 @@ pub struct Options {
 
 /// Tags one key repeatedly. Each round measures the rate of one caller, then that of all callers.
 pub async fn run(options: &Options) -> Result<CheckReport> {
-    let node = Node::start(&options.common.binary, Mode::Server).await?;
-    let key = Client::new(node.target().clone()).create_key(&json!({})).await?;
-    let lasts = Duration::from_secs(options.seconds);
-    let mut rounds = Vec::new();
-    for _ in 0..options.rounds {
-        let alone = mutation_rate(node.target(), &key, 1, lasts).await?;
-        rounds.push((alone, mutation_rate(node.target(), &key, options.callers, lasts).await?));
+    let (load, mut nodes) = (&options.load, Vec::new());
+    for program in load.programs() {
+        let node = Node::start(program, Mode::Server).await?;
+        nodes.push((Client::new(node.target().clone()).create_key(&json!({})).await?, node));
     }
-    let ratio = median(rounds.iter().map(|(alone, together)| together / alone));
-    let summary = format!(
-        "changes of one key per second, medians of {} rounds: {:.0} by one caller, {:.0} by {} \
-         together (ratio {ratio:.2})",
-        options.rounds,
-        median(rounds.iter().map(|(alone, _)| *alone)),
-        median(rounds.iter().map(|(_, together)| *together)),
-        options.callers,
-    );
+    let rounds = Rounds::measure(load.rounds, 2 * nodes.len(), async |at| {
+        let ((key, node), callers) = (&nodes[at / 2], [1, options.callers][at % 2]);
+        mutation_rate(node.target(), key, callers, Duration::from_secs(load.seconds)).await
+    })
+    .await?;
+    let summary = load.with_release(|program| {
+        let (one, all) = (2 * program, 2 * program + 1);
+        format!("{:.0}/s, {:.1} times one connection", rounds.median(all), rounds.ratio(all, one))
+    });
+    let ratio = rounds.ratio(1, 0);
     let mut outcome = CheckReport { summary, violations: Vec::new() };
     outcome.require(ratio >= options.least, || format!("the ratio is below {}", options.least));
     Ok(outcome)

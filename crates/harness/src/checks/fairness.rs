@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::bench::median;
+use super::rounds::median;
 use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::Node;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -15,8 +14,6 @@ use crate::client::{Client, Target};
 use crate::node::{ACCOUNT, Node};
 
 const CONNECTIONS: usize = 32;
-/// The number of keys to which the measurements are extrapolated.
-const EXTRAPOLATED_KEY_COUNT: f64 = 1_000_000.0;
 
 /// Arguments of `listings`.
 #[derive(Debug, Args)]
@@ -33,9 +30,6 @@ pub async fn run(options: &Options) -> Result<CheckReport> {
     let most = options.keys * 2 + 1000;
     let extra_config = format!("[quotas]\nkeys_per_account = {}\n", most.min(1_000_000));
     let mut node = Node::start_with_config(&options.common.binary, &extra_config).await?;
-    let begun = Instant::now();
-    node.restart().await?;
-    let (started_empty, empty) = (begun.elapsed().as_secs_f64(), node.resident_bytes()?);
     let made = create_keys(node.target(), options.keys).await?;
 
     let stop = Arc::new(AtomicBool::new(false));
@@ -62,26 +56,17 @@ pub async fn run(options: &Options) -> Result<CheckReport> {
     }
     outcome.require(churned > 0, || "nothing came and went".into());
 
-    let begun = Instant::now();
     node.restart().await?;
-    let (started, resident) = (begun.elapsed().as_secs_f64(), node.resident_bytes()?);
-    let count =
-        Client::new(node.target().clone()).call_ok("ListKeys", &json!({ "Limit": 1 })).await?;
-    outcome.require(count["Keys"].as_array().is_some_and(|keys| keys.len() == 1), || {
-        "the keys are gone after the start".into()
-    });
-    let per_key = resident.saturating_sub(empty) / options.keys.max(1) as u64;
+    let again = list_all(node.target(), "ListRetirableGrants", "Grants", "KeyId", &retired).await?;
+    outcome
+        .require(made.len() == again.len(), || format!("{} grants after the start", again.len()));
     outcome.summary = format!(
         "{} keys with an alias, a tag and a grant each: listed {} keys, {} aliases, {} grants, each \
-         once, while {churned} others came and went; {per_key} bytes per key, results for retries \
-         included, {:.0} MiB at a million; started again in {started:.2} s, {:.1} s at a million",
+         once, while {churned} others came and went",
         made.len(),
         keys.len(),
         aliases.len(),
         grants.len(),
-        per_key as f64 * EXTRAPOLATED_KEY_COUNT / f64::from(1 << 20),
-        started_empty
-            + (started - started_empty) * EXTRAPOLATED_KEY_COUNT / options.keys.max(1) as f64,
     );
     Ok(outcome)
 }

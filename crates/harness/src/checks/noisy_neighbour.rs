@@ -10,8 +10,8 @@ use anyhow::{Context, Result, anyhow};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::bench::median;
 use super::fairness::FixedRateLoad;
+use super::rounds::median;
 use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::Node;

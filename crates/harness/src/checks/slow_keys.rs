@@ -8,8 +8,8 @@ use clap::Args;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::bench::median;
 use super::paced_load::{Latencies, PacedLoad};
+use super::rounds::median;
 use super::{CheckReport, CommonArgs};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::checks::bench::median;
+use crate::checks::rounds::median;
 
 const BLOCK: [u8; 4096] = [7; 4096];
 

@@ -154,7 +154,7 @@ impl Cluster for Etcd {
             let key = format!("{number:036}/tag-{}", names.next().unwrap_or_default());
             PutRequest { key: key.into_bytes(), value: random_value(&mut rng).into_bytes() }
         };
-        LoadClient::new((node, &self.targets[node]), PUT_PATH.into(), message)
+        LoadClient::new(&self.targets[node], PUT_PATH.into(), message)
     }
 }
 

@@ -43,22 +43,21 @@ struct Node {
 
 impl KeysteadCluster {
     /// Starts a cluster, waits until all nodes are ready voters, and creates `keys` keys.
-    pub(super) async fn start(binary: &Path, fixture: &Fixture, keys: usize) -> Result<Self> {
+    pub(super) async fn start(
+        binary: &Path,
+        fixture: &Fixture,
+        name: &str,
+        keys: usize,
+    ) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
-        let folder = fixture.create_dir("keystead")?;
+        let folder = fixture.create_dir(name)?;
         let nodes = allocate_nodes(&folder)?;
-        for node in &nodes {
-            node.write_config(fixture, &folder, &nodes)?;
+        for (number, node) in nodes.iter().enumerate() {
+            node.write_config(fixture, &folder, &nodes[..NODES], number >= NODES)?;
         }
         node::init_cluster(binary, &nodes[0].config_path())?;
-        let mut processes = Vec::new();
-        for node in &nodes {
-            let mut argv: Vec<OsString> = vec![binary.into(), "server".into()];
-            argv.extend(["--config".into(), node.config_path().into()]);
-            let mut process = Process::new(argv, &node.dir);
-            process.start()?;
-            processes.push(process);
-        }
+        let processes =
+            nodes[..NODES].iter().map(|node| node.start(binary)).collect::<Result<_>>()?;
         let targets =
             nodes.iter().map(|node| fixture.target(node.client_addr)).collect::<Result<_>>()?;
         let binary = binary.to_owned();
@@ -66,6 +65,12 @@ impl KeysteadCluster {
         started.wait_until_ready().await?;
         started.create_keys(keys).await?;
         Ok(started)
+    }
+
+    /// Starts the node after the voters, and waits until it is ready.
+    pub(super) async fn add_learner(&mut self) -> Result<()> {
+        self.processes.push(self.nodes[NODES].start(&self.binary)?);
+        self.wait_until_ready().await
     }
 
     /// Returns a client that calls Encrypt on `node`. The client's `number` selects the key.
@@ -76,7 +81,7 @@ impl KeysteadCluster {
             ..Default::default()
         };
         let path = format!("{SERVICE_PATH}Encrypt");
-        LoadClient::new((node, &self.targets[node]), path, move || message.clone())
+        LoadClient::new(&self.targets[node], path, move || message.clone())
     }
 
     /// Returns the median read barrier latency of the leader (one round trip) and of a follower, in
@@ -112,7 +117,7 @@ impl KeysteadCluster {
     }
 
     async fn all_ready(&self) -> bool {
-        for node in &self.nodes {
+        for node in &self.nodes[..self.processes.len()] {
             if !is_ready(node.monitoring_addr).await.unwrap_or(false) {
                 return false;
             }
@@ -162,7 +167,7 @@ impl Cluster for KeysteadCluster {
             let tag = kms::Tag { tag_key: Some(name), tag_value: Some(random_value(&mut rng)) };
             kms::TagResourceRequest { key_id: Some(key.clone()), tags: vec![tag] }
         };
-        LoadClient::new((node, &self.targets[node]), format!("{SERVICE_PATH}TagResource"), message)
+        LoadClient::new(&self.targets[node], format!("{SERVICE_PATH}TagResource"), message)
     }
 }
 
@@ -175,13 +180,27 @@ impl Node {
         self.file("keystead.toml")
     }
 
-    fn write_config(&self, fixture: &Fixture, shared: &Path, nodes: &[Self]) -> Result<()> {
+    fn start(&self, binary: &Path) -> Result<Process> {
+        let mut argv: Vec<OsString> = vec![binary.into(), "server".into()];
+        argv.extend(["--config".into(), self.config_path().into()]);
+        let mut process = Process::new(argv, &self.dir);
+        process.start()?;
+        Ok(process)
+    }
+
+    fn write_config(
+        &self,
+        fixture: &Fixture,
+        shared: &Path,
+        nodes: &[Self],
+        is_learner: bool,
+    ) -> Result<()> {
         fs::create_dir(&self.dir)?;
         let seeds: Vec<_> = nodes.iter().map(|node| node.peer_addr.to_string()).collect();
         let text = format!(
             "region = {REGION:?}\ndata_dir = {:?}\nname = {:?}\n\
              [listen]\nclients = \"{}\"\noperations = \"{}\"\npeers = \"{}\"\n\
-             [cluster]\nseeds = {seeds:?}\njoin_secret = {:?}\n\
+             [cluster]\nlearner = {is_learner}\nseeds = {seeds:?}\njoin_secret = {:?}\n\
              [tls]\ncertificate = {:?}\nkey = {:?}\n\
              [seal]\npath = {:?}\n[audit]\npath = {:?}\n\
              [[client_ca]]\nfile = {:?}\naccounts = [{ACCOUNT:?}]\n",
@@ -201,8 +220,9 @@ impl Node {
     }
 }
 
+/// Returns the voters and a learner.
 fn allocate_nodes(folder: &Path) -> Result<Vec<Node>> {
-    let ports = free_ports::<{ 3 * NODES }>()?;
+    let ports = free_ports::<{ 3 * (NODES + 1) }>()?;
     let node = |(number, ports): (usize, &[u16])| {
         let at = |index: usize| SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
         let name = format!("node-{number}");

@@ -20,7 +20,6 @@ const ERROR_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A connection to one node, and the generator of its requests.
 pub(super) struct LoadClient {
-    node: usize,
     client: Client,
     next_request: Box<dyn FnMut() -> Result<Request<Full<Bytes>>> + Send>,
 }
@@ -28,8 +27,8 @@ pub(super) struct LoadClient {
 /// The results of running clients for a fixed time.
 #[derive(Debug, Default)]
 pub(super) struct LoadRun {
-    /// The node and the latency, in microseconds, of each call that succeeded before the run ended.
-    latencies: Vec<(usize, u32)>,
+    /// The latency, in microseconds, of each call that succeeded before the run ended.
+    latencies: Vec<u32>,
     seconds: f64,
     pub(super) failed_calls: usize,
     pub(super) first_failure: Option<String>,
@@ -45,7 +44,7 @@ pub(super) struct Percentiles {
 impl LoadClient {
     /// Creates a client for the gRPC method `path`. It calls `message` to build each request.
     pub(super) fn new<M: Message>(
-        (node, target): (usize, &Target),
+        target: &Target,
         path: String,
         mut message: impl FnMut() -> M + Send + 'static,
     ) -> Self {
@@ -54,7 +53,7 @@ impl LoadClient {
             let body = proto::frame(&message().encode_to_vec());
             grpc::request(&target, &path, body)
         };
-        Self { node, client, next_request: Box::new(next_request) }
+        Self { client, next_request: Box::new(next_request) }
     }
 
     /// Opens the connection by making one call.
@@ -73,7 +72,7 @@ impl LoadClient {
                 Ok(answer) if is_ok(&answer) => {
                     if Instant::now() < end {
                         let took = u32::try_from(start.elapsed().as_micros())?;
-                        load.latencies.push((self.node, took));
+                        load.latencies.push(took);
                     }
                     continue;
                 }
@@ -124,10 +123,8 @@ impl LoadRun {
         self.latencies.len() as f64 / self.seconds
     }
 
-    /// Returns the latency percentiles of the calls to the nodes that `node_filter` selects.
-    pub(super) fn percentiles(&self, node_filter: impl Fn(usize) -> bool) -> Percentiles {
-        let chosen = self.latencies.iter().filter(|(node, _)| node_filter(*node));
-        let mut took: Vec<u32> = chosen.map(|(_, took)| *took).collect();
+    pub(super) fn percentiles(&self) -> Percentiles {
+        let mut took = self.latencies.clone();
         took.sort_unstable();
         let at = |hundredths: usize| {
             let index = took.len() * hundredths / 100;
@@ -142,23 +139,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_cover_only_the_selected_nodes() {
-        let fast = (1..=1000).map(|took| (0, took));
-        let slow = (1..=100).map(|took| (1, 10_000 * took));
+    fn rate_and_percentiles_cover_all_calls() {
         let load =
-            LoadRun { latencies: slow.chain(fast).collect(), seconds: 2.0, ..LoadRun::default() };
-        assert_eq!(load.rate(), 550.0);
-        let percentiles = load.percentiles(|node| node == 0);
-        assert_eq!(percentiles, Percentiles { p50_ms: 0.501, p99_ms: 0.991 });
-        let percentiles = load.percentiles(|node| node == 1);
-        assert_eq!(percentiles, Percentiles { p50_ms: 510.0, p99_ms: 1000.0 });
-        assert!(load.percentiles(|_| false).p50_ms.is_nan());
+            LoadRun { latencies: (1..=1000).rev().collect(), seconds: 2.0, ..LoadRun::default() };
+        assert_eq!(load.rate(), 500.0);
+        assert_eq!(load.percentiles(), Percentiles { p50_ms: 0.501, p99_ms: 0.991 });
+        assert!(LoadRun::default().percentiles().p50_ms.is_nan());
     }
 
     #[tokio::test]
     async fn unreachable_node_fails_the_run() {
         let nobody = Target::new(([127, 0, 0, 1], 1).into(), "", None);
-        let callers = (0..3).map(|node| LoadClient::new((node, &nobody), "/a.B/C".into(), || ()));
+        let callers = (0..3).map(|_| LoadClient::new(&nobody, "/a.B/C".into(), || ()));
         assert!(LoadRun::run(callers.collect(), Duration::from_secs(60)).await.is_err());
     }
 }

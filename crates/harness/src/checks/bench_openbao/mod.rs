@@ -4,6 +4,8 @@ mod openbao;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::process::Command;
+use std::thread::available_parallelism;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -13,12 +15,11 @@ use http_body_util::Full;
 use serde_json::json;
 
 use super::CheckReport;
-use super::bench::{self, base64_plaintext, measure_http_rate, median};
+use super::bench::{self, base64_plaintext, measure_http_rate};
+use super::rounds::Rounds;
 use crate::client::Client;
-use crate::node::Node;
+use crate::node::{NO_QUOTAS, Node};
 use openbao::OpenBao;
-
-const NO_QUOTAS: &str = "[[request_quota]]\nsymmetric = 1000000\necc = 1000000\nrsa = 1000000\n";
 
 #[derive(Clone, Copy)]
 enum Work {
@@ -39,7 +40,7 @@ const WORK: [(&str, Work); 5] = [
 
 type Call = (SocketAddr, Request<Full<Bytes>>);
 
-/// Arguments of `bench-openbao`. `--least` is not used.
+/// Arguments of `bench-openbao`.
 #[derive(Debug, Args)]
 #[group(skip)]
 pub struct Options {
@@ -48,41 +49,58 @@ pub struct Options {
     /// The program `bao`.
     #[arg(long, value_name = "FILE")]
     openbao: PathBuf,
-    /// A released program to measure, too.
-    #[arg(long, value_name = "FILE")]
-    released: Option<PathBuf>,
 }
 
-pub async fn run(Options { load, openbao, released }: &Options) -> Result<CheckReport> {
-    let bao = OpenBao::start(openbao).await?;
+/// Returns one figure for each kind of work, and one for RSA beside OpenSSL.
+pub async fn run(Options { load, openbao }: &Options) -> Result<CheckReport> {
+    let baos = [OpenBao::start(openbao, false).await?, OpenBao::start(openbao, true).await?];
     let mut nodes = Vec::new();
-    for binary in std::iter::once(&load.common.binary).chain(released) {
-        nodes.push(Node::start_with_config(binary, NO_QUOTAS).await?);
+    for program in load.programs() {
+        nodes.push(Node::start_with_config(program, NO_QUOTAS).await?);
     }
-    let mut summary = format!("per second, beside OpenBao {}", bao.version);
+    let mut figures = Vec::new();
     for (name, work) in WORK {
-        let mut calls = vec![openbao_call(&bao, work).await?];
+        let mut calls = Vec::new();
+        for bao in &baos {
+            calls.push(openbao_call(bao, work).await?);
+        }
         for node in &nodes {
             calls.push(keystead_call(node, work).await?);
         }
-        let (mut rounds, recorded_before) = (Vec::new(), bao.audit_bytes()?);
-        for _ in 0..load.rounds {
-            let mut rates = Vec::new();
-            for (address, request) in &calls {
-                rates.push(measure_http_rate(*address, request, load).await.context(name)?);
+        let (is_rsa, recorded_before) = (name.starts_with("RSA"), baos[1].audit_bytes()?);
+        let things = calls.len() + usize::from(is_rsa);
+        let rounds = Rounds::measure(load.rounds, things, async |at| match calls.get(at) {
+            Some((address, request)) => {
+                measure_http_rate(*address, request, load).await.context(name)
             }
-            rounds.push(rates);
+            None => openssl_signatures_per_second(load.seconds),
+        })
+        .await?;
+        ensure!(baos[1].audit_bytes()? > recorded_before, "OpenBao writes no audit records");
+        figures.push(load.with_release(|program| {
+            let at = baos.len() + program;
+            let (rate, plain, audited) =
+                (rounds.median(at), rounds.ratio(at, 0), rounds.ratio(at, 1));
+            format!("{rate:.0}/s, {plain:.1} and {audited:.1} times")
+        }));
+        if is_rsa {
+            let share = |program| rounds.ratio(baos.len() + program, calls.len());
+            figures.push(load.with_release(|program| format!("{:.2} of its rate", share(program))));
         }
-        ensure!(bao.audit_bytes()? > recorded_before, "OpenBao writes no audit records");
-        let rate = |at: usize| median(rounds.iter().map(|rates| rates[at]));
-        let ratio = |at: usize| median(rounds.iter().map(|rates| rates[at] / rates[0]));
-        summary += &format!("; {name}: {:.0} and {:.0} (ratio {:.1}", rate(1), rate(0), ratio(1));
-        if released.is_some() {
-            summary += &format!(", the release {:.1}", ratio(2));
-        }
-        summary.push(')');
     }
-    Ok(CheckReport { summary, violations: Vec::new() })
+    Ok(CheckReport { summary: figures.join("; "), violations: Vec::new() })
+}
+
+/// Runs `openssl speed` for RSA-2048 on all processors.
+fn openssl_signatures_per_second(seconds: u64) -> Result<f64> {
+    let arguments = format!(
+        "speed -elapsed -mr -multi {} -seconds {seconds} rsa2048",
+        available_parallelism()?
+    );
+    let output = Command::new("openssl").args(arguments.split(' ')).output().context("openssl")?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let rate = printed.lines().find_map(|line| line.strip_prefix("+F2:")?.split(':').nth(2));
+    Ok(rate.context("openssl speed printed no result")?.parse()?)
 }
 
 async fn keystead_call(node: &Node, work: Work) -> Result<Call> {

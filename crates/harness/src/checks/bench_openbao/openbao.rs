@@ -1,4 +1,4 @@
-//! An OpenBao server with the transit engine, an audit file, and a token that a policy limits.
+//! An OpenBao server with the transit engine, a token that a policy limits, and perhaps an audit file.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -22,7 +22,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct OpenBao {
     pub address: SocketAddr,
-    pub version: String,
     token: String,
     // Declared before `folder`, so that the process is killed before the folder is deleted.
     process: Process,
@@ -30,7 +29,7 @@ pub(super) struct OpenBao {
 }
 
 impl OpenBao {
-    pub(super) async fn start(program: &Path) -> Result<Self> {
+    pub(super) async fn start(program: &Path, audits: bool) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("keystead-").tempdir()?;
         let [port] = free_ports()?;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
@@ -38,7 +37,7 @@ impl OpenBao {
             r#"audit "file" "file" {{ options {{ file_path = {:?} }} }}"#,
             folder.path().join("audit.json")
         );
-        fs::write(folder.path().join("bao.hcl"), audit)?;
+        fs::write(folder.path().join("bao.hcl"), if audits { &audit } else { "" })?;
         let arguments = format!(
             "server -dev -dev-no-store-token -dev-root-token-id={ROOT_TOKEN} \
              -dev-listen-address={address} -config=bao.hcl"
@@ -47,7 +46,7 @@ impl OpenBao {
         let mut process = Process::new(argv.collect(), folder.path());
         process.start()?;
         let token = ROOT_TOKEN.to_owned();
-        let mut bao = Self { address, version: String::new(), token, process, folder };
+        let mut bao = Self { address, token, process, folder };
 
         let deadline = Instant::now() + START_TIMEOUT;
         while let Err(error) = bao.call("sys/mounts/transit", &json!({ "type": "transit" })).await {
@@ -58,9 +57,6 @@ impl OpenBao {
         bao.call("sys/policies/acl/transit", &json!({ "policy": POLICY })).await?;
         let created = bao.call("auth/token/create", &json!({ "policies": ["transit"] })).await?;
         bao.token = created["auth"]["client_token"].as_str().context("no token")?.to_owned();
-        let health = Request::get("/v1/sys/health").header("host", address.to_string());
-        let health = bao.send(health.body(Full::default())?).await?;
-        bao.version = health["version"].as_str().context("no version")?.to_owned();
         Ok(bao)
     }
 
