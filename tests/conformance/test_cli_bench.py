@@ -20,6 +20,10 @@ def bench(node, *arguments, **environment):
     return keystead("bench", *arguments, env=node.shell(**environment))
 
 
+def variables_of(user):
+    return dict(zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), user.credentials, strict=True))
+
+
 def state_of_created_key(kms, stderr):
     key = re.search(r"Created the key (\S+)\.", stderr)[1]
     return kms.describe_key(KeyId=key)["KeyMetadata"]["KeyState"]
@@ -63,9 +67,36 @@ def test_an_interrupt_deletes_the_key(node, kms):
 
 
 def test_a_mistake_deletes_the_key(node, kms):
-    done = bench(node, "generate-data-key", "--bytes", "2000", *SHORT)
-    assert done.returncode == 3 and "ValidationException" in done.stderr and not done.stdout
+    done = bench(node, "generate-data-key", "--spec", "RSA_2048", *SHORT)
+    assert done.returncode == 3 and "InvalidKeyUsage" in done.stderr and not done.stdout
     assert state_of_created_key(kms, done.stderr) == "PendingDeletion"
+
+
+def test_a_data_key_that_is_too_long_creates_nothing(node):
+    done = bench(node, "generate-data-key", "--bytes", "2000", *SHORT)
+    assert done.returncode == 1 and "at most 1024" in done.stderr and "Created" not in done.stderr
+
+
+def test_an_application_needs_only_its_own_right(node, key):
+    user = new_user(node, allow(["kms:Encrypt"]))
+    done = bench(node, "--key", key["Arn"], *SHORT, **variables_of(user))
+    assert json.loads(output(done))["Succeeded"] > 0
+
+
+@pytest.mark.slow
+def test_the_rate_leaves_out_the_wait_for_a_frozen_node(tmp_path):
+    with serving(tmp_path, {}) as server:
+        key = server.client().create_key()["KeyMetadata"]["KeyId"]
+        command = [binary(), "bench", "--key", key, "--seconds", "3", "--output", "json"]
+        trail = tmp_path / "audit.json"
+        with subprocess.Popen(command, env=server.shell(), stdout=subprocess.PIPE) as process:
+            eventually(lambda: trail.read_text().count('"Encrypt"') > 20, 60, process.kill)
+            server.process.send_signal(signal.SIGSTOP)
+            try:
+                report = json.load(process.stdout)
+            finally:
+                server.process.send_signal(signal.SIGCONT)
+    assert report["Failed"]["NoAnswer"] > 0 and report["Seconds"] < 10
 
 
 def test_a_key_for_something_else(node, key):
@@ -74,8 +105,7 @@ def test_a_key_for_something_else(node, key):
 
 
 def test_it_names_a_key_that_it_may_not_delete(node, kms):
-    user = new_user(node, allow(["kms:CreateKey", "kms:PutKeyPolicy", "kms:Describe*", "kms:Enc*"]))
-    names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
-    done = bench(node, *SHORT, **dict(zip(names, user.credentials, strict=True)))
+    user = new_user(node, allow(["kms:CreateKey", "kms:PutKeyPolicy", "kms:Enc*"]))
+    done = bench(node, *SHORT, **variables_of(user))
     assert done.returncode == 3 and "keystead key schedule-deletion --key-id" in done.stderr
     assert state_of_created_key(kms, done.stderr) == "Enabled"

@@ -39,6 +39,7 @@ pub(super) struct Results {
     pub latencies: Histogram<u64>,
     /// The number of failed calls by error code.
     pub failures: BTreeMap<String, u64>,
+    /// The time of the measurement, with the calls that succeeded after its end.
     pub elapsed: Duration,
     pub was_interrupted: bool,
 }
@@ -82,7 +83,9 @@ impl Load {
             }
         };
         progress.finish_and_clear();
-        Ok(Results { elapsed: run.start.elapsed(), was_interrupted, ..run.results().clone() })
+        let results = run.results().clone();
+        let elapsed = run.start.elapsed().min(run.load.duration).max(results.elapsed);
+        Ok(Results { elapsed, was_interrupted, ..results })
     }
 }
 
@@ -105,8 +108,7 @@ impl Run {
             let result = timeout(CALL_TIMEOUT, client.call_pooled(&pool, operation, input)).await;
             let micros = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
             match result.as_ref().map(|result| result.as_ref().map_err(error_code)) {
-                // The histogram grows, so it takes any value.
-                Ok(Ok(_)) => drop(self.results().latencies.record(micros)),
+                Ok(Ok(_)) => self.count_success(micros),
                 Ok(Err(Some(code))) => self.count_failure(code),
                 Ok(Err(None)) | Err(_) => {
                     self.count_failure("NoAnswer");
@@ -115,6 +117,13 @@ impl Run {
             }
         }
         sleep_until(end).await;
+    }
+
+    fn count_success(&self, micros: u64) {
+        let mut results = self.results();
+        results.elapsed = self.start.elapsed();
+        // The histogram grows, so it takes any value.
+        let _ = results.latencies.record(micros);
     }
 
     fn count_failure(&self, code: &str) {
@@ -128,7 +137,10 @@ impl Run {
             (results.latencies.len(), results.failures.values().sum::<u64>())
         };
         progress.set_position(millis);
-        progress.set_message(format!("{} calls/s, {failed} failed", succeeded * 1000 / millis));
+        progress.set_message(match self.start.elapsed() < self.load.duration {
+            true => format!("{} calls/s, {failed} failed", succeeded * 1000 / millis),
+            false => "waiting for the last answers".to_owned(),
+        });
     }
 }
 

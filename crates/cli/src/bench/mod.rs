@@ -13,6 +13,7 @@ use clap::{Args, value_parser};
 use keystead_aws_client::{Client, json_string_field};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 
 use crate::output::OutputFormat;
 use load::Load;
@@ -20,6 +21,9 @@ use workload::Operation;
 
 /// The shortest waiting period that KMS allows.
 const DELETION_DAYS: u32 = 7;
+const MAX_DATA_KEY_BYTES: u16 = 1024;
+/// How long an endpoint may take to schedule the deletion, if there is another one to try.
+const ENDPOINT_PATIENCE: Duration = Duration::from_secs(3);
 
 /// Arguments of `keystead bench`.
 #[derive(Args)]
@@ -55,6 +59,9 @@ pub struct BenchArguments {
 }
 
 pub async fn run(arguments: BenchArguments) -> Result<()> {
+    if arguments.operation == Operation::GenerateDataKey && arguments.bytes > MAX_DATA_KEY_BYTES {
+        bail!("--bytes: a data key has at most {MAX_DATA_KEY_BYTES} bytes");
+    }
     let mut clients = Vec::new();
     for at in 0..arguments.endpoint_url.len().max(1) {
         let endpoint = arguments.endpoint_url.get(at).map(String::as_str);
@@ -63,14 +70,16 @@ pub async fn run(arguments: BenchArguments) -> Result<()> {
     // Listen before a key exists, so that no signal leaves it behind.
     let interrupted = listen_for_signals()?;
     if let Some(key) = &arguments.key {
-        return measure(&arguments, &clients, key, interrupted).await;
+        let algorithm = arguments.operation.algorithm_of(&clients[0], key).await;
+        return measure(&arguments, &clients, key, algorithm, interrupted).await;
     }
     let client = &clients[0];
     let input = arguments.operation.create_key_input(arguments.spec.as_deref());
     let created = client.call("CreateKey", &input).await.context("create a key to measure with")?;
     let key = json_string_field(&created["KeyMetadata"], "KeyId");
     let _ = writeln!(std::io::stderr(), "Created the key {key}.");
-    let measured = measure(&arguments, &clients, key, interrupted).await;
+    let algorithm = arguments.operation.first_algorithm(&created["KeyMetadata"]);
+    let measured = measure(&arguments, &clients, key, algorithm, interrupted).await;
     let input = json!({ "KeyId": key, "PendingWindowInDays": DELETION_DAYS });
     let deleted = call_any(&clients, "ScheduleKeyDeletion", &input).await;
     if deleted.is_ok() {
@@ -79,7 +88,10 @@ pub async fn run(arguments: BenchArguments) -> Result<()> {
         let _ = writeln!(std::io::stderr(), "keystead: {error:#}");
     }
     deleted.with_context(|| {
-        format!("the key is left; run `keystead key schedule-deletion --key-id {key}`")
+        format!(
+            "the key is left; run `keystead key schedule-deletion --key-id {key} \
+            --pending-window-in-days {DELETION_DAYS}`"
+        )
     })?;
     measured
 }
@@ -88,10 +100,11 @@ async fn measure(
     arguments: &BenchArguments,
     clients: &[Arc<Client>],
     key: &str,
+    algorithm: Result<String>,
     interrupted: impl Future<Output = ()>,
 ) -> Result<()> {
     let operation = arguments.operation;
-    let input = operation.input(&clients[0], key, arguments.bytes.into()).await?;
+    let input = operation.input(&clients[0], key, &algorithm?, arguments.bytes.into()).await?;
     // A mistake in the arguments or the permissions is an error, not a result.
     for client in clients {
         let tried = client.call(operation.name(), &input).await;
@@ -121,14 +134,13 @@ async fn call_any(
     operation: &str,
     input: &serde_json::Value,
 ) -> Result<()> {
-    let mut result = Ok(());
-    for client in clients {
-        result = client.call(operation, input).await.map(drop);
-        if result.is_ok() {
-            break;
+    let (last, others) = clients.split_last().context("there is no endpoint")?;
+    for client in others {
+        if let Ok(Ok(_)) = timeout(ENDPOINT_PATIENCE, client.call(operation, input)).await {
+            return Ok(());
         }
     }
-    result
+    last.call(operation, input).await.map(drop)
 }
 
 fn listen_for_signals() -> Result<impl Future<Output = ()>> {

@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum;
-use keystead_aws_client::{Client, json_string_field};
+use keystead_aws_client::{Client, error_code, json_string_field};
 use serde_json::{Value, json};
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -43,14 +43,35 @@ impl Operation {
         json!({ "KeySpec": spec, "KeyUsage": usage, "Description": "Created by keystead bench" })
     }
 
-    /// Returns the input of each call. It names the first algorithm of the key.
-    pub(super) async fn input(self, client: &Client, key: &str, bytes: usize) -> Result<Value> {
-        let described = client.call("DescribeKey", &json!({ "KeyId": key })).await?;
-        let (metadata, [usage, _, algorithms]) = (&described["KeyMetadata"], self.needs());
-        let algorithm = metadata[algorithms][0].as_str().with_context(|| {
+    /// Returns the first algorithm of a key. If the caller may not describe the key, returns that of
+    /// the usual key spec.
+    pub(super) async fn algorithm_of(self, client: &Client, key: &str) -> Result<String> {
+        match client.call("DescribeKey", &json!({ "KeyId": key })).await {
+            Err(error) if error_code(&error) == Some("AccessDeniedException") => Ok(match self {
+                Self::Sign => "ECDSA_SHA_256".to_owned(),
+                Self::GenerateMac => "HMAC_SHA_256".to_owned(),
+                _ => "SYMMETRIC_DEFAULT".to_owned(),
+            }),
+            described => self.first_algorithm(&described?["KeyMetadata"]),
+        }
+    }
+
+    pub(super) fn first_algorithm(self, metadata: &Value) -> Result<String> {
+        let [usage, _, algorithms] = self.needs();
+        metadata[algorithms][0].as_str().map(str::to_owned).with_context(|| {
             let actual = json_string_field(metadata, "KeyUsage");
             format!("{} needs a key for {usage}, but this one is for {actual}", self.name())
-        })?;
+        })
+    }
+
+    /// Returns the input of each call.
+    pub(super) async fn input(
+        self,
+        client: &Client,
+        key: &str,
+        algorithm: &str,
+        bytes: usize,
+    ) -> Result<Value> {
         let data = STANDARD.encode(vec![b'k'; bytes]);
         let encrypt = json!({ "KeyId": key, "Plaintext": data, "EncryptionAlgorithm": algorithm });
         Ok(match self {
