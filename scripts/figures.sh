@@ -13,9 +13,10 @@ build_optimised() {
   export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/release/keystead-harness}"
 }
 
-# record MEASUREMENT VALUE [BUILD]: prints what was measured of the program, and puts it into docs/performance.md.
+# record MEASUREMENT VALUE [BUILD]: puts what was measured of the program into docs/performance.md.
+# With PRINTS_FIGURES, it also prints it.
 record() {
-  say "$1: $2"
+  [ -z "${PRINTS_FIGURES:-}" ] || say "$1: $2"
   # Cargo names the folder of a program after its profile.
   "$ROOT/scripts/record-figure" --build "${3:-$(basename "$(dirname "$(binary)")")}" -- "$1" "$2"
 }

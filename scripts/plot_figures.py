@@ -38,27 +38,29 @@ def draw_peers() -> None:
     rows = [numbers(f"{work} beside OpenBao") for work in WORK]
     sides = {
         "Keystead": (BLUE, [row[0] for row in rows]),
-        "OpenBao": (GREY, [row[0] / row[1] for row in rows]),
-        "OpenBao with an audit file": (LIGHT_GREY, [row[0] / row[2] for row in rows]),
+        "OpenBao, root token": (GREY, [row[0] / row[1] for row in rows]),
+        "OpenBao, policy and audit file": (LIGHT_GREY, [row[0] / row[2] for row in rows]),
     }
     draw_bars("Calls per second on one node", WORK, sides)
     plt.subplot(1, 5, (4, 5))
     rows = [numbers(f"changes through {route}") for route in ROUTES]
     sides = {"Keystead": (BLUE, [row[0] for row in rows]), "etcd": (GREY, [row[0] / row[1] for row in rows])}
-    draw_bars("Changes per second on three nodes", ROUTES, sides)
+    draw_bars("Changes per second, through", ROUTES, sides)
     save("peers.svg")
 
 
 def draw_latency() -> None:
     plt.figure(figsize=(7, 3.4))
-    points = numbers("latency against load")
+    # The last point is without a set rate, so its late calls do not count as late.
+    points = numbers("latency against load")[:-3]
     for label, first, colour in [("p99", 2, ORANGE), ("p50", 1, BLUE)]:
         plt.plot(points[::3], points[first::3], marker="o", label=label, color=colour)
     plt.title("Latency of Encrypt on one node", loc="left")
     plt.xlabel("calls per second")
     plt.ylabel("ms")
     plt.xlim(left=0)
-    plt.ylim(bottom=0)
+    plt.yscale("log")
+    plt.yticks([1, 3, 10, 30, 100], ["1", "3", "10", "30", "100"])
     plt.grid(alpha=0.3)
     plt.legend(frameon=False)
     save("latency.svg")

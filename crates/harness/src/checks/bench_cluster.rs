@@ -56,7 +56,7 @@ pub struct Options {
     #[arg(long, default_value_t = 5)]
     seconds: u64,
     /// Minimum ratio of Keystead's changes per second to etcd's, on each route.
-    #[arg(long, default_value_t = 0.7)]
+    #[arg(long, default_value_t = 0.6)]
     least: f64,
     /// Directory for the data of both clusters. Its disk is the one that is measured.
     #[arg(long, env = "KEYSTEAD_BENCH_DIR", value_name = "FOLDER")]

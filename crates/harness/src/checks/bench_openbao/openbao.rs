@@ -1,4 +1,4 @@
-//! An OpenBao server with the transit engine, a token that a policy limits, and perhaps an audit file.
+//! An OpenBao server with the transit engine.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -29,7 +29,9 @@ pub(super) struct OpenBao {
 }
 
 impl OpenBao {
-    pub(super) async fn start(program: &Path, audits: bool) -> Result<Self> {
+    /// With `is_guarded`, it has an audit file and calls use a token that a policy limits. Otherwise
+    /// they use the root token, with which OpenBao is over twice as fast.
+    pub(super) async fn start(program: &Path, is_guarded: bool) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("keystead-").tempdir()?;
         let [port] = free_ports()?;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
@@ -37,7 +39,7 @@ impl OpenBao {
             r#"audit "file" "file" {{ options {{ file_path = {:?} }} }}"#,
             folder.path().join("audit.json")
         );
-        fs::write(folder.path().join("bao.hcl"), if audits { &audit } else { "" })?;
+        fs::write(folder.path().join("bao.hcl"), if is_guarded { &audit } else { "" })?;
         let arguments = format!(
             "server -dev -dev-no-store-token -dev-root-token-id={ROOT_TOKEN} \
              -dev-listen-address={address} -config=bao.hcl"
@@ -53,6 +55,9 @@ impl OpenBao {
             let may_start = bao.process.is_alive() && Instant::now() < deadline;
             ensure!(may_start, "OpenBao does not start: {error:#}\n{}", bao.process.log_tail());
             tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        if !is_guarded {
+            return Ok(bao);
         }
         bao.call("sys/policies/acl/transit", &json!({ "policy": POLICY })).await?;
         let created = bao.call("auth/token/create", &json!({ "policies": ["transit"] })).await?;
