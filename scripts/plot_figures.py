@@ -15,7 +15,8 @@ def numbers(measurement: str) -> list[float]:
     """Returns the numbers in a row's figure, without those of the release."""
     page = (DOCS / "performance.md").read_text()
     [figure] = re.findall(rf"^\| {re.escape(measurement)} \| ([^|]+) \|", page, re.MULTILINE)
-    return [float(number) for number in re.findall(r"\d+(?:\.\d+)?", figure.split("The release")[0])]
+    own = figure.split("The release")[0]
+    return [float(number) for number in re.findall(r"\d+(?:\.\d+)?", own)]
 
 
 def draw_bars(title: str, names: list[str], sides: dict[str, tuple[str, list[float]]]) -> None:
@@ -44,7 +45,10 @@ def draw_peers() -> None:
     draw_bars("Calls per second on one node", WORK, sides)
     plt.subplot(1, 5, (4, 5))
     rows = [numbers(f"changes through {route}") for route in ROUTES]
-    sides = {"Keystead": (BLUE, [row[0] for row in rows]), "etcd": (GREY, [row[0] / row[1] for row in rows])}
+    sides = {
+        "Keystead": (BLUE, [row[0] for row in rows]),
+        "etcd": (GREY, [row[0] / row[1] for row in rows]),
+    }
     draw_bars("Changes per second, through", ROUTES, sides)
     save("peers.svg")
 
@@ -73,8 +77,7 @@ def save(name: str) -> None:
 
 
 if __name__ == "__main__":
-    plt.rcParams.update(
-        {"svg.fonttype": "none", "svg.hashsalt": "keystead", "axes.spines.top": False, "axes.spines.right": False}
-    )
+    plt.rc("svg", fonttype="none", hashsalt="keystead")
+    plt.rc("axes.spines", top=False, right=False)
     draw_peers()
     draw_latency()
