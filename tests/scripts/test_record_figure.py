@@ -104,6 +104,8 @@ def test_each_measurement_of_the_scripts_has_its_row(tmp_path: Path) -> None:
     for name in names:
         done = record(copy, name, "1")
         assert done.returncode == 0, done.stderr
-    rows = [line for line in copy.read_text().splitlines() if re.match(r"\| (?!measurement)", line)]
+    tables = [part for part in copy.read_text().split("\n\n") if part.startswith("| measurement")]
+    rows = [row for table in tables for row in table.splitlines()[2:]]
+    assert len(rows) >= len(set(names))
     others = [row for row in rows if not re.match(r"\| [^|]+ \| 1 \| ", row)]
     assert not others, "nothing measures these"
