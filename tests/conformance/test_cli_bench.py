@@ -55,6 +55,12 @@ def test_it_counts_what_the_node_records_and_keeps_a_given_key(tmp_path):
     assert "request quota" in table
 
 
+def test_it_says_when_it_misses_the_rate(node, key):
+    for rate, is_missed in (("1000000", True), ("1", False)):
+        table = output(bench(node, "--key", key["Arn"], "--seconds", "1", "--rate", rate))
+        assert ("did not reach" in table) == is_missed, table
+
+
 def test_an_interrupt_deletes_the_key(node, kms):
     command = [binary(), "bench", "--seconds", "600", "--rate", "20"]
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}

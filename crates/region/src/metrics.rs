@@ -154,6 +154,11 @@ fn describe_activity() {
          to a custom key store; `memory`: too many large requests) and class (`none` except for \
          quotas)."
     );
+    describe_histogram!(
+        "keystead_change_delay_seconds",
+        Unit::Seconds,
+        "Time that a change waited because the node was busy with cryptographic requests."
+    );
     describe_gauge!(
         "keystead_request_memory_bytes",
         Unit::Bytes,
@@ -304,6 +309,10 @@ pub fn count_throttled(reason: &'static str, class: &'static str) {
             || counter!("keystead_throttled_total", "reason" => reason, "class" => class);
         counters.entry((reason, class)).or_insert_with(register).increment(1);
     });
+}
+
+pub fn record_change_delay(waited: Duration) {
+    histogram!("keystead_change_delay_seconds").record(waited);
 }
 
 /// Counts a request that was allowed only because a check in `[security]` is turned off.

@@ -118,7 +118,7 @@ async fn measure(
         rate: arguments.rate,
     };
     let results = load.run(clients, interrupted).await?;
-    report::print(arguments.output, operation.name(), arguments.connections, &results)?;
+    report::print(arguments.output, operation.name(), arguments, &results)?;
     if results.was_interrupted {
         bail!("interrupted; the figures are of the time until then");
     }

@@ -3,17 +3,20 @@
 use anyhow::Result;
 use serde_json::{Map, Value, json};
 
+use super::BenchArguments;
 use super::load::Results;
 use crate::output::{self, OutputFormat};
 
 const QUANTILES: [(&str, f64); 5] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1.0)];
+/// A run that makes a smaller share of the calls that `--rate` asks for has missed that rate.
+const KEPT_RATE: f64 = 0.9;
 
 #[expect(clippy::cast_precision_loss, reason = "counts and microseconds are far below 2^52")]
 pub(super) fn print(
     format: OutputFormat,
     operation: &str,
-    connections: u32,
+    BenchArguments { connections, rate: wanted_rate, .. }: &BenchArguments,
     results: &Results,
 ) -> Result<()> {
     let Results { latencies, failures, elapsed, .. } = results;
@@ -42,6 +45,15 @@ pub(super) fn print(
     }
     for (code, count) in failures {
         output::print_escaped(&format!("  failed     {count} calls: {code}"))?;
+    }
+    let calls = succeeded + failures.values().sum::<u64>();
+    if let Some(wanted) = wanted_rate
+        && (calls as f64) < (f64::from(*wanted) * seconds * KEPT_RATE).floor()
+    {
+        output::print_line(&format!(
+            "The run did not reach {wanted} calls per second, so the latencies include the wait \
+            of late calls. Lower --rate, or raise --connections."
+        ))?;
     }
     if failures.contains_key("ThrottlingException") {
         output::print_line("A request quota limited the calls. Set --rate, or raise the quota.")?;

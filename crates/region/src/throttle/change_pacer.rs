@@ -69,7 +69,10 @@ impl ChangePacer {
             }
             turn
         };
-        timeout(MAX_WAIT, waiting).await.ok().flatten()
+        let arrived = Instant::now();
+        let turn = timeout(MAX_WAIT, waiting).await.ok().flatten();
+        crate::metrics::record_change_delay(arrived.elapsed());
+        turn
     }
 
     /// Returns when the group starts.
