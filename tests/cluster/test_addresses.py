@@ -107,4 +107,4 @@ def test_new_nodes_wait_for_a_request():
             done = cluster.nodes[1].run("cluster", "create")
             assert done.returncode == 0 and printed in done.stdout, done.stderr
         for node in cluster.nodes:
-            eventually(node.is_ready, PATIENCE_SECONDS, node.output)
+            eventually(lambda node=node: node.is_ready, PATIENCE_SECONDS, node.output)
