@@ -115,16 +115,19 @@ async fn check_liveness(world: &World, round: u64) {
     world.trace_event(format!("a leader after {:?}", began.elapsed()));
     for (host, running) in members_if_all_follow_leader(world).unwrap_or_default() {
         let number = round * 1000 + host as u64 + 1;
-        let limit = Instant::now() + RECOVERY_TIMEOUT;
-        let proposed =
-            timeout(RECOVERY_TIMEOUT, clients::try_create_account(world, number, &running)).await;
-        if proposed != Ok(true) {
+        // Even a sound link loses messages, and two losses use up the time of one proposal.
+        let proposed = async {
+            while !clients::try_create_account(world, number, &running).await {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        if timeout(RECOVERY_TIMEOUT, proposed).await.is_err() {
             world.ledger().record_violation(format!(
                 "host {host} takes no command within {RECOVERY_TIMEOUT:?}"
             ));
         }
         let before = world.ledger().read_floor();
-        match running.node.barrier(limit).await {
+        match running.node.barrier(Instant::now() + RECOVERY_TIMEOUT).await {
             Ok(view) => world.ledger().check_read(host, before, &view),
             Err(error) => {
                 world.ledger().record_violation(format!("host {host} answers no read: {error}"))
