@@ -16,7 +16,8 @@ LABEL = "org.opencontainers.image"
 
 
 def image(release: Release, system: Tree, output: Path) -> None:
-    """Two layers. That of the system has no time, so that versions share it."""
+    """Two images that differ only in how they start. Of their two layers, that of the system has
+    no time, so that versions share it."""
     files: Tree = {}
 
     def blob(kind: str, data: bytes) -> dict[str, Any]:
@@ -30,33 +31,47 @@ def image(release: Release, system: Tree, output: Path) -> None:
     layers = [blob("layer.v1.tar+gzip", compressed(data, release.level)) for data in archives]
     about = {"version": release.version, "description": SUMMARY, "licenses": LICENSE}
     platform = {"architecture": ARCHITECTURE, "os": "linux"}
+    labels = {"Labels": {f"{LABEL}.{name}": about[name] for name in about}}
     settings = platform | {
         "created": release.timestamp,
-        "config": defaults() | {"Labels": {f"{LABEL}.{name}": about[name] for name in about}},
         "rootfs": {"type": "layers", "diff_ids": [digest(data) for data in archives]},
         "history": [{"created": release.timestamp, "created_by": "scripts/package"}] * len(layers),
     }
-    config = blob("config.v1+json", encoded(settings))
     parts = {"schemaVersion": 2, "mediaType": f"{TYPE}.manifest.v1+json"}
-    manifest = blob("manifest.v1+json", encoded(parts | {"config": config, "layers": layers}))
-    tags = [release.version, "latest"]
-    named = [manifest | {"platform": platform, "annotations": names(tag)} for tag in tags]
-    for_docker = {
-        "Config": path_of(config),
-        "RepoTags": [f"keystead:{tag}" for tag in tags],
-        "Layers": [path_of(layer) for layer in layers],
+    node = instructions("Containerfile")
+    starts = {
+        "keystead": node,
+        "keystead-localstack": node | instructions("localstack.Containerfile"),
     }
+    named, for_docker = [], []
+    for repository, said in starts.items():
+        config = blob("config.v1+json", encoded(settings | {"config": defaults(said) | labels}))
+        manifest = blob("manifest.v1+json", encoded(parts | {"config": config, "layers": layers}))
+        tags = [release.version, "latest"]
+        for tag in tags:
+            named.append(manifest | {"platform": platform, "annotations": names(repository, tag)})
+        for_docker.append(
+            {
+                "Config": path_of(config),
+                "RepoTags": [f"{repository}:{tag}" for tag in tags],
+                "Layers": [path_of(layer) for layer in layers],
+            }
+        )
     files["oci-layout"] = Entry(encoded({"imageLayoutVersion": "1.0.0"}))
     files["index.json"] = Entry(encoded({"schemaVersion": 2, "manifests": named}))
-    files["manifest.json"] = Entry(encoded([for_docker]))
+    files["manifest.json"] = Entry(encoded(for_docker))
     name = f"keystead-{release.version}-{ARCHITECTURE}.oci.tar"
     (output / name).write_bytes(tar(files, release.time))
 
 
-def defaults() -> dict[str, Any]:
-    """How a container starts: as the last stage of the Containerfile says."""
-    stage = (ROOT / "deploy/container/Containerfile").read_text().rpartition("\nFROM ")[2]
-    said = dict(re.findall(r"^([A-Z]+) (.*)$", stage, re.MULTILINE))
+def instructions(file: str) -> dict[str, str]:
+    """Reads the last stage of a Containerfile."""
+    stage = (ROOT / "deploy/container" / file).read_text().rpartition("\nFROM ")[2]
+    return dict(re.findall(r"^([A-Z]+) (.*)$", stage, re.MULTILINE))
+
+
+def defaults(said: dict[str, str]) -> dict[str, Any]:
+    """How a container with these instructions starts."""
     return {
         "User": said["USER"],
         "WorkingDir": said["WORKDIR"],
@@ -68,11 +83,11 @@ def defaults() -> dict[str, Any]:
     }
 
 
-def names(tag: str) -> dict[str, str]:
+def names(repository: str, tag: str) -> dict[str, str]:
     """containerd takes the name in full, as Docker expands `keystead`."""
     return {
-        f"{LABEL}.ref.name": tag,
-        "io.containerd.image.name": f"docker.io/library/keystead:{tag}",
+        f"{LABEL}.ref.name": tag if repository == "keystead" else f"{repository}:{tag}",
+        "io.containerd.image.name": f"docker.io/library/{repository}:{tag}",
     }
 
 

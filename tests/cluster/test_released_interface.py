@@ -221,8 +221,8 @@ def interface(program, path=()):
     done = subprocess.run([program, *path, "--help"], capture_output=True, text=True, check=True)
     _, _, options = done.stdout.partition("\nOptions:")
     yield path, set(re.findall(r"(?<![\w-])--?[a-z][\w-]*", options))
-    _, _, commands = done.stdout.partition("\nCommands:\n")
-    for command in re.findall(r"^  ([a-z][\w-]*) ", commands.partition("\n\n")[0], re.MULTILINE):
+    commands = done.stdout.partition("\nOptions:")[0].partition("\nUsage:")[2]
+    for command in re.findall(r"^  ([a-z][\w-]*) ", commands, re.MULTILINE):
         if command != "help":
             yield from interface(program, (*path, command))
 

@@ -184,6 +184,11 @@ class TestOpenedByPeople:
         assert "is unsealed by shares-" in tell(waiting, shares[2], "unseal").stdout
         assert waiting.await_serving().client().list_keys()["Keys"] == []
 
+    def test_shares_as_a_mail_has_them(self, waiting, shares):
+        text = "\ufeff" + "\r\n\r\n".join(["", *shares[:3]])
+        assert "is unsealed by shares-" in tell(waiting, text, "unseal").stdout
+        waiting.await_serving()
+
     def test_a_wrong_secret_is_named_at_once(self, waiting, shares, stranger):
         _, foreign = stranger
         assert "1 of 3" in tell(waiting, shares[0], "unseal").stdout

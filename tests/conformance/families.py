@@ -79,7 +79,7 @@ MESSAGES = {
         ECDSA_SHA_384             RAW=0 DIGEST=48
         ECDSA_SHA_512             RAW=0 DIGEST=64
         ED25519_SHA_512           RAW=0
-        ED25519_PH_SHA_512        DIGEST=64
+        ED25519_PH_SHA_512        RAW=0 DIGEST=64 PRE_HASH=64
         ML_DSA_SHAKE_256          RAW=0 EXTERNAL_MU=64
     """)
 }
@@ -147,3 +147,8 @@ SIGNERS = [
 ENCRYPTERS = [
     (spec, algorithm) for spec in OAEP for algorithm in ALGORITHMS[spec, "ENCRYPT_DECRYPT"]
 ]
+
+
+def hashes_twice(algorithm, message_type):
+    """Whether the signature is that of the digest, and so not that of the message."""
+    return (algorithm, message_type) == ("ED25519_PH_SHA_512", "DIGEST")

@@ -4,12 +4,11 @@ command. `outside` has what they verify and open."""
 import functools
 import hashlib
 
-from Crypto.Hash import SHA512
 from Crypto.Signature import eddsa
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes, hmac, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, padding, rsa
-from outside import CURVES, HASHES, bits_of, digest, openssl, pss, signing_options
+from outside import CURVES, HASHES, bits_of, digest, openssl, prehashed, pss, signing_options
 
 MAC_HASHES = {224: hashes.SHA224(), **HASHES}
 ML_DSA = {
@@ -28,7 +27,7 @@ CURVE_NAMES = {
 
 def given(algorithm, message_type, text):
     """What is given to Sign and Verify as a message of this type."""
-    if message_type == "DIGEST":
+    if message_type in ("DIGEST", "PRE_HASH"):
         return hashlib.new(f"sha{bits_of(algorithm)}", text).digest()
     return text
 
@@ -86,10 +85,9 @@ def sign_ed25519(private, _, message, algorithm):
     return private.sign(message)
 
 
-def sign_ed25519ph(private, _, message, algorithm):
-    """As AWS does it, the digest that is given is hashed once more."""
+def sign_ed25519ph(private, message_type, message, algorithm):
     key = eddsa.import_private_key(private.private_bytes_raw())
-    return eddsa.new(key, "rfc8032").sign(SHA512.new(message))
+    return eddsa.new(key, "rfc8032").sign(prehashed(message_type, message))
 
 
 def sign_ml_dsa(private, message_type, message, algorithm):

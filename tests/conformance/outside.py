@@ -96,10 +96,25 @@ def check_ed25519(public, _, message, signature, algorithm):
     public.verify(signature, message)
 
 
-def check_ed25519ph(public, _, message, signature, algorithm):
-    """The signature is of the hash of the digest that was given, which is hashed once more."""
+class KnownDigest(SHA512.SHA512Hash):
+    """A hash of which only the result is known."""
+
+    def __init__(self, known):
+        super().__init__(None, None)
+        self.known = known
+
+    def digest(self):
+        return self.known
+
+
+def prehashed(message_type, message):
+    """What Ed25519ph signs. As in AWS, a message of the type DIGEST is hashed once more."""
+    return KnownDigest(message) if message_type == "PRE_HASH" else SHA512.new(message)
+
+
+def check_ed25519ph(public, message_type, message, signature, algorithm):
     key = eddsa.import_public_key(public.public_bytes_raw())
-    eddsa.new(key, "rfc8032").verify(SHA512.new(message), signature)
+    eddsa.new(key, "rfc8032").verify(prehashed(message_type, message), signature)
 
 
 def check_ml_dsa(public, message_type, message, signature, algorithm):

@@ -9,7 +9,7 @@ import tempfile
 
 import pytest
 import urllib3
-from certificates import Authority
+from certificates import DAY, Authority
 from node import Server, binary, clean_environment, serving
 
 MARK = "\ufeff"
@@ -56,6 +56,16 @@ class TestConfiguration:
             assert f'"{seed}" is not HOST:PORT' in text
         assert "set cluster.advertise" in text
 
+    def test_a_port_alone_means_all_addresses(self, tmp_path):
+        with serving(tmp_path, {"listen": {"operations": ":0"}}) as server:
+            assert server.logged("serving")["operations"].startswith(("0.0.0.0:", "[::]:"))
+
+    @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+    def test_declared_accounts_and_their_policies(self, operator, encoding):
+        for file in (operator.file, operator.folder / "use-keys.json"):
+            file.write_text(file.read_text(), encoding, newline="\r\n")
+        assert operator.begin().list_policies(Scope="Local")["Policies"]
+
 
 class TestCertificates:
     def files(self, folder, issued, chain):
@@ -76,12 +86,26 @@ class TestCertificates:
         assert plain.status == 400 and b"write https://" in plain.data
         assert server.stop() == 0
 
-    def test_the_wrong_order(self, tmp_path, authority):
+    def test_a_chain_with_a_gap(self, tmp_path, authority):
         issued = authority.issue(dns=["localhost"])
         other = Authority("another")
         settings = self.files(tmp_path, issued, issued.certificate + other.pem)
         text, status = check(Server(tmp_path, settings).configure())
-        assert status == 0 and "the certificates are not in order" in text
+        assert status == 0 and "an issuer is missing" in text
+
+    def test_the_leaf_last(self, tmp_path, authority):
+        issued = authority.issue(dns=["localhost"])
+        settings = self.files(tmp_path, issued, authority.pem + issued.certificate)
+        server = Server(tmp_path, settings).initialise()
+        (tmp_path / "ca.pem").write_bytes(authority.pem)
+        server.authority = str(tmp_path / "ca.pem")
+        assert server.start().client().list_keys()["Keys"] == []
+        assert server.stop() == 0
+
+    def test_an_expired_one(self, tmp_path, authority):
+        issued = authority.issue(dns=["localhost"], begins=-2 * DAY, ends=-DAY)
+        server = Server(tmp_path, self.files(tmp_path, issued, issued.certificate))
+        assert "the certificate expired on" in check(server.configure())[0]
 
 
 class TestMachines:
@@ -144,6 +168,16 @@ class TestMachines:
             server.configure()
             text, status = check(server)
             assert status == 1 and "Permission denied" in text, text
+
+    @pytest.mark.root
+    def test_root_checks_before_there_is_a_data_directory(self):
+        with service_folder() as folder:
+            seal = folder / "seal.key"
+            seal.write_bytes(os.urandom(32))
+            seal.chmod(0o400)
+            os.chown(seal, SERVICE, SERVICE)
+            text, status = check(Server(folder).configure())
+            assert status == 0, text
 
     @pytest.mark.root
     def test_a_volume_that_the_service_uses_by_its_group(self):

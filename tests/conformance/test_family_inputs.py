@@ -24,6 +24,7 @@ from families import (
     SIGNATURES,
     SIGNERS,
     enumeration,
+    hashes_twice,
 )
 from families_world import call, generated, keys, own
 from walk_world import peer
@@ -85,6 +86,7 @@ class TestSignatures:
         forms = [
             {"MessageType": kind, "Message": prepared(algorithm, kind, TEXT, public_key)}
             for kind in MESSAGES[algorithm]
+            if not hashes_twice(algorithm, kind)
         ]
         named = key | {"SigningAlgorithm": algorithm}
         for form in forms:
@@ -96,10 +98,6 @@ class TestSignatures:
     @each_signer
     def test_raw_is_the_default(self, call, key, algorithm):
         named = key | {"SigningAlgorithm": algorithm, "Message": TEXT}
-        if "RAW" not in MESSAGES[algorithm]:
-            said = f"Algorithm {algorithm} does not take messages of type RAW."
-            call.refused(INVALID, said, "Sign", **named)
-            return
         signature = call.ok("Sign", **named)["Signature"]
         call.ok("Verify", **named, MessageType="RAW", Signature=signature)
         call.ok("Verify", **named, Signature=signature)
@@ -109,7 +107,7 @@ class TestSignatures:
         shortest, longest = SIGNATURES[spec]
         assert shortest <= len(call.ok("Sign", **signer)["Signature"]) <= longest
 
-    @each_signer_with(lambda spec, algorithm: "RAW" in MESSAGES[algorithm])
+    @each_signer
     def test_the_longest_message(self, call, key, algorithm):
         named = key | {"SigningAlgorithm": algorithm, "Message": b"x" * 4096}
         signature = call.ok("Sign", **named)["Signature"]

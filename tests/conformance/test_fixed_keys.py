@@ -70,6 +70,46 @@ def test_other_kinds_of_keys_by_tags(start):
     assert create(kms, "mrk-" + "a" * 32, MultiRegion=True) == "mrk-" + "a" * 32
 
 
+def test_an_rsa_key_in_a_tag(start, server):
+    private = rsa.generate_private_key(65537, 2048)
+    der = private.private_bytes(forms.Encoding.DER, PKCS8, forms.NoEncryption())
+    kind = {"material": base64.b64encode(der).decode(), "KeySpec": "RSA_2048"}
+    kms = start().client()
+    assert public_key(kms, create(kms, **kind, KeyUsage="SIGN_VERIFY")) == private.public_key()
+    with refused_saying("ValidationException", "less than or equal to 256"):
+        create(server.client(), **kind, KeyUsage="SIGN_VERIFY")
+
+
+@pytest.mark.parametrize("layout", ["list", "list with material", "groups"])
+def test_ciphertexts_outlive_a_new_backing_key(start, tmp_path, layout):
+    def started_with(*backing_keys):
+        material = {"BackingKeys": list(backing_keys), "NextKeyRotation": "2030-01-01T00:00:00Z"}
+        key = {"Metadata": {"KeyId": IDS[0], "Origin": "AWS_KMS", "Enabled": True}} | material
+        keys = {
+            "list": [key],
+            "list with material": [{"KeyId": IDS[0], "Material": material}],
+            "groups": {"Symmetric": {"Aes": [key]}},
+        }
+        (tmp_path / "seed.yaml").write_text(yaml.dump({"Keys": keys[layout]}))
+        return start("--seed", tmp_path / "seed.yaml").client()
+
+    first, second = "ab" * 32, "cd" * 32
+    earlier = started_with(first).encrypt(KeyId=IDS[0], Plaintext=b"earlier")["CiphertextBlob"]
+    kms = started_with(first, second)
+    assert kms.decrypt(CiphertextBlob=earlier)["Plaintext"] == b"earlier"
+    later = kms.encrypt(KeyId=IDS[0], Plaintext=b"later")["CiphertextBlob"]
+    assert started_with(second).decrypt(CiphertextBlob=later)["Plaintext"] == b"later"
+
+
+def test_an_external_key_of_local_kms(start, tmp_path):
+    keys = [{"Metadata": {"KeyId": key, "Origin": "EXTERNAL"}} for key in IDS[:2]]
+    keys[0]["BackingKeys"] = ["ab" * 32]
+    (tmp_path / "seed.yaml").write_text(yaml.dump({"Keys": {"Symmetric": {"Aes": keys}}}))
+    kms = start("--seed", tmp_path / "seed.yaml").client()
+    states = [kms.describe_key(KeyId=key)["KeyMetadata"]["KeyState"] for key in IDS[:2]]
+    assert states == ["Enabled", "PendingImport"]
+
+
 def test_wrong_tags_create_nothing(start):
     kms = start().client()
     for wrong, words in [
@@ -132,7 +172,7 @@ def test_both_seed_files_give_the_same_keys_also_after_a_reset(start, tmp_path):
     ("name", "text", "words"),
     [
         ("s.yml", "Aliases: [{AliasName: alias/a, TargetKeyId: b}]", "alias/a points to the key b"),
-        ("s.yml", "Keys: {S: {Aes: [{Metadata: {Origin: EXTERNAL}}]}}", "unknown field `Origin`"),
+        ("s.yml", "Keys: [{Metadata: {KeyId: a, Origin: AWS_CLOUDHSM}}]", "Origin must be"),
         ("s.yml", "Keys: {S: {Aes: [{Metadata: {KeyId: a}}]}}", "key a: it needs either"),
         ("s.toml", 'key = [{id = "a", material = "YQ=="}]', "not 32 bytes"),
         ("s.toml", 'key = [{id = "a", material = "-----BEGIN"}]', "PKCS#8"),

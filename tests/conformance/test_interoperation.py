@@ -29,6 +29,7 @@ from families import (
     PAIR_SPECS,
     SIGNERS,
     has_public_key,
+    hashes_twice,
 )
 from families_world import keys, own
 from outside import (
@@ -101,7 +102,7 @@ class TestSignatures:
             mu = mldsa.MLDSAMuHasher(public)
             mu.update(text)
             return mu.finalize()
-        if message_type == "DIGEST":
+        if message_type in ("DIGEST", "PRE_HASH"):
             return hashlib.new(f"sha{bits_of(algorithm)}", text).digest()
         return text
 
@@ -116,7 +117,7 @@ class TestSignatures:
                 other = self.form(public, algorithm, message_type, text + b"\0")
                 assert not verifies(public, algorithm, message_type, other, signature)
                 # The hash is of the message as a whole.
-                if message_type != "RAW" and "RAW" in MESSAGES[algorithm]:
+                if message_type != "RAW" and not hashes_twice(algorithm, message_type):
                     assert verifies(public, algorithm, "RAW", text, signature)
 
     def test_to_openssl(self, kms, keys, tmp_path, spec, algorithm):

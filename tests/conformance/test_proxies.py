@@ -164,8 +164,14 @@ def test_each_request_of_a_connection_has_its_own(by_header):
         (header(CLIENT, command=0x20), LOOPBACK),
         (framed(0x20, 0, b""), LOOPBACK),
         (framed(0x21, 0x31, bytes(216)), LOOPBACK),
+        (f"PROXY TCP4 {CLIENT} 192.0.2.1 4711 443\r\n".encode(), CLIENT),
+        (f"PROXY TCP6 {SIX} ::1 4711 443\r\n".encode(), SIX),
+        (b"PROXY UNKNOWN\r\n", LOOPBACK),
     ],
-    ids=["IPv4", "IPv6", "IPv4 in IPv6", "extended", "local", "local and empty", "unix"],
+    ids=[
+        *["IPv4", "IPv6", "IPv4 in IPv6", "extended", "local", "local and empty", "unix"],
+        *["version 1", "version 1 with IPv6", "version 1 without an address"],
+    ],
 )
 def test_the_protocol_names_the_client(by_protocol, opening, expected):
     assert by_protocol.source(opening) == expected
@@ -180,7 +186,8 @@ def test_a_client_behind_the_protocol_claims_in_vain(by_protocol):
 @pytest.mark.parametrize(
     "opening",
     [
-        b"PROXY TCP4 203.0.113.7 192.0.2.1 4711 443\r\n" + bytes(16),
+        b"PROXY TCP4 203.0.113 192.0.2.1 4711 443\r\n",
+        b"PROXY TCP4 " + b"1" * 200,
         header(CLIENT, command=0x11),
         header(CLIENT, command=0x22),
         framed(0x21, 0x11, bytes(11)),
@@ -188,7 +195,10 @@ def test_a_client_behind_the_protocol_claims_in_vain(by_protocol):
         b"\0" + header(CLIENT),
         b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\n",
     ],
-    ids=["version 1", "wrong version", "wrong command", "short", "long", "shifted", "none"],
+    ids=[
+        *["no address", "endless line", "wrong version", "wrong command"],
+        *["short", "long", "shifted", "none"],
+    ],
 )
 def test_a_proxy_that_does_not_say_so_well_is_not_heard(by_protocol, opening):
     assert by_protocol.hangs_up(opening)

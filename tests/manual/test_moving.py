@@ -11,8 +11,8 @@ PAGE = "docs/moving.md"
 ACCOUNT = "123456789012"
 AWS = "From AWS KMS or LocalStack"
 
-# `aws` takes a second to start, and `copy` calls it many times.
-COPY_SECONDS = 900
+# `aws` takes a second to start.
+SETUP_SECONDS = 900
 
 
 def as_pasted(block):
@@ -67,12 +67,11 @@ def old(node):
         new former --key-usage ENCRYPT_DECRYPT
         old schedule-key-deletion --key-id $id --pending-window-in-days 7
         """,
-        seconds=COPY_SECONDS,
+        seconds=SETUP_SECONDS,
     )
     return node
 
 
-@pytest.mark.slow
 @pytest.mark.runs(PAGE, AWS, "Copy the keys")
 def test_copy_keeps_state_aliases_and_kind(old, text):
     def keys():
@@ -80,7 +79,7 @@ def test_copy_keeps_state_aliases_and_kind(old, text):
         return {" ".join(sorted(key["Aliases"])): key for key in listed}
 
     [copy] = text(PAGE, "Copy the keys")
-    old.run(f"echo mine >policy.json\n{as_pasted(copy)}", seconds=COPY_SECONDS)
+    assert "Key material does not come along" in old.run(copy)
     copied = keys()
     facts = ("KeyState", "KeySpec", "MultiRegion")
     assert {names: [key[fact] for fact in facts] for names, key in copied.items()} == {
@@ -91,8 +90,7 @@ def test_copy_keeps_state_aliases_and_kind(old, text):
     payroll = copied["alias/payroll"]
     assert payroll["Description"] == "wages of all"
     assert '"pay"' in old.run(f"aws kms list-resource-tags --key-id {payroll['KeyId']}")
-    assert old.run("cat policy.json") == "mine\n"
-    old.run(as_pasted("copy alias/vouchers\n"))
+    assert "There is nothing to copy." in old.run(copy)
     assert keys() == copied
 
 

@@ -1,5 +1,7 @@
 """The first use, in the README and with the image."""
 
+import re
+
 import pytest
 
 PAGE = "README.md"
@@ -8,10 +10,14 @@ PAGE = "README.md"
 @pytest.mark.runs(PAGE, "Quick start")
 def test_quick_start(machines, text):
     [machine] = machines("laptop")
-    development, other_terminal, aws = text(PAGE, "Quick start")
+    development, encrypt, disable, aws = text(PAGE, "Quick start")
     machine.follow(development)
     machine.environment |= machine.exports()
-    assert "hello\n" in machine.run(other_terminal)
+    assert "hello\n" in machine.run(encrypt)
+    printed = machine.run(disable)
+    assert "refused\n" in printed and "hello" not in printed
+    for record in ("GenerateDataKey", "DisableKey", "Decrypt.*DisabledException"):
+        assert re.search(record, printed), printed
     assert "CiphertextBlob" in machine.run(aws)
 
 

@@ -28,8 +28,10 @@ def test_every_format_has_the_same_version():
     assert run("dpkg-deb", "--field", file_of("deb"), "Version") == f"{system}\n"
     assert run("rpm", "--query", "--package", "--queryformat=%{VERSION}", file_of("rpm")) == system
     assert parse_wheel_filename(file_of("whl").name)[1] == Version(version)
-    [image] = json.loads(run("tar", "-xOf", file_of("oci.tar"), "manifest.json"))
+    image, emulator = json.loads(run("tar", "-xOf", file_of("oci.tar"), "manifest.json"))
     assert image["RepoTags"] == [f"keystead:{version}", "keystead:latest"]
+    assert "keystead-localstack:latest" in emulator["RepoTags"]
+    assert emulator["Layers"] == image["Layers"]
 
 
 def test_the_sbom_lists_what_is_shipped(program):

@@ -39,8 +39,8 @@ def test_the_example_for_java(run_in):
 
 
 def test_python(run_in):
-    assert " 8 passed" in run_in("python", PAGE["Python"][1])
+    assert " 11 passed" in run_in("python", PAGE["Python"][1])
 
 
 def test_node(run_in):
-    assert " pass 8\n" in run_in("node", PAGE["Node.js"][1])
+    assert " pass 10\n" in run_in("node", PAGE["Node.js"][1])

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use crate::caller::Caller;
 use crate::context::RequestContext;
-use crate::credentials::{AuthenticationError, Credentials, ROLE_ARN_METADATA};
+use crate::credentials::{AuthenticationError, Credentials, LENIENT_HINT, ROLE_ARN_METADATA};
 use crate::sessions::{self, Session};
 use crate::web_identity::WebIdentityContext;
 use crate::{certificate_session, token_proof};
@@ -46,16 +46,89 @@ pub fn authenticate(
 fn to_json_error(denied: AuthenticationError) -> Error {
     match denied {
         AuthenticationError::Failed(error) => error,
-        AuthenticationError::Rejected(rejection) => {
-            let name = rejection.protocol_codes().json;
-            let code = ErrorCode::ALL.iter().find(|code| code.as_str() == name).copied();
-            Error::new(code.unwrap_or(ErrorCode::InvalidSignatureException), rejection.to_string())
+        AuthenticationError::Rejected(rejection) => json_error(&rejection, ""),
+        AuthenticationError::RejectedUnlessLenient(rejection) => {
+            json_error(&rejection, LENIENT_HINT)
         }
     }
 }
 
-/// Identifies the caller with the authentication method that the request uses.
+fn json_error(rejection: &Rejection, hint: &str) -> Error {
+    let name = rejection.protocol_codes().json;
+    let code = ErrorCode::ALL.iter().find(|code| code.as_str() == name).copied();
+    Error::new(code.unwrap_or(ErrorCode::InvalidSignatureException), format!("{rejection}{hint}"))
+}
+
+/// Identifies the caller, by the rules of this kind of node.
 fn identify_caller(
+    request: &RequestContext,
+    region: &RegionServer,
+    view: &View,
+    service: &str,
+    other_regions: &[&str],
+) -> Result<Caller, AuthenticationError> {
+    let Some(development) = &region.settings.development else {
+        return verify_credentials(request, region, view, service, other_regions);
+    };
+    let home = development.shared_iam.as_ref().and_then(|iam| iam.home());
+    let home_view = home.as_ref().map(|home| home.view());
+    let (region, view) = home.as_deref().zip(home_view.as_deref()).unwrap_or((region, view));
+    let signed = match &request.credentials {
+        Credentials::Signature(signed) => Some(signed.as_request()),
+        _ => None,
+    };
+    let claimed = signed.as_ref().and_then(|signed| sigv4::parse(signed).ok());
+    if let Some(account) = development.lenient_account {
+        let unverified = match (&request.credentials, &claimed) {
+            (_, Some(claimed)) => Some((claimed.access_key_id, claimed.session_token)),
+            (Credentials::AccessKey { id, .. }, _) => Some((id.as_str(), None)),
+            (Credentials::SessionToken { token, .. }, _) => Some(("", Some(token.as_str()))),
+            (Credentials::Signature(_) | Credentials::Invalid(_), _) => Some(("", None)),
+            (Credentials::OidcToken { .. } | Credentials::Certificate(_), _) => None,
+        };
+        if let Some(unverified) = unverified {
+            return Ok(believe_caller(request, region, view, unverified, account)?);
+        }
+    }
+    // The home Region checks the signatures for all Regions of its node.
+    let served = claimed.map(|claimed| claimed.region);
+    let served =
+        served.filter(|name| development.shared_iam.as_ref().is_some_and(|iam| iam.serves(name)));
+    let other_regions: Vec<&str> = other_regions.iter().copied().chain(served).collect();
+    verify_credentials(request, region, view, service, &other_regions).map_err(
+        |error| match error {
+            AuthenticationError::Rejected(rejection) if rejection.is_usual_in_test_suites() => {
+                AuthenticationError::RejectedUnlessLenient(rejection)
+            }
+            other => other,
+        },
+    )
+}
+
+/// Returns the owner of a session token or an access key, without any proof. Unknown credentials
+/// stand for the root of `account`. Only lenient development nodes do this.
+fn believe_caller(
+    request: &RequestContext,
+    region: &RegionServer,
+    view: &View,
+    (access_key_id, token): (&str, Option<&str>),
+    account: AccountId,
+) -> Result<Caller, Rejection> {
+    if let Some((session, _)) = token.and_then(|token| decrypt_session(region, token).ok()) {
+        return session_caller(request.arrived_at, view, session);
+    }
+    if access_key_id.parse().is_ok_and(|id| view.access_key(&id).is_some()) {
+        return access_key_caller(view, active_access_key(view, access_key_id)?);
+    }
+    Ok(Caller {
+        principal: active_principal(view, account, None)?,
+        access_key_id: None,
+        session: None,
+    })
+}
+
+/// Identifies the caller with the authentication method that the request uses.
+fn verify_credentials(
     request: &RequestContext,
     region: &RegionServer,
     view: &View,

@@ -84,6 +84,7 @@ fn new_session(
         oidc_provider: None,
         via_service: None,
         subject: String::new(),
+        claims: None,
         inline_policy: String::new(),
         managed_policies: Vec::new(),
         tags: BTreeMap::from([(CERTIFICATE_URI_TAG.to_owned(), uri)]),

@@ -191,6 +191,12 @@ impl ConditionInputs<'_> {
             }
             if let Some(provider) = session.direct_oidc_provider() {
                 context.add("aws:FederatedProvider", provider.to_string());
+                let key = |claim| format!("{}:{claim}", provider.issuer);
+                context.add(&key("sub"), &session.subject);
+                if let Some(claims) = &session.claims {
+                    context.add(&key("aud"), &claims.audience);
+                    claims.methods.iter().for_each(|method| context.add(&key("amr"), method));
+                }
             }
         }
     }

@@ -10,6 +10,8 @@ use crate::token_proof;
 
 /// The gRPC metadata key that names the role to assume with an OIDC token.
 pub const ROLE_ARN_METADATA: &str = "keystead-role-arn";
+pub(crate) const LENIENT_HINT: &str =
+    " (`keystead dev --lenient` accepts any credentials, Region and time.)";
 
 #[derive(Clone)]
 pub enum Credentials {
@@ -44,6 +46,8 @@ impl Credentials {
 pub enum AuthenticationError {
     /// The credentials or the signature were rejected.
     Rejected(Rejection),
+    /// A development node rejected what it would accept with `--lenient`.
+    RejectedUnlessLenient(Rejection),
     /// Any other failure, with the error to return.
     Failed(Error),
 }
@@ -71,6 +75,10 @@ impl From<AuthenticationError> for Fault {
     fn from(denied: AuthenticationError) -> Self {
         match denied {
             AuthenticationError::Rejected(rejection) => Error::from(rejection).into(),
+            AuthenticationError::RejectedUnlessLenient(rejection) => {
+                let fault = Self::from(Error::from(rejection));
+                Self::new(fault.code(), format!("{}{LENIENT_HINT}", fault.message()))
+            }
             AuthenticationError::Failed(error) => error.into(),
         }
     }

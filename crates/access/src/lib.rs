@@ -14,6 +14,7 @@ pub mod conditions;
 pub mod context;
 pub mod credentials;
 pub mod grant_token;
+pub mod json_service;
 pub mod pending_managed_key;
 pub mod pipeline;
 pub mod resolve;

@@ -177,8 +177,8 @@ async fn run_attempts<H: RequestHandler>(
     request: &RequestContext,
     event: &mut Event,
 ) -> Result<H::Response, H::Fault> {
-    if let Some(faults) = &region.settings.dev_faults {
-        Box::pin(faults.inject(event.event_name)).await?;
+    if let Some(development) = &region.settings.development {
+        Box::pin(development.faults.inject(event.event_name)).await?;
     }
     if let Credentials::OidcToken { token, .. } = &request.credentials {
         Box::pin(region.settings.issuers.wait_for_key(token)).await;

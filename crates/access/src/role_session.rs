@@ -113,6 +113,9 @@ pub fn session_tags(
         tags.keys().any(|other| other.to_lowercase() == key.to_lowercase())
     };
     for tag in &request.tags {
+        if tag.key().get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:")) {
+            return Err(messages::reserved_session_tag());
+        }
         if has(&tags, tag.key()) {
             return Err(messages::duplicate_session_tags());
         }
@@ -180,6 +183,7 @@ impl<'a> SessionBuilder<'a> {
             source_identity: String::new(),
             oidc_provider: None,
             subject: String::new(),
+            claims: None,
             inline_policy: String::new(),
             managed_policies: Vec::new(),
             tags: BTreeMap::new(),

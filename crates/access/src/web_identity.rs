@@ -8,7 +8,7 @@ use keystead_api::{query as wire, sts};
 use keystead_oidc::{Claims, TokenError, UnverifiedToken};
 use keystead_policy::{Caller, Verdict};
 use keystead_region::region::RegionServer;
-use keystead_state::{OidcProvider, Role, View};
+use keystead_state::{IAM_CONDITIONS_VERSION, OidcProvider, Role, View};
 use keystead_types::{IamArn, Principal};
 
 use crate::authorisation_query::Requester;
@@ -20,7 +20,7 @@ use crate::role_session::{
     condition_values, holder_and_principal, inline_policy, managed_policies, session_seconds,
     session_tags,
 };
-use crate::sessions::{Session, SessionOidcProvider, SessionTag};
+use crate::sessions::{Session, SessionClaims, SessionOidcProvider, SessionTag};
 
 const ASSUME_ROLE_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
 
@@ -225,7 +225,11 @@ fn build_session(
     };
     let provider = identity.provider;
     let seconds = session_seconds(request, role)?;
+    let claims =
+        SessionClaims::new(identity.audience.clone(), identity.claims.authentication_methods());
     let session = Session {
+        // Members of earlier releases would reject the token.
+        claims: Some(claims).filter(|_| context.view.cluster_version() >= IAM_CONDITIONS_VERSION),
         source_identity: request.source_identity().to_owned(),
         oidc_provider: Some(SessionOidcProvider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),

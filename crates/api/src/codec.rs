@@ -14,8 +14,17 @@ use crate::violations::Violations;
 /// `SerializationException` if the body is malformed, has a value of the wrong type, or repeats a
 /// field or map key. Otherwise `ValidationException`, which lists the violated constraints.
 pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
+    decode_adjusted(wire, body, &mut |_| {})
+}
+
+/// Like [`decode`], but `adjust` may change the message before it is validated.
+pub fn decode_adjusted<M: Message>(
+    wire: Wire,
+    body: &[u8],
+    adjust: &mut dyn FnMut(&mut M),
+) -> Result<M, Error> {
     let mut violations = Violations::new(wire);
-    let message = match wire {
+    let mut message = match wire {
         Wire::AwsJson if body.is_empty() => M::default(),
         Wire::AwsJson => {
             let mut json = serde_json::Deserializer::from_slice(body);
@@ -29,9 +38,12 @@ pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
         Wire::Proto => {
             let text = "The request body is not a valid message.";
             let malformed = |_| Error::new(ErrorCode::SerializationException, text);
-            return validate(M::decode(body).map_err(malformed)?);
+            let mut message = M::decode(body).map_err(malformed)?;
+            adjust(&mut message);
+            return validate(message);
         }
     };
+    adjust(&mut message);
     value::validate(&message, &mut violations);
     violations.finish().map(|()| message)
 }

@@ -18,7 +18,7 @@ mod xml;
 
 use std::fmt::Debug;
 
-pub use codec::{decode, encode, validate};
+pub use codec::{decode, decode_adjusted, encode, validate};
 pub use error::{Error, ErrorCode};
 pub use prost_types::Timestamp;
 pub use shape::{MemberShape, MessageShape, OperationShape};

@@ -82,7 +82,9 @@ fn iam_result_wrappers_match_the_model_and_empty_lists_are_emitted() {
 #[test]
 fn error_statuses_match_the_aws_service_models() {
     for (name, operation) in iam_model().iter().chain(&sts_model()) {
-        for (error, status) in operation["errors"].as_object().unwrap() {
+        // AssumeRole refuses every context assertion as unsupported.
+        let errors = operation["errors"].as_object().unwrap().iter();
+        for (error, status) in errors.filter(|(error, _)| *error != "InvalidContextAssertion") {
             let code = FaultCode::ALL.iter().find(|code| code.as_str() == error);
             let ours = code.map(|code| i64::from(code.http_status()));
             assert_eq!(ours, status.as_i64(), "{name}: {error}");
@@ -115,8 +117,16 @@ fn every_error_of_kms_has_a_code() {
     }
 }
 
-/// Members that are optional here, though the models require them.
-const MEMBERS_OPTIONAL_HERE: [&str; 1] = ["AssumeRoleWithWebIdentityRequest.RoleSessionName"];
+/// Members for IAM Identity Center and the sign-in to AWS's console, which Keystead does not have.
+const MEMBERS_ABSENT_HERE: [&str; 7] = [
+    "ContextProvider",
+    "IdentityCenterInstanceArn",
+    "IdentityStoreArn",
+    "IsTrustedIdentityPropagationEnabled",
+    "MaxSigninSessionDuration",
+    "ResetMaxSigninSessionDuration",
+    "TrustedIdentityPropagationContext",
+];
 
 /// Records every difference between a message and its entry in the model.
 fn compare_message(
@@ -127,7 +137,9 @@ fn compare_message(
 ) {
     let ours: BTreeSet<_> = message.members.iter().map(|member| member.name).collect();
     let theirs: BTreeSet<_> = members.as_object().unwrap().keys().map(String::as_str).collect();
-    for name in ours.symmetric_difference(&theirs) {
+    for name in
+        ours.symmetric_difference(&theirs).filter(|name| !MEMBERS_ABSENT_HERE.contains(name))
+    {
         found.push(format!("{}.{name}: on one side only", message.name));
     }
     let required: BTreeSet<_> = required
@@ -137,9 +149,7 @@ fn compare_message(
     for member in message.members {
         let place = format!("{}.{}", message.name, member.name);
         let Some(entry) = members.get(member.name) else { continue };
-        if !MEMBERS_OPTIONAL_HERE.contains(&place.as_str())
-            && member.required != required.contains(member.name)
-        {
+        if member.required != required.contains(member.name) {
             found.push(format!("{place}: required is {}", member.required));
         }
         if member.deprecated != (entry["deprecated"] == true) {

@@ -16,6 +16,7 @@ use crate::sts;
 use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, encode_form, json_string_field, send};
 
 /// A KMS and STS client. It finds its endpoint, Region and credentials the way AWS tools do.
+#[derive(Clone)]
 pub struct Client {
     endpoint: Uri,
     region: String,
@@ -34,6 +35,19 @@ impl Client {
         let credentials = Credentials::find(&endpoint).await?;
         let region = first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1".into());
         Ok(Self { endpoint, region, credentials })
+    }
+
+    /// Creates a client with the credentials of a profile, whatever the environment says.
+    pub fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
+        Ok(Self {
+            endpoint,
+            region: region.to_owned(),
+            credentials: Credentials::of_profile(profile)?,
+        })
+    }
+
+    pub fn region(&self) -> &str {
+        &self.region
     }
 
     /// Overrides the Region that requests are signed for, unless `region` is `None`.
@@ -88,10 +102,11 @@ impl Client {
                 self.endpoint
             );
         };
-        let (code, message) = (
-            json_string_field(&error, "__type").into(),
-            json_string_field(&error, "message").into(),
-        );
+        // Some services put a namespace before the code, and some write `Message`.
+        let code =
+            json_string_field(&error, "__type").rsplit('#').next().unwrap_or_default().into();
+        let message =
+            error["message"].as_str().unwrap_or(json_string_field(&error, "Message")).into();
         Err(ServiceError { code, message }.into())
     }
 
@@ -109,6 +124,13 @@ impl Client {
         let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
         let request = self.signed_request("sts", &content, body.into_bytes())?;
         sts::call_sts(&self.endpoint, request).await
+    }
+
+    /// Returns the id of the caller's account.
+    pub async fn account(&self) -> Result<String> {
+        let response = self.call_sts("GetCallerIdentity", &[]).await?;
+        sts::element_text(&String::from_utf8_lossy(response.body()), "Account")
+            .context("STS named no account")
     }
 
     fn json_request(

@@ -12,6 +12,7 @@ use crate::sts::RoleToAssume;
 use crate::transport::json_string_field;
 
 /// A long-term access key, or the temporary credentials of a session.
+#[derive(Clone)]
 pub struct Credentials {
     pub access_key_id: String,
     pub secret_access_key: Zeroizing<String>,
@@ -42,17 +43,24 @@ impl Credentials {
         }
         let name =
             non_empty_env_var("AWS_PROFILE").or_else(|| non_empty_env_var("AWS_DEFAULT_PROFILE"));
-        if let Some(found) = profile::read_profile(name.as_deref().unwrap_or("default"))? {
-            return Self::from_json(&found);
+        if let Some(name) = name {
+            return Self::of_profile(&name);
         }
-        match name {
-            Some(name) => bail!("the shared credentials file has no access key for profile {name}"),
+        match profile::read_profile("default")? {
+            Some(found) => Self::from_json(&found),
             None => bail!(
                 "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
                 or write the profile [default] to {}",
                 profile::credentials_path()?.display()
             ),
         }
+    }
+
+    /// Reads a profile of the shared credentials file.
+    pub fn of_profile(name: &str) -> Result<Self> {
+        let missing =
+            || format!("the shared credentials file has no access key for profile {name}");
+        Self::from_json(&profile::read_profile(name)?.with_context(missing)?)
     }
 
     /// Parses credentials in the output format of `credential_process`.

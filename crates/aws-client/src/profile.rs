@@ -1,5 +1,5 @@
-//! Profiles in the AWS shared credentials file. Writing a profile leaves the rest of the file
-//! unchanged, byte for byte.
+//! Profiles in the AWS shared credentials file. Writing a profile leaves the rest of the text
+//! unchanged. The file is written as UTF-8 without a byte order mark, which AWS tools need.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -94,7 +94,7 @@ pub fn credentials_path() -> Result<PathBuf> {
 }
 
 fn read_or_empty(path: &Path) -> Result<Zeroizing<String>> {
-    match fs::read_to_string(path) {
+    match keystead_text_file::read(path) {
         Ok(file) => Ok(Zeroizing::new(file)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Zeroizing::default()),
         Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
@@ -133,11 +133,7 @@ fn replace_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<St
 
 /// Returns the profile's name if the line is a section header.
 fn section_name(line: &str) -> Option<&str> {
-    line.trim_start_matches('\u{feff}')
-        .trim()
-        .strip_prefix('[')?
-        .split_once(']')
-        .map(|(name, _)| name.trim())
+    line.trim().strip_prefix('[')?.split_once(']').map(|(name, _)| name.trim())
 }
 
 /// Atomically replaces a file by one that only its owner can read.

@@ -37,7 +37,7 @@ impl RoleToAssume {
     }
 
     pub async fn assume_with_token_file(&self, path: &Path) -> Result<Value> {
-        let token = std::fs::read_to_string(path).map(Zeroizing::new);
+        let token = keystead_text_file::read(path).map(Zeroizing::new);
         let token = token.with_context(|| format!("read the token {}", path.display()))?;
         self.assume(token.trim()).await
     }
@@ -100,7 +100,7 @@ pub fn parse_credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<V
 }
 
 /// Returns the text of the first element named `name`.
-fn element_text(xml: &str, name: &str) -> Option<String> {
+pub(crate) fn element_text(xml: &str, name: &str) -> Option<String> {
     let mut tokens = Tokenizer::from(xml).map_while(Result::ok);
     tokens.find(|token| matches!(token, Token::ElementStart { local, .. } if *local == name))?;
     let mut content = String::new();

@@ -93,10 +93,20 @@ pub fn tls_config() -> Result<ClientConfig> {
     Ok(trusted_cas::client_config(bundle.transpose()?.unwrap_or_else(trusted_cas::from_system))?)
 }
 
+/// Returns a TLS configuration that trusts the system's CAs, and also those in `AWS_CA_BUNDLE`.
+pub fn tls_config_with_system_cas() -> Result<ClientConfig> {
+    let mut roots = trusted_cas::from_system();
+    if let Some(path) = std::env::var_os("AWS_CA_BUNDLE") {
+        roots.extend(read_ca_bundle(Path::new(&path))?.roots);
+    }
+    Ok(trusted_cas::client_config(roots)?)
+}
+
 fn read_ca_bundle(path: &Path) -> Result<RootCertStore> {
     let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {
+    let text = pem::normalise(&keystead_text_file::read_bytes(path).with_context(failed)?);
+    for certificate in CertificateDer::pem_slice_iter(&text) {
         let certificate = certificate.map_err(|error| anyhow!(pem::describe_error(&error)));
         roots.add(certificate.with_context(failed)?)?;
     }

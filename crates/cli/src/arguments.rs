@@ -141,3 +141,10 @@ pub struct AdminKeyArguments {
     #[arg(long)]
     pub key_id: String,
 }
+
+/// Parses a pair of an encryption context.
+pub fn parse_pair(text: &str) -> Result<(String, String), String> {
+    text.split_once('=')
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .ok_or_else(|| format!("{text:?} is not of the form name=value"))
+}

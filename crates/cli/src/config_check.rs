@@ -25,7 +25,7 @@ pub enum ConfigCommand {
 
 pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let config = Config::load(arguments.path())?;
-    switch_to_service_user(&config.data_dir);
+    switch_to_service_user(&config);
     // Check only seal files. Checking a PKCS#11 or KMS seal needs a cluster's wrapped root key.
     let missing = |path: &&Path| !path.exists();
     let files = config.seals.files.iter().map(PathBuf::as_path);
@@ -52,17 +52,19 @@ pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     print_line(&format!("{} is valid", arguments.path().display()))
 }
 
-/// If run as root, re-executes this command as the owner of the data directory. The service runs as
-/// that user, so the check then has the same access to files.
-fn switch_to_service_user(data_dir: &Path) {
-    let Ok(folder) = std::fs::metadata(data_dir) else { return };
+/// If run as root, re-executes this command as the owner of the data directory, or else of a seal
+/// file. The service runs as that user, so the check then has the same access to files.
+fn switch_to_service_user(config: &Config) {
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
-    if !is_root || folder.uid() == 0 {
-        return;
-    }
+    let paths = std::iter::once(&config.data_dir).chain(&config.seals.files);
+    let owned = paths.filter_map(|path| std::fs::metadata(path).ok()).find(|file| file.uid() != 0);
+    let Some(owned) = owned.filter(|_| is_root) else { return };
+    let user = owned.uid().to_string();
+    let has_name = Command::new("id").arg(&user).output().is_ok_and(|said| said.status.success());
     let mut again = Command::new("setpriv");
-    again.arg(format!("--reuid={}", folder.uid())).arg(format!("--regid={}", folder.gid()));
+    again.arg(format!("--reuid={user}")).arg(format!("--regid={}", owned.gid()));
+    again.arg(if has_name { "--init-groups" } else { "--clear-groups" });
     let program = std::env::current_exe().unwrap_or_else(|_| "keystead".into());
-    let failed = again.arg("--init-groups").arg(program).args(std::env::args_os().skip(1)).exec();
-    eprint_line(&format!("cannot check as user {}, only as root: setpriv: {failed}", folder.uid()));
+    let failed = again.arg(program).args(std::env::args_os().skip(1)).exec();
+    eprint_line(&format!("cannot check as user {user}, only as root: setpriv: {failed}"));
 }

@@ -1,11 +1,12 @@
 //! `keystead dev`: a local development node that needs no setup and has well-known credentials.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_config::{ExternalConfig, declared};
+use keystead_config::{ExternalConfig, declared, parse_address};
 use keystead_node::dev::{self, DevConfig, seed};
 use keystead_node::signals::ShutdownSignals;
 use keystead_region::accounts::NewAccount;
@@ -20,7 +21,7 @@ use crate::secret::harden_process;
 #[derive(Args)]
 pub struct DevArguments {
     /// Address to listen on for clients; port 0 selects a free port.
-    #[arg(long, default_value = "127.0.0.1:9470", value_name = "ADDR")]
+    #[arg(long, default_value = "127.0.0.1:9470", value_name = "ADDR", value_parser = parse_address)]
     listen: SocketAddr,
     /// Allow an address that other machines can reach; requests are not encrypted.
     #[arg(long)]
@@ -34,6 +35,15 @@ pub struct DevArguments {
     /// Region to serve; repeat for several Regions, which then share multi-Region keys.
     #[arg(long = "region", default_value = "us-east-1", value_name = "REGION")]
     regions: Vec<Region>,
+    /// Behave like an emulator: accept any credentials, time and Region; implies --share-iam with --ephemeral.
+    #[arg(long)]
+    lenient: bool,
+    /// Give all Regions the same users, roles, policies and sessions, as in AWS.
+    #[arg(long, requires = "ephemeral")]
+    share_iam: bool,
+    /// Let the web pages of this origin call the node, such as http://localhost:3000; may be repeated.
+    #[arg(long = "allow-origin", value_name = "ORIGIN", value_parser = dev::parse_origin)]
+    allowed_origins: Vec<String>,
     /// Account to create in every Region: ID or ID:ACCESS_KEY:SECRET.
     #[arg(
         long = "account",
@@ -70,9 +80,18 @@ fn load_config(arguments: DevArguments) -> Result<DevConfig> {
     let accounts = arguments.accounts.iter().chain(&seed.accounts);
     let accounts = accounts.map(seed::AccountSeed::to_new_account).collect::<Result<Vec<_>>>()?;
     let declared = arguments.apply.as_deref().map(declared::read).transpose()?;
+    let mut regions = arguments.regions;
+    if arguments.lenient && !arguments.ephemeral {
+        regions.extend(dev::stored_regions(&arguments.data_dir));
+    }
+    let mut seen = BTreeSet::new();
+    regions.retain(|region| seen.insert(region.clone()));
     Ok(DevConfig {
         data_dir: (!arguments.ephemeral).then_some(arguments.data_dir),
-        regions: arguments.regions,
+        regions,
+        is_lenient: arguments.lenient,
+        shares_iam: arguments.share_iam || (arguments.lenient && arguments.ephemeral),
+        allowed_origins: arguments.allowed_origins,
         keys: seed.to_keys(accounts.first().context("there is no account")?.account)?,
         accounts,
         declared_state: arguments.apply.zip(declared),

@@ -155,7 +155,8 @@ fn parse_material(
 }
 
 fn pkcs8_from_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
-    let Ok(key) = PrivatePkcs8KeyDer::from_pem_slice(content) else {
+    let text = Zeroizing::new(keystead_text_file::decode(content.to_vec()).unwrap_or_default());
+    let Ok(key) = PrivatePkcs8KeyDer::from_pem_slice(&text) else {
         bail!(
             "{name} contains no unencrypted PKCS#8 private key in PEM (BEGIN PRIVATE KEY) or DER; \
             convert it with `openssl pkcs8 -topk8 -nocrypt`"

@@ -12,17 +12,21 @@ mod cluster_creation;
 mod completions_and_man;
 mod config_check;
 mod credentials;
-mod deletion;
 mod dev;
 mod diagnose;
 mod erasure;
 mod explain;
+mod files;
+mod help;
 mod import;
+mod input_file;
 mod key;
 mod kubernetes;
 mod logging;
 mod login;
+mod migrate;
 mod output;
+mod output_file;
 mod region;
 mod repair;
 mod root_key;
@@ -30,6 +34,7 @@ mod seal;
 mod secret;
 mod server;
 mod service;
+mod signals;
 mod status;
 mod token;
 mod withdraw;
@@ -117,8 +122,14 @@ enum Command {
     /// Search, export and verify the audit trail.
     #[command(subcommand)]
     Audit(Box<audit::AuditCommand>),
-    /// Create, list, describe and use keys.
+    /// Encrypt a file of any size.
+    Encrypt(files::EncryptArguments),
+    /// Decrypt a file of `keystead encrypt` or of the AWS Encryption SDK.
+    Decrypt(files::DecryptArguments),
+    /// Create, list, change and use keys.
     Key(key::KeyArguments),
+    /// Recreate the keys of AWS KMS or of an emulator here, without their key material.
+    Migrate(migrate::MigrateArguments),
     /// Measure the throughput and latency of a cluster.
     Bench(bench::BenchArguments),
     /// Print temporary credentials for an OIDC token, in the format of `credential_process`.
@@ -198,7 +209,10 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::WhoCan(arguments) => explain::who_can(arguments).await,
             Command::Report(arguments) => explain::report(arguments).await,
             Command::Audit(command) => Box::pin(audit::run(*command)).await,
-            Command::Key(arguments) => key::run(arguments).await,
+            Command::Encrypt(arguments) => Box::pin(files::encrypt(arguments)).await,
+            Command::Decrypt(arguments) => Box::pin(files::decrypt(arguments)).await,
+            Command::Key(arguments) => Box::pin(key::run(arguments)).await,
+            Command::Migrate(arguments) => Box::pin(migrate::run(arguments)).await,
             Command::Bench(arguments) => Box::pin(bench::run(arguments)).await,
             Command::Credentials(arguments) => credentials::run(arguments).await,
             Command::Token(arguments) => token::run(arguments).await,
@@ -232,7 +246,7 @@ fn exit_with_clap_error(error: &clap::Error) -> ! {
 /// Parses the command line, or exits with the help, the version or an error.
 fn parse_arguments(commit: &str) -> Arguments {
     let version: &str = format!("{VERSION} (commit {commit})").leak();
-    let matches = Arguments::command().version(version).try_get_matches();
+    let matches = help::group_commands(Arguments::command().version(version)).try_get_matches();
     let arguments = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     arguments.unwrap_or_else(|error| exit_with_clap_error(&error))
 }
@@ -255,4 +269,21 @@ fn report_error(error: &anyhow::Error, failed: u8) -> ExitCode {
     );
     let refused = error.downcast_ref::<ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_main_help_has_every_command() {
+        let help = help::group_commands(Arguments::command()).render_help().to_string();
+        for command in Arguments::command().get_subcommands() {
+            assert_eq!(
+                help.matches(&format!("\n  {} ", command.get_name())).count(),
+                1,
+                "{command}"
+            );
+        }
+    }
 }

@@ -4,6 +4,7 @@ use std::io::Write;
 
 use anyhow::Result;
 use clap::ValueEnum;
+use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 /// How results are shown.
@@ -36,7 +37,7 @@ pub fn print_object(json: bool, value: &Value) -> Result<()> {
         Value::Object(members) if !json => {
             let width = members.keys().map(String::len).max().unwrap_or_default();
             members.iter().try_for_each(|(name, value)| {
-                print_line(&format!("{name:width$}  {}", format_cell(value)))
+                print_line(&format!("{name:width$}  {}", format_member(name, value)))
             })
         }
         other => print_line(&serde_json::to_string_pretty(other)?),
@@ -55,10 +56,9 @@ pub fn print_field(json: bool, response: &Value, name: &str) -> Result<()> {
 /// Prints rows as a table with aligned columns.
 pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
     let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|name| (*name).to_owned()).collect()];
-    cells.extend(
-        rows.iter()
-            .map(|row| columns.iter().map(|name| format_cell(&row[*name])).collect::<Vec<_>>()),
-    );
+    cells.extend(rows.iter().map(|row| {
+        columns.iter().map(|name| format_member(name, &row[*name])).collect::<Vec<_>>()
+    }));
     let widths: Vec<usize> = (0..columns.len())
         .map(|at| cells.iter().map(|row| row[at].chars().count()).max().unwrap_or_default())
         .collect();
@@ -68,6 +68,18 @@ pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
         print_line(padded.join("  ").trim_end())?;
     }
     Ok(())
+}
+
+/// Parses a timestamp of the AWS API: seconds since the epoch.
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
+pub fn parse_time(value: &Value) -> Option<UnixMillis> {
+    Some(UnixMillis((value.as_f64()?.max(0.0) * 1000.0) as u64))
+}
+
+/// Like [`format_cell`], but shows the API's timestamps as dates.
+fn format_member(name: &str, value: &Value) -> String {
+    let time = parse_time(value).filter(|_| name.ends_with("Date") || name == "ValidTo");
+    time.map_or_else(|| format_cell(value), |time| time.to_string())
 }
 
 /// Formats a value for a table, with control characters escaped.

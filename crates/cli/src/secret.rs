@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_config::redact;
+use keystead_crypto::seal::shares::Share;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_lifecycle::seals::{AutomaticSeals, SecretCollector, SecretError};
 use keystead_types::ClusterId;
@@ -29,7 +30,8 @@ impl SecretArguments {
         self.files.iter().map(|path| read_file(path))
     }
 
-    /// Reads the secrets from the files. Without files, prompts until an empty line is entered.
+    /// Reads the secrets from the files. Without files, prompts until an empty line is entered, or
+    /// reads standard input to its end.
     pub fn read_or_ask(&self) -> Result<Vec<Zeroizing<String>>> {
         let mut given: Vec<_> = self.read_files().collect::<Result<_>>()?;
         while !self.has_files()
@@ -110,15 +112,13 @@ pub fn warn(warnings: impl IntoIterator<Item: Display>) {
 }
 
 fn read_file(path: &Path) -> Result<Zeroizing<String>> {
-    let text = std::fs::read_to_string(path);
+    let text = keystead_text_file::read(path);
     let text = Zeroizing::new(text.with_context(|| format!("read {}", path.display()))?);
-    // Some editors begin a text with a byte order mark.
-    Ok(Zeroizing::new(
-        text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned(),
-    ))
+    Ok(Zeroizing::new(text.trim_end_matches(['\r', '\n']).to_owned()))
 }
 
-/// Prompts for a secret without echo. Without a terminal, reads a line of standard input.
+/// Prompts for a secret without echo. Without a terminal, reads the next line of standard input
+/// that is not empty.
 pub fn ask_secret(prompt: &str) -> Result<Zeroizing<String>> {
     let nothing = "there is neither a terminal nor a line on standard input to read a secret from";
     ask_optional_secret(prompt)?.context(nothing)
@@ -130,9 +130,16 @@ pub fn ask_optional_secret(prompt: &str) -> Result<Option<Zeroizing<String>>> {
         let typed = rpassword::prompt_password(prompt).context("ask for a secret")?;
         return Ok(Some(Zeroizing::new(typed)));
     }
-    let mut line = Zeroizing::new(String::new());
-    let read = stdin().lock().read_line(&mut line).context("read a secret")?;
-    Ok((read > 0).then(|| Zeroizing::new(line.trim_end_matches(['\r', '\n']).to_owned())))
+    for line in stdin().lock().lines() {
+        let line = Zeroizing::new(line.context("read a secret")?);
+        // A passphrase that was set from a pipe may have a byte order mark as its first character.
+        let unmarked = line.trim_start_matches('\u{feff}');
+        if !unmarked.trim().is_empty() {
+            let secret = if Share::parse(unmarked).is_ok() { unmarked } else { &line };
+            return Ok(Some(Zeroizing::new(secret.trim_end_matches('\r').to_owned())));
+        }
+    }
+    Ok(None)
 }
 
 /// Prompts for a new passphrase, twice if there is a terminal.

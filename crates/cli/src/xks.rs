@@ -42,7 +42,7 @@ pub struct XksArguments {
     #[arg(long, value_name = "FILE")]
     credentials: PathBuf,
     /// Address to listen on.
-    #[arg(long, default_value = "127.0.0.1:9475", value_name = "ADDR")]
+    #[arg(long, default_value = "127.0.0.1:9475", value_name = "ADDR", value_parser = keystead_config::parse_address)]
     listen: SocketAddr,
     /// PEM file with the certificate chain; read again when it changes.
     #[arg(long, requires = "tls_key", value_name = "FILE")]

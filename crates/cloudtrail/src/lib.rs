@@ -15,7 +15,7 @@ mod release;
 mod service;
 mod upkeep;
 
-pub use api::{Fault, TARGET_PREFIX, operation_of_target};
+pub use api::{TARGET_PREFIX, operation_of_target};
 pub use filter::Filter;
 pub use messages::SEARCH_OPERATION;
 pub use service::{CloudTrail, DeliveryOptions};

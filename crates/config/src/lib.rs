@@ -44,6 +44,7 @@ use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 pub use audit::AuditConfig;
 pub use external::ExternalConfig;
+pub use listen::parse_address;
 pub use outbound::outbound_proxy_from_env;
 pub use read::{is_plausible_path, parse_duration};
 pub use redacted_config::RedactedConfig;
@@ -155,7 +156,7 @@ impl Config {
     /// Reads a file, applies the environment variables and validates the result.
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
-        let text = std::fs::read_to_string(path).with_context(read)?;
+        let text = keystead_text_file::read(path).with_context(read)?;
         Self::parse(&text, env_var).with_context(read)
     }
 

@@ -1,6 +1,5 @@
 //! Reads settings from TOML and environment variables, parses units and detects misspelt names.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -83,12 +82,6 @@ impl SettingsReader {
         read.with_context(|| format!("{} = {text:?}", full_name(section, name))).map(Some)
     }
 
-    pub fn address(&self, section: &str, name: &str) -> Result<Option<SocketAddr>> {
-        self.parse_with(section, name, |text| {
-            text.parse().context("expected an address such as 127.0.0.1:9470")
-        })
-    }
-
     /// Returns a boolean, which is false by default.
     pub fn flag(&self, section: &str, name: &str) -> Result<bool> {
         match self.get(section, name) {
@@ -125,9 +118,7 @@ impl SettingsReader {
     }
 }
 
-/// Parses TOML, ignoring a byte order mark.
 pub fn parse_toml(text: &str) -> Result<Table> {
-    let text = text.trim_start_matches('\u{feff}');
     text.parse().map_err(|error: toml::de::Error| {
         // Report only the position. The full error quotes the line, which may contain a secret.
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();

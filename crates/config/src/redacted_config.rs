@@ -26,7 +26,7 @@ pub struct RedactedConfig {
 impl RedactedConfig {
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
-        let text = std::fs::read_to_string(path).with_context(read)?;
+        let text = keystead_text_file::read(path).with_context(read)?;
         let (mut settings, mut secrets) = (parse_toml(&text).with_context(read)?, Vec::new());
         apply_env_overrides(&mut settings, SETTINGS, env_var);
         settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut secrets));

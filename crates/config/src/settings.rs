@@ -32,7 +32,11 @@ pub const SETTINGS: &[Setting] = &[
     ("reads", "mode", "strict (default) or bounded"),
     ("reads", "bound", "maximum age of the state in bounded reads; default: 100ms"),
     ("proxies", "trusted", "addresses and CIDR ranges of trusted proxies"),
-    ("proxies", "protocol", "trusted proxies send the PROXY protocol, version 2; default: false"),
+    (
+        "proxies",
+        "protocol",
+        "trusted proxies send the PROXY protocol, version 1 or 2; default: false",
+    ),
     ("proxies", "forwarded", "trusted proxies send X-Forwarded-For; default: false"),
     ("outbound", "proxy", "HTTP proxy for HTTPS connections to other services; default: none"),
     ("outbound", "no_proxy", "domains, addresses and CIDR ranges that are reached without it"),

@@ -1,15 +1,16 @@
 //! Bindings to AWS-LC functions that `aws-lc-rs` does not offer: Ed25519ph, ML-DSA signatures over
-//! a precomputed message representative (mu), and the derivation of ML-KEM keys from a seed.
+//! a precomputed message representative (mu), SHAKE256, and ML-KEM keys from a seed.
 #![allow(unsafe_code)]
 
 use std::fmt;
 use std::ptr::{self, NonNull};
 
 use aws_lc_sys::{
-    CBS, CBS_init, ED25519ph_sign, ED25519ph_verify, EVP_PKEY, EVP_PKEY_CTX, EVP_PKEY_CTX_free,
-    EVP_PKEY_CTX_new, EVP_PKEY_free, EVP_PKEY_get_raw_private_key, EVP_PKEY_get_raw_public_key,
-    EVP_PKEY_sign, EVP_PKEY_sign_init, EVP_PKEY_verify, EVP_PKEY_verify_init,
-    EVP_parse_private_key, EVP_parse_public_key,
+    CBS, CBS_init, ED25519ph_sign_digest, ED25519ph_verify_digest, EVP_DigestFinalXOF,
+    EVP_DigestInit_ex, EVP_DigestUpdate, EVP_MD_CTX, EVP_MD_CTX_free, EVP_MD_CTX_new, EVP_PKEY,
+    EVP_PKEY_CTX, EVP_PKEY_CTX_free, EVP_PKEY_CTX_new, EVP_PKEY_free, EVP_PKEY_get_raw_private_key,
+    EVP_PKEY_get_raw_public_key, EVP_PKEY_sign, EVP_PKEY_sign_init, EVP_PKEY_verify,
+    EVP_PKEY_verify_init, EVP_parse_private_key, EVP_parse_public_key, EVP_shake256,
 };
 use zeroize::Zeroizing;
 
@@ -139,40 +140,32 @@ impl Drop for Context {
     }
 }
 
-/// Signs `message` with Ed25519ph and an empty context string (RFC 8032, section 5.1). AWS-LC
-/// hashes the message itself. `key` is the seed followed by the public key.
+/// Signs the SHA-512 digest of a message with Ed25519ph and an empty context string (RFC 8032,
+/// section 5.1). `key` is the seed followed by the public key.
 pub(crate) fn ed25519ph_sign(
     key: &[u8; 64],
-    message: &[u8],
+    digest: &[u8; 64],
 ) -> Result<[u8; ED25519_SIGNATURE_LEN], CryptoError> {
     let mut signature = [0; ED25519_SIGNATURE_LEN];
-    // SAFETY: `signature` and `key` have 64 bytes each, as the function requires. `message` is
-    // only read. The context pointer may be null because its length is 0.
+    // SAFETY: `signature`, `digest` and `key` have 64 bytes each, as the function requires. The
+    // context pointer may be null because its length is 0.
     let result = unsafe {
-        ED25519ph_sign(
-            signature.as_mut_ptr(),
-            message.as_ptr(),
-            message.len(),
-            key.as_ptr(),
-            ptr::null(),
-            0,
-        )
+        ED25519ph_sign_digest(signature.as_mut_ptr(), digest.as_ptr(), key.as_ptr(), ptr::null(), 0)
     };
     if result == 1 { Ok(signature) } else { Err(CryptoError::Library) }
 }
 
-/// Whether `signature` is a valid signature of `message`, as made by [`ed25519ph_sign`].
+/// Whether `signature` is a valid signature of `digest`, as made by [`ed25519ph_sign`].
 pub(crate) fn ed25519ph_verify(
     public_key: &[u8; 32],
-    message: &[u8],
+    digest: &[u8; 64],
     signature: &[u8; ED25519_SIGNATURE_LEN],
 ) -> bool {
-    // SAFETY: `public_key` has 32 bytes and `signature` has 64, as the function requires. All
+    // SAFETY: `public_key` has 32 bytes and the others have 64, as the function requires. All
     // inputs are only read. The context pointer may be null because its length is 0.
     let result = unsafe {
-        ED25519ph_verify(
-            message.as_ptr(),
-            message.len(),
+        ED25519ph_verify_digest(
+            digest.as_ptr(),
             signature.as_ptr(),
             public_key.as_ptr(),
             ptr::null(),
@@ -180,6 +173,42 @@ pub(crate) fn ed25519ph_verify(
         )
     };
     result == 1
+}
+
+/// SHAKE256 (FIPS 202) of an input that comes in parts.
+pub(crate) struct Shake256(NonNull<EVP_MD_CTX>);
+
+impl Shake256 {
+    pub(crate) fn new() -> Result<Self, CryptoError> {
+        // SAFETY: the function has no preconditions.
+        let context =
+            NonNull::new(unsafe { EVP_MD_CTX_new() }).map(Self).ok_or(CryptoError::Library)?;
+        // SAFETY: the context is valid, the algorithm is static, and the engine may be null.
+        let result =
+            unsafe { EVP_DigestInit_ex(context.0.as_ptr(), EVP_shake256(), ptr::null_mut()) };
+        if result == 1 { Ok(context) } else { Err(CryptoError::Library) }
+    }
+
+    pub(crate) fn update(&mut self, part: &[u8]) -> Result<(), CryptoError> {
+        // SAFETY: the context is initialised, and `part` is only read.
+        let result = unsafe { EVP_DigestUpdate(self.0.as_ptr(), part.as_ptr().cast(), part.len()) };
+        if result == 1 { Ok(()) } else { Err(CryptoError::Library) }
+    }
+
+    pub(crate) fn finish(self) -> Result<[u8; 64], CryptoError> {
+        let mut output = [0; 64];
+        // SAFETY: the context is initialised, and `output` has room for the given length.
+        let result =
+            unsafe { EVP_DigestFinalXOF(self.0.as_ptr(), output.as_mut_ptr(), output.len()) };
+        if result == 1 { Ok(output) } else { Err(CryptoError::Library) }
+    }
+}
+
+impl Drop for Shake256 {
+    fn drop(&mut self) {
+        // SAFETY: `new` allocated the context, and only this call frees it.
+        unsafe { EVP_MD_CTX_free(self.0.as_ptr()) }
+    }
 }
 
 /// Wraps a slice for AWS-LC. The result is valid only as long as the slice.
@@ -192,6 +221,8 @@ fn cbs(bytes: &[u8]) -> CBS {
 
 #[cfg(test)]
 mod tests {
+    use aws_lc_rs::digest::{SHA512, digest};
+
     use super::*;
 
     #[test]
@@ -202,11 +233,12 @@ mod tests {
         let signature = "98a70222f0b8121aa9d30f813d683f809e462b469c7ff87639499bb94e6dae41\
                          31f85042463c2a355a2003d062adf5aaa10b8c61e636062aaad11c2a26083406";
         let key = hex::decode([seed, public].concat()).unwrap().try_into().unwrap();
-        let signed = ed25519ph_sign(&key, b"abc").unwrap();
+        let hash = |text| digest(&SHA512, text).as_ref().try_into().unwrap();
+        let signed = ed25519ph_sign(&key, &hash(b"abc")).unwrap();
         assert_eq!(hex::encode(signed), signature);
         let public = hex::decode(public).unwrap().try_into().unwrap();
-        assert!(ed25519ph_verify(&public, b"abc", &signed));
-        assert!(!ed25519ph_verify(&public, b"abd", &signed));
+        assert!(ed25519ph_verify(&public, &hash(b"abc"), &signed));
+        assert!(!ed25519ph_verify(&public, &hash(b"abd"), &signed));
     }
 
     #[test]

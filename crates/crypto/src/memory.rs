@@ -105,6 +105,11 @@ pub struct HardeningFailure {
     cause: io::Error,
 }
 
+/// Disables core dumps in a command that holds a secret for a short time. Lowering a limit cannot fail.
+pub fn forbid_core_dumps() {
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+}
+
 /// Disables core dumps and debugger attachment, tries to lock memory, and raises the limit on open
 /// files. Call this first in `main`. Returns the protections that could not be enabled.
 pub fn harden_process() -> Vec<HardeningFailure> {

@@ -82,7 +82,7 @@ impl PublicKey {
                 Pkey::from_spki(&self.der)?.verify(message, signature)?
             }
             (ParsedKey::Signing(key), _) if algorithm == SigningAlgorithm::Ed25519PhSha512 => {
-                verify_ed25519ph(key, message, signature)
+                verify_ed25519ph(key, &ed25519ph_digest(message_type, message)?, signature)
             }
             (ParsedKey::Signing(key), MessageType::Raw) => {
                 key.verify_sig(message, signature).is_ok()
@@ -91,7 +91,9 @@ impl PublicKey {
                 let digest = import_digest(algorithm, message)?;
                 key.verify_digest_sig(&digest, signature).is_ok()
             }
-            (ParsedKey::MlKem(_), _) => return Err(OperationError::Unsupported),
+            (ParsedKey::MlKem(_), _) | (_, MessageType::PreHash) => {
+                return Err(OperationError::Unsupported);
+            }
         };
         if valid { Ok(()) } else { Err(OperationError::InvalidSignature) }
     }
@@ -228,7 +230,7 @@ pub(crate) fn import_digest(
     Digest::import_less_safe(message, hash).map_err(|_| OperationError::InvalidLength)
 }
 
-fn hash_algorithm(algorithm: SigningAlgorithm) -> Option<&'static digest::Algorithm> {
+pub(crate) fn hash_algorithm(algorithm: SigningAlgorithm) -> Option<&'static digest::Algorithm> {
     match algorithm {
         SigningAlgorithm::RsassaPkcs1V15Sha256
         | SigningAlgorithm::RsassaPssSha256
@@ -243,9 +245,21 @@ fn hash_algorithm(algorithm: SigningAlgorithm) -> Option<&'static digest::Algori
     }
 }
 
-fn verify_ed25519ph(key: &ParsedPublicKey, message: &[u8], signature: &[u8]) -> bool {
+/// Returns the digest that Ed25519ph signs. A `DIGEST` is hashed again, as in AWS.
+pub(crate) fn ed25519ph_digest(
+    message_type: MessageType,
+    message: &[u8],
+) -> Result<[u8; 64], OperationError> {
+    let digest = match message_type {
+        MessageType::PreHash => message.try_into(),
+        _ => digest::digest(&digest::SHA512, message).as_ref().try_into(),
+    };
+    digest.map_err(|_| OperationError::InvalidLength)
+}
+
+fn verify_ed25519ph(key: &ParsedPublicKey, digest: &[u8; 64], signature: &[u8]) -> bool {
     let (Some(public), Ok(signature)) = (key.as_ref().last_chunk(), signature.try_into()) else {
         return false;
     };
-    ffi::ed25519ph_verify(public, message, signature)
+    ffi::ed25519ph_verify(public, digest, signature)
 }

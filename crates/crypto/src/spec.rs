@@ -345,11 +345,13 @@ static ECC_SECG_P256K1: Spec = Spec {
     is_slow: false,
 };
 
+const PRE_HASH: MessageRule = MessageRule { message_type: MessageType::PreHash, length: Some(64) };
+
 static ECC_NIST_EDWARDS25519: Spec = Spec {
     key_spec: KeySpec::EccNistEdwards25519,
     usages: &[UsageAlgorithms::SignVerify(&[
         signing(SigningAlgorithm::Ed25519Sha512, &[RAW], 64),
-        signing(SigningAlgorithm::Ed25519PhSha512, &[digest_message(64)], 64),
+        signing(SigningAlgorithm::Ed25519PhSha512, &[RAW, digest_message(64), PRE_HASH], 64),
     ])],
     has_public_key: true,
     allows_data_key_pair: true,
@@ -395,7 +397,7 @@ macro_rules! ml_dsa {
                 $signature,
             )])],
             has_public_key: true,
-            allows_data_key_pair: false,
+            allows_data_key_pair: true,
             is_slow: false,
         }
     };

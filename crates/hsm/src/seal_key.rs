@@ -16,9 +16,9 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
-use std::{fs, io};
 
 use cryptoki::context::Pkcs11;
 use cryptoki::object::ObjectHandle;
@@ -164,7 +164,7 @@ impl Module {
 }
 
 fn read_pin(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
-    let bytes = Zeroizing::new(fs::read(path)?);
+    let bytes = Zeroizing::new(keystead_text_file::read_bytes(path)?);
     let pin = bytes.trim_ascii();
     if pin.is_empty() {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "there is no PIN in it"));

@@ -13,7 +13,7 @@ use keystead_region::throttle;
 use keystead_state::View;
 
 use crate::call::Call;
-use crate::operations::{Operation, Plan};
+use crate::operations::{Operation, Plan, SelectText};
 use crate::request_steps;
 use crate::service::Kms;
 
@@ -31,11 +31,24 @@ impl<M> From<M> for Input<M> {
 }
 
 impl<M: Message> Input<M> {
-    fn validate(self) -> Result<M, Error> {
-        match self {
-            Self::Message(message) => keystead_api::validate(message),
-            Self::Encoded(wire, body) => keystead_api::decode(wire, &body),
+    /// Validates the message, except for the field that `unchecked` selects.
+    fn validate(self, unchecked: Option<SelectText<M>>) -> Result<M, Error> {
+        let field = |message| unchecked.and_then(|select| select(message));
+        let mut set_aside = None;
+        let mut take = |message: &mut M| {
+            set_aside = unchecked.and_then(|select| select(message)).map(std::mem::take)
+        };
+        let mut message = match self {
+            Self::Message(mut message) => {
+                take(&mut message);
+                keystead_api::validate(message)?
+            }
+            Self::Encoded(wire, body) => keystead_api::decode_adjusted(wire, &body, &mut take)?,
+        };
+        if let Some((field, text)) = field(&mut message).zip(set_aside) {
+            *field = text;
         }
+        Ok(message)
     }
 }
 
@@ -48,8 +61,10 @@ impl Kms {
         input: impl Into<Input<O::Input>>,
     ) -> Reply<O::Output> {
         let input: Input<O::Input> = input.into();
-        let handler =
-            KmsHandler::<O, _> { kms: self, request, input: LazyLock::new(|| input.validate()) };
+        let unchecked =
+            O::UNCHECKED_IN_DEVELOPMENT.filter(|_| self.region.settings.development.is_some());
+        let input = LazyLock::new(move || input.validate(unchecked));
+        let handler = KmsHandler::<O, _> { kms: self, request, input };
         let mut event = request.audit_event(KMS_SOURCE, O::NAME, self.region.name());
         event.read_only = Some(O::READ_ONLY);
         let key_use = O::RULES.required_usage.map(|_| self.region.throttle.changes.begin_key_use());

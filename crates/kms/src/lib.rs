@@ -14,6 +14,7 @@ mod recipient;
 pub mod registry;
 mod request_steps;
 mod service;
+pub mod tagging;
 
 pub use invoke::Input;
 pub use service::{Kms, KmsOptions};

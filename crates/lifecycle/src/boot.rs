@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
-use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
 use keystead_crypto::seal::{self, Seal, SealError, WrappedRootKey};
 use keystead_raft::traits::{NoPeers, Store, Transport};
@@ -15,13 +14,9 @@ use keystead_raft::{
 };
 use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
-use keystead_region::materials::KeyAttributes;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
-use keystead_types::{
-    AccountId, AliasName, ClusterId, Incarnation, KeyId, KeyUsage, NodeId, Origin, Region,
-    UnixMillis,
-};
+use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
 use crate::diverged_state::DivergedStateArchive;
 
@@ -37,17 +32,6 @@ pub enum DataLocation {
 pub const DATABASE_DIR: &str = "db";
 /// The subdirectory of the data directory that holds the snapshots.
 pub const SNAPSHOTS_DIR: &str = "snapshots";
-
-/// A KMS key to create with a given id and given key material, as development nodes do.
-#[derive(Clone)]
-pub struct PredefinedKey {
-    pub account: AccountId,
-    pub id: KeyId,
-    pub material: Arc<KeyMaterial>,
-    pub usage: KeyUsage,
-    pub description: String,
-    pub aliases: Vec<AliasName>,
-}
 
 pub struct NodeSetup<'a> {
     pub region: &'a Region,
@@ -117,47 +101,6 @@ impl<'a> NodeSetup<'a> {
             Ok(server)
         })
     }
-}
-
-/// Creates a key and its aliases, unless the key exists.
-pub fn ensure_key(
-    server: &RegionServer,
-    new: PredefinedKey,
-) -> BoxFuture<'_, Result<(), RegionError>> {
-    Box::pin(async move {
-        let view = server.view();
-        if view.key(&new.id).is_some() {
-            return Ok(());
-        }
-        let (spec, usage) = (new.material.spec(), new.usage);
-        let of =
-            KeyAttributes { account: new.account, id: new.id, spec, usage, origin: Origin::AwsKms };
-        let material = server.wrap_material(&view, &of, &new.material)?;
-        let key = Some(new.id.into());
-        server
-            .propose_system_checked(command::Operation::CreateKey(proto::CreateKey {
-                key: key.clone(),
-                account: new.account.number(),
-                spec: spec.code().into(),
-                usage: usage.code().into(),
-                origin: Origin::AwsKms.code().into(),
-                description: new.description,
-                material: Some(material),
-                policy: keystead_policy::default_key_policy(new.account),
-                tags: std::collections::BTreeMap::new(),
-                policy_given: false,
-                lockout_check: None,
-                family: Vec::new(),
-                stored: None,
-            }))
-            .await?;
-        for name in new.aliases {
-            let (account, name, target) = (new.account.number(), name.to_string(), key.clone());
-            let alias = proto::CreateAlias { account, name, target };
-            server.propose_system_checked(command::Operation::CreateAlias(alias)).await?;
-        }
-        Ok(())
-    })
 }
 
 /// Reads the node's metadata: the cluster's identity and the wrapped root keys. Returns `None` if

@@ -96,8 +96,8 @@ impl ClientCaVerifier {
 /// Reads the CA certificates from a PEM file, which must contain at least one.
 pub fn read_ca_certificates(file: &Path) -> Result<RootCertStore, TlsError> {
     let refused = |cause: String| TlsError::InvalidCa { path: file.to_owned(), cause };
-    let bytes =
-        std::fs::read(file).map_err(|cause| TlsError::Read { path: file.to_owned(), cause })?;
+    let bytes = keystead_text_file::read_bytes(file)
+        .map_err(|cause| TlsError::Read { path: file.to_owned(), cause })?;
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&crate::pem::normalise(&bytes)) {
         let certificate =

@@ -4,6 +4,7 @@
 pub mod body;
 pub mod budget;
 pub mod cause;
+mod chain;
 pub mod client;
 pub mod client_certificate;
 mod delegate_async_write;

@@ -12,11 +12,13 @@ pub fn describe_error(error: &Error) -> String {
     }
 }
 
-/// Removes a byte order mark, and inserts missing line breaks between sections.
+/// Removes byte order marks, and inserts missing line breaks between sections.
 pub fn normalise(text: &[u8]) -> Vec<u8> {
     const JOINED_SECTIONS_MARKER: &[u8] = b"----------BEGIN ";
     const DASHES_LEN: usize = b"-----".len();
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    // Files that were joined have byte order marks in the middle.
+    let text = String::from_utf8_lossy(text).replace('\u{feff}', "");
+    let text = text.as_bytes();
     let mut normalise = Vec::with_capacity(text.len() + 8);
     let mut rest = text;
     while let Some(at) = rest

@@ -19,6 +19,7 @@ use rustls::{ServerConfig, SupportedProtocolVersion, version};
 use tokio::time::MissedTickBehavior;
 use zeroize::Zeroizing;
 
+use crate::chain;
 use crate::client_certificate::{ClientCaConfig, ClientCaVerifier};
 use crate::pem::normalise;
 use crate::tls_error::TlsError;
@@ -38,7 +39,7 @@ pub struct TlsIdentity {
 }
 
 impl TlsIdentity {
-    /// Loads the certificate chain (the server's certificate first), the private key (PKCS#8,
+    /// Loads the certificate chain (in any order), the private key (PKCS#8,
     /// PKCS#1 or SEC 1) and the CAs for client certificates. All files are PEM.
     ///
     /// # Errors
@@ -252,11 +253,14 @@ pub fn load_certified_key(
     }
     let private_key = PrivateKeyDer::from_pem_slice(&read_key_pem(key)?)
         .map_err(|cause| TlsError::InvalidKey { path: key.to_owned(), cause })?;
-    CertifiedKey::from_der(chain, private_key, provider).map_err(|cause| TlsError::KeyMismatch {
-        cert: cert.to_owned(),
-        key: key.to_owned(),
-        cause,
-    })
+    // The key may belong to the first certificate, although that is not the leaf.
+    CertifiedKey::from_der(chain::in_order(&chain), private_key.clone_key(), provider)
+        .or_else(|_| CertifiedKey::from_der(chain, private_key, provider))
+        .map_err(|cause| TlsError::KeyMismatch {
+            cert: cert.to_owned(),
+            key: key.to_owned(),
+            cause,
+        })
 }
 
 fn read_key_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
@@ -264,38 +268,17 @@ fn read_key_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     Ok(Zeroizing::new(normalise(&text)))
 }
 
-/// Returns the reasons why clients may reject the certificate in this file: it is outside its
-/// validity period, it is a CA certificate, or its chain is out of order.
+/// Returns the reasons why clients may reject the certificate in this file.
 pub fn certificate_warnings(cert: &Path) -> Result<Vec<String>, TlsError> {
     let text = normalise(&read(cert)?);
-    let chain: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
-    let chain: Vec<_> =
-        chain.iter().filter_map(|one| x509_parser::parse_x509_certificate(one).ok()).collect();
-    let mut warnings = Vec::new();
-    if let Some((_, own)) = chain.first()
-        && !own.validity().is_valid()
-    {
-        let (from, to) = (own.validity().not_before, own.validity().not_after);
-        warnings
-            .push(format!("{}: the certificate is valid from {from} to {to} only", cert.display()));
-    }
-    if chain.first().is_some_and(|(_, own)| own.is_ca()) {
-        warnings.push(format!(
-            "{}: this is the certificate of a CA; strict clients refuse it, so issue one for the node",
-            cert.display()
-        ));
-    }
-    if chain.windows(2).any(|pair| pair[0].1.issuer() != pair[1].1.subject()) {
-        warnings.push(format!(
-            "{}: the certificates are not in order; the server's must be first, then that of its issuer",
-            cert.display()
-        ));
-    }
-    Ok(warnings)
+    let found: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
+    let objections = chain::objections(&chain::in_order(&found));
+    Ok(objections.iter().map(|text| format!("{}: {text}", cert.display())).collect())
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(path).map_err(|cause| TlsError::Read { path: path.to_owned(), cause })
+    keystead_text_file::read_bytes(path)
+        .map_err(|cause| TlsError::Read { path: path.to_owned(), cause })
 }
 
 #[cfg(test)]

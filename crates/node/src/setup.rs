@@ -92,7 +92,7 @@ pub(crate) fn request_settings(config: &Config) -> Result<RequestSettings> {
         security: config.security,
         issuers: Issuers::new(&config.oidc_issuers)?,
         workloads: authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect(),
-        dev_faults: None,
+        development: None,
     })
 }
 

@@ -63,7 +63,7 @@ impl IssuerConfig {
     /// Checks that the key file is usable, if the keys come from a file.
     pub fn check_key_file(&self) -> Result<(), IssuerConfigError> {
         let KeySource::File(path) = &self.key_source else { return Ok(()) };
-        let read = std::fs::read(path).map_err(|error| error.to_string());
+        let read = keystead_text_file::read_bytes(path).map_err(|error| error.to_string());
         let keys = read.and_then(|text| {
             KeySet::parse(&text).ok_or_else(|| INVALID_KEY_SET_MESSAGE.to_owned())
         });
@@ -110,7 +110,9 @@ impl FetchConfig {
     /// Reads the bearer token to send, if one is configured.
     async fn read_token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token_file else { return Ok(None) };
-        let token = tokio::fs::read_to_string(path).await.map(Zeroizing::new);
+        let token = tokio::fs::read(path).await;
+        let token = token.and_then(|bytes| keystead_text_file::read_from(bytes.as_slice()));
+        let token = token.map(Zeroizing::new);
         let token = token.map_err(|error| format!("{}: {error}", path.display()))?;
         Ok(Some(Zeroizing::new(token.trim().to_owned())))
     }
@@ -419,7 +421,8 @@ impl Issuers {
         if metadata.len() > MAX_DOCUMENT_BYTES as u64 {
             return Err(format!("{} is too large", path.display()));
         }
-        let document = tokio::fs::read(path).await.map_err(failed)?;
+        let document =
+            tokio::fs::read(path).await.and_then(keystead_text_file::decode).map_err(failed)?;
         Ok(Some((document.into(), stamp)))
     }
 }

@@ -197,11 +197,8 @@ impl Claims {
     pub fn condition_values(&self, audience: &str) -> Vec<(String, String)> {
         let key = |name: &str| format!("{}:{name}", self.issuer);
         let mut list = vec![(key("aud"), audience.to_owned()), (key("sub"), self.subject.clone())];
-        if self.authorised_party.is_some() {
-            list.extend(self.audiences.iter().map(|audience| (key("oaud"), audience.clone())));
-        }
-        let references = self.all_claims.get("amr").and_then(Json::as_strings).unwrap_or_default();
-        list.extend(references.into_iter().map(|value| (key("amr"), value.to_owned())));
+        list.extend(self.audiences.iter().map(|audience| (key("oaud"), audience.clone())));
+        list.extend(self.authentication_methods().into_iter().map(|value| (key("amr"), value)));
         let plain =
             |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._/".contains(&b));
         let taken = |name: &str| {
@@ -215,6 +212,12 @@ impl Claims {
             list.extend(value.as_str().map(|text| (key(name), text.to_owned())));
         }
         list
+    }
+
+    /// Returns the values of the claim `amr`.
+    pub fn authentication_methods(&self) -> Vec<String> {
+        let methods = self.all_claims.get("amr").and_then(Json::as_strings).unwrap_or_default();
+        methods.into_iter().map(str::to_owned).collect()
     }
 
     fn allowed_roles(&self) -> Result<Option<Vec<String>>, TokenError> {

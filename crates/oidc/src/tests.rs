@@ -221,7 +221,8 @@ fn claims_with_colliding_names_do_not_become_condition_keys() {
     };
     let key = |name: &str, value: &str| (format!("idp.example.com:{name}"), value.to_owned());
     let iss = key("iss", "https://idp.example.com");
-    assert_eq!(conditions(&claims()), [key("aud", "us"), key("sub", "alice"), iss.clone()]);
+    let plain = [key("aud", "us"), key("sub", "alice"), key("oaud", "us"), iss.clone()];
+    assert_eq!(conditions(&claims()), plain);
     let mut many = claims();
     for (name, value) in [
         ("SUB", json!("boss")),

@@ -1,6 +1,6 @@
 //! The transport of signed messages to peers.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use futures::future::BoxFuture;
 use keystead_region::error::RegionError;
@@ -30,44 +30,48 @@ pub trait RegionTransport: Send + Sync {
 }
 
 /// A transport between Regions in the same process.
+#[derive(Default)]
 pub struct LocalRegionTransport {
-    regions: Vec<Weak<PeerExchange>>,
+    regions: Mutex<Vec<Weak<PeerExchange>>>,
 }
 
 impl LocalRegionTransport {
     pub fn new(regions: &[Arc<PeerExchange>]) -> Self {
-        Self { regions: regions.iter().map(Arc::downgrade).collect() }
+        Self { regions: Mutex::new(regions.iter().map(Arc::downgrade).collect()) }
     }
 
-    /// Makes the Regions of one process peers of each other, unless they already are.
-    pub fn connect(regions: &[Arc<PeerExchange>]) -> BoxFuture<'_, Result<(), RegionError>> {
+    /// Adds a Region, and makes it and the earlier ones peers of each other, unless they already are.
+    pub fn connect<'a>(
+        self: &'a Arc<Self>,
+        new: &'a Arc<PeerExchange>,
+    ) -> BoxFuture<'a, Result<(), RegionError>> {
         Box::pin(async move {
-            let transport: Arc<dyn RegionTransport> = Arc::new(Self::new(regions));
-            let servers = || regions.iter().map(|exchange| exchange.region());
-            for exchange in regions {
-                exchange.set_transport(Arc::clone(&transport));
-                let region = exchange.region();
-                for peer in servers().filter(|peer| peer.name() != region.name()) {
-                    let identity = ensure_region_identity(peer).await?;
-                    let cluster = peer.view().cluster_id().ok_or(RegionError::NotInitialised)?;
-                    let (authority, endpoints) = (Vec::new(), Vec::new());
-                    let name = peer.name().clone();
-                    let peer = NewRegionPeer {
-                        region: name,
-                        cluster,
-                        public_keys: identity,
-                        ca_certificate: authority,
-                        endpoints,
-                    };
-                    add_peer(region, peer).await?;
-                }
+            let earlier = self.regions();
+            self.regions.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(new));
+            new.set_transport(self.clone());
+            let pairs = earlier.iter().flat_map(|other| [(new, other), (other, new)]);
+            for (one, other) in pairs.collect::<Vec<_>>() {
+                let (region, peer) = (one.region(), other.region());
+                let peer = NewRegionPeer {
+                    region: peer.name().clone(),
+                    public_keys: ensure_region_identity(peer).await?,
+                    cluster: peer.view().cluster_id().ok_or(RegionError::NotInitialised)?,
+                    ca_certificate: Vec::new(),
+                    endpoints: Vec::new(),
+                };
+                add_peer(region, peer).await?;
             }
             Ok(())
         })
     }
 
+    fn regions(&self) -> Vec<Arc<PeerExchange>> {
+        let regions = self.regions.lock().unwrap_or_else(PoisonError::into_inner);
+        regions.iter().filter_map(Weak::upgrade).collect()
+    }
+
     fn find(&self, peer: &RegionPeer) -> Result<Arc<PeerExchange>, ExchangeError> {
-        let mut regions = self.regions.iter().filter_map(Weak::upgrade);
+        let mut regions = self.regions().into_iter();
         let found = regions.find(|exchange| *exchange.region().name() == peer.region);
         found.ok_or_else(|| ExchangeError::Peer(format!("{} is not served here", peer.region)))
     }

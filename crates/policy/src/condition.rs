@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
+use crate::kind::Kind;
 use crate::pattern::{Pattern, Syntax};
 use crate::rules::{ParseOptions, RulesVersion};
 use crate::value::{self, Decimal};
@@ -66,6 +67,10 @@ enum Relation {
 /// An ARN pattern: either `*`, or one pattern for each of the six ARN sections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ArnPattern(Vec<Pattern>);
+
+fn is_overly_permissive(quantifier: Quantifier, key: &str) -> bool {
+    quantifier == Quantifier::ForAll && condition_keys::rejects_for_all_values(key)
+}
 
 /// The comparison that an operator performs, ignoring `ForAllValues:`, `IfExists` and the like.
 #[derive(Debug, Clone, Copy)]
@@ -151,7 +156,8 @@ impl Condition {
             Some(name) => (name, true),
             None => (rest, false),
         };
-        if quantifier == Quantifier::ForAll && condition_keys::rejects_for_all_values(key) {
+        let is_strict = language.kind == Kind::Key || language.rules == RulesVersion::Version8;
+        if is_strict && is_overly_permissive(quantifier, key) {
             return at.reject(Reason::OverlyPermissive);
         }
         let predicate = if operator == "Null" {
@@ -163,6 +169,11 @@ impl Condition {
         let lowercase_key = key.to_lowercase();
         let (operator, key) = (operator.to_owned(), key.to_owned());
         Ok(Self { operator, key, lowercase_key, quantifier, if_exists, predicate })
+    }
+
+    /// Whether a key policy must not have this condition.
+    pub(crate) fn is_overly_permissive(&self) -> bool {
+        is_overly_permissive(self.quantifier, &self.key)
     }
 
     /// Evaluates the condition. If a policy value uses a variable that has no value, it matches

@@ -192,7 +192,7 @@ pub(crate) fn default_counts_as_null(name: &str) -> bool {
         .any(|key| key.eq_ignore_ascii_case(name))
 }
 
-/// Whether a policy must not use `ForAllValues` with this key, as that would be overly permissive.
+/// Whether a key policy must not use `ForAllValues` with this key, as that is overly permissive.
 pub(crate) fn rejects_for_all_values(name: &str) -> bool {
     ["kms:EncryptionContext:", "aws:RequestTag/"].iter().any(|family| {
         name.get(..family.len()).is_some_and(|start| start.eq_ignore_ascii_case(family))

@@ -62,6 +62,25 @@ impl Document {
             || document.principals().any(NamedPrincipal::is_federated_user)
     }
 
+    /// Whether `text` is valid now, but the release with cluster version 9 cannot parse it. That
+    /// release applies the limits of `ForAllValues` in key policies to all kinds.
+    pub fn is_rejected_by_version9(kind: Kind, text: &str) -> bool {
+        Self::parse(kind, text).is_ok_and(|document| {
+            let mut conditions = document.statements.iter().flat_map(|one| &one.conditions);
+            conditions.any(Condition::is_overly_permissive)
+        })
+    }
+
+    /// Rejects what IAM does not accept in a new policy, although earlier releases stored it.
+    pub fn check_new(&self) -> Result<(), PolicyError> {
+        let is_negated = |one: &Statement| one.principals.as_ref().is_some_and(|it| it.negated);
+        match self.statements.iter().position(is_negated).filter(|_| self.kind == Kind::Trust) {
+            Some(index) => (JsonPath::Root.field("Statement").item(index).field("NotPrincipal"))
+                .reject(Reason::ForbiddenElement("a trust policy cannot have NotPrincipal")),
+            None => Ok(()),
+        }
+    }
+
     /// Parses a policy under `rules`, which may be those of an older release.
     pub fn parse_with_rules(
         rules: RulesVersion,

@@ -86,7 +86,11 @@ impl RegionServer {
                     || on_keys.map(|_| CommandAudit { node_id: node.0, ..CommandAudit::default() });
                 command.audit = record.map(|record| record.to_command_audit(node)).or_else(bare);
             }
-            let applied = self.send(command).await?;
+            let applied =
+                match self.settings.development.as_ref().and_then(|it| it.shared_iam.as_ref()) {
+                    Some(iam) => iam.propose(self, command).await?,
+                    None => self.send(command).await?,
+                };
             record.iter().for_each(|record| record.note_outcome(&applied.outcome, carries));
             if let Some((before, operation)) = unrecorded {
                 self.note_key_events(&before, &operation, &applied.outcome);
@@ -125,7 +129,7 @@ impl RegionServer {
         Some((next, applied.outcome.result?))
     }
 
-    async fn send(&self, command: Command) -> Result<AppliedCommand, Error> {
+    pub(crate) async fn send(&self, command: Command) -> Result<AppliedCommand, Error> {
         match self.node().propose(command).await {
             Ok((outcome, index)) => Ok(AppliedCommand { outcome, index }),
             Err(ProposeError::Diverged) => Err(unavailable_error(&Unavailable::Diverged)),
@@ -155,7 +159,7 @@ impl RegionServer {
         self.propose(self.system_command(operation)?).await
     }
 
-    fn system_command(&self, operation: command::Operation) -> Result<Command, Error> {
+    pub(crate) fn system_command(&self, operation: command::Operation) -> Result<Command, Error> {
         Ok(Command {
             // The id makes retries safe during a leader election.
             request_id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),

@@ -1,7 +1,7 @@
 //! One Region: its Raft node, keyring, caches and settings. A process may serve several Regions,
 //! which share nothing.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Instant;
 
 use keystead_api::{Error, ErrorCode, messages};
@@ -13,7 +13,7 @@ use keystead_net::workloads::WorkloadMapping;
 use keystead_oidc::Issuers;
 use keystead_raft::{Node, Unavailable};
 use keystead_state::{AccessKey, IdentityUse, Key, KeyUse, Outcome, View};
-use keystead_types::{KeyArn, KeyId, Region};
+use keystead_types::{AccountId, KeyArn, KeyId, Region};
 use zeroize::Zeroizing;
 
 use crate::faults::Faults;
@@ -55,9 +55,32 @@ pub struct RequestSettings {
     pub issuers: Issuers,
     /// The mapping from SPIFFE workloads to roles.
     pub workloads: Vec<WorkloadMapping>,
-    /// Injected faults. Set only on development nodes. If it is set, CreateKey also lets tests
-    /// choose the key id and the key material.
-    pub dev_faults: Option<Arc<Faults>>,
+    pub development: Option<DevSettings>,
+}
+
+/// What only development nodes have. On them, CreateKey lets tests choose the id and the material.
+pub struct DevSettings {
+    pub faults: Arc<Faults>,
+    /// Set on a lenient node: it checks no signature, and takes an unknown caller for the root of
+    /// this account.
+    pub lenient_account: Option<AccountId>,
+    pub shared_iam: Option<Arc<SharedIam>>,
+}
+
+/// One IAM for all Regions of a process. The home Region serves IAM and STS, and authenticates all
+/// callers. The others get copies of its changes, with which they authorise.
+#[derive(Default)]
+pub struct SharedIam {
+    pub(crate) home: OnceLock<Weak<RegionServer>>,
+    pub(crate) region_names: Mutex<Vec<Region>>,
+    pub(crate) copies: tokio::sync::Mutex<IamCopies>,
+}
+
+#[derive(Default)]
+pub(crate) struct IamCopies {
+    pub regions: Vec<Weak<RegionServer>>,
+    /// All changes so far, for Regions that come later.
+    pub changes: Vec<keystead_state::proto::command::Operation>,
 }
 
 pub struct AppliedCommand {

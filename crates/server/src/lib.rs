@@ -14,7 +14,7 @@ mod readiness;
 mod served_region;
 
 pub use explain::{ReinterpretedStatement, reinterpreted_statements};
-pub use front::{Frontend, FrontendOptions, is_from_web_page, serve_sealed_until};
+pub use front::{Frontend, FrontendOptions, RegionSource, is_from_web_page, serve_sealed_until};
 pub use monitoring_port::MonitoringPort;
 pub use readiness::Readiness;
 pub use served_region::{RegionOptions, ServedRegion};

@@ -128,6 +128,19 @@ pub struct ErrorCodes {
 }
 
 impl Rejection {
+    /// Whether this happens to tests that were written for an emulator, which checks no signature.
+    pub fn is_usual_in_test_suites(&self) -> bool {
+        matches!(
+            self,
+            Self::InvalidToken
+                | Self::SignatureMismatch
+                | Self::WrongRegion
+                | Self::Expired { .. }
+                | Self::NotYetCurrent { .. }
+                | Self::HeaderNotSigned(_)
+        )
+    }
+
     pub fn protocol_codes(&self) -> ErrorCodes {
         let (code, fault) = (self.code(), FaultCode::from(self.code()));
         ErrorCodes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }

@@ -105,8 +105,8 @@ impl HttpClient for CollectorClient {
 }
 
 fn read_headers(path: &Path) -> Result<HeaderMap, CollectorError> {
-    let text = std::fs::read_to_string(path).map_err(CollectorError::HeadersFile)?;
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    let text = keystead_text_file::read(path).map_err(CollectorError::HeadersFile)?;
+    let lines = (1..).zip(text.lines().map(str::trim));
     lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
         .map(|(number, line)| {

@@ -275,6 +275,8 @@ aws_enum!(
         Digest = 2, "DIGEST";
         /// ML-DSA's message representative mu (FIPS 204, algorithm 7, line 6).
         ExternalMu = 3, "EXTERNAL_MU";
+        /// The SHA-512 digest of a message, which Ed25519ph does not hash again.
+        PreHash = 4, "PRE_HASH";
     }
 );
 

@@ -33,7 +33,7 @@ test("a failed start has the reason", async () => {
   await assert.rejects(new KeysteadContainer().withSeed("bad.toml").start(), /misspelt/);
 });
 
-test("the LocalStack module", async (context) => {
+test("the LocalStack module with an entry point", async (context) => {
   const stack = await new LocalstackContainer("keystead:latest")
     .withEntrypoint(["docker-entrypoint.sh"])
     .start();

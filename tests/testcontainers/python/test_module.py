@@ -43,12 +43,6 @@ def test_a_failed_start_has_the_reason(tmp_path):
         pass
 
 
-def test_the_localstack_module():
-    stack = LocalStackContainer("keystead:latest", entrypoint="docker-entrypoint.sh")
-    with stack.with_env("AWS_ACCESS_KEY_ID", "test"):
-        kms = stack.get_client("kms", aws_access_key_id="test")
-        assert ":us-west-1:" in kms.create_key()["KeyMetadata"]["Arn"]
-        sts = stack.get_client("sts", aws_access_key_id="test")
-        assert sts.get_caller_identity()["Account"] == "000000000000"
-        iam = stack.get_client("iam", aws_access_key_id="test")
-        assert iam.create_user(UserName="ada")["User"]["Arn"].endswith(":user/ada")
+def test_the_localstack_module_with_an_entry_point():
+    with LocalStackContainer("keystead:latest", entrypoint="docker-entrypoint.sh") as stack:
+        assert ":us-west-1:" in stack.get_client("kms").create_key()["KeyMetadata"]["Arn"]

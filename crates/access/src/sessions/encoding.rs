@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 use keystead_types::{AccountId, UnixMillis};
 
-use super::{Session, SessionHolder, SessionOidcProvider, SessionTag, SourceAccessKey, ViaService};
+use super::{
+    Session, SessionClaims, SessionHolder, SessionOidcProvider, SessionTag, SourceAccessKey,
+    ViaService,
+};
 
 const VERSION: u8 = 1;
 
@@ -23,12 +26,15 @@ const CHAINED_FLAG: u8 = 1;
 
 const VIA_SERVICE_FLAG: u8 = 2;
 
+const CLAIMS_FLAG: u8 = 4;
+
 const TRANSITIVE_FLAG: u8 = 1;
 
 /// Encodes a session. Returns `None` if a field is too long for the format.
 pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
     let flags = if session.chained { CHAINED_FLAG } else { 0 }
-        | if session.via_service.is_some() { VIA_SERVICE_FLAG } else { 0 };
+        | if session.via_service.is_some() { VIA_SERVICE_FLAG } else { 0 }
+        | if session.claims.is_some() { CLAIMS_FLAG } else { 0 };
     let mut content = vec![VERSION, flags];
     content.extend_from_slice(&session.id);
     content.extend_from_slice(&session.account.number().to_be_bytes());
@@ -69,6 +75,11 @@ pub(super) fn encode(session: &Session) -> Option<Vec<u8>> {
         write_string(&mut content, via.service.as_str())?;
         write_source_access_key(&mut content, &via.access_key)?;
     }
+    if let Some(SessionClaims { audience, methods }) = &session.claims {
+        write_string(&mut content, audience)?;
+        content.push(u8::try_from(methods.len()).ok()?);
+        methods.iter().try_for_each(|method| write_string(&mut content, method))?;
+    }
     content.extend_from_slice(&encode_policies_and_tags(session)?);
     Some(content)
 }
@@ -106,7 +117,7 @@ fn write_string(content: &mut Vec<u8>, text: &str) -> Option<()> {
 pub(super) fn decode(content: &[u8]) -> Option<Session> {
     let mut rest = Reader(content);
     let [VERSION, flags] = rest.read_array()? else { return None };
-    let chained = parse_flag(flags & !VIA_SERVICE_FLAG, CHAINED_FLAG)?;
+    let chained = parse_flag(flags & !(VIA_SERVICE_FLAG | CLAIMS_FLAG), CHAINED_FLAG)?;
     let id = rest.read_array()?;
     let account = AccountId::from_number(rest.read_u64()?)?;
     let (issued_at, replicated_issue_time, expires_at) =
@@ -149,6 +160,14 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
             Some(ViaService { service, access_key: issuer })
         }
     };
+    let claims = match flags & CLAIMS_FLAG {
+        0 => None,
+        _ => {
+            let audience = rest.read_string()?.to_owned();
+            let methods = (0..rest.read_u8()?).map(|_| rest.read_string().map(str::to_owned));
+            Some(SessionClaims { audience, methods: methods.collect::<Option<_>>()? })
+        }
+    };
     let inline_policy = rest.read_string()?.to_owned();
     let managed_policies =
         (0..rest.read_u8()?).map(|_| rest.read_string()?.parse().ok()).collect::<Option<_>>()?;
@@ -170,6 +189,7 @@ pub(super) fn decode(content: &[u8]) -> Option<Session> {
         source_identity,
         oidc_provider,
         subject,
+        claims,
         inline_policy,
         managed_policies,
         tags,

@@ -43,12 +43,36 @@ pub struct Session {
     pub oidc_provider: Option<SessionOidcProvider>,
     /// The subject of the OIDC provider's token; empty without a provider.
     pub subject: String,
+    /// More claims of that token. Chained sessions and those of earlier releases have none.
+    pub claims: Option<SessionClaims>,
     /// The text of the inline session policy; empty if there is none.
     pub inline_policy: String,
     pub managed_policies: Vec<PolicyId>,
     pub tags: BTreeMap<String, SessionTag>,
     /// Set in a forward access session, which a service uses on behalf of the session's holder.
     pub via_service: Option<ViaService>,
+}
+
+/// The claims of an OIDC token that stay available as condition keys, besides the subject.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SessionClaims {
+    pub audience: String,
+    /// The claim `amr`.
+    pub methods: Vec<String>,
+}
+
+impl SessionClaims {
+    const MAX_METHODS: usize = 16;
+    const MAX_METHOD_BYTES: usize = 512;
+
+    /// Leaves out all methods if they do not fit into a session token.
+    pub fn new(audience: String, mut methods: Vec<String>) -> Self {
+        let bytes: usize = methods.iter().map(String::len).sum();
+        if methods.len() > Self::MAX_METHODS || bytes > Self::MAX_METHOD_BYTES {
+            methods.clear();
+        }
+        Self { audience, methods }
+    }
 }
 
 /// A service that acts on behalf of a principal.

@@ -21,8 +21,8 @@ pub const MAX_PACKED_POLICY_BYTES: usize = 4096;
 const AAD: &[u8] = b"session token";
 
 /// The maximum length of a token in base64 characters, without [`PADDING`]. Besides the policies
-/// and tags, a token holds fewer than 1,280 bytes.
-pub const MAX_TOKEN_LEN: usize = (MAX_PACKED_POLICY_BYTES + 1280) * 4 / 3;
+/// and tags, a token holds fewer than 3,072 bytes.
+pub const MAX_TOKEN_LEN: usize = (MAX_PACKED_POLICY_BYTES + 3072) * 4 / 3;
 
 /// The temporary credentials of a session.
 pub struct Credentials {
@@ -102,7 +102,7 @@ mod tests {
 
     use super::*;
     use crate::sessions::{
-        SessionHolder, SessionOidcProvider, SessionTag, SourceAccessKey, ViaService,
+        SessionClaims, SessionHolder, SessionOidcProvider, SessionTag, SourceAccessKey, ViaService,
     };
 
     fn keyring() -> Keyring {
@@ -126,6 +126,7 @@ mod tests {
             source_identity: "alice".to_owned(),
             oidc_provider: None,
             subject: String::new(),
+            claims: None,
             inline_policy: "{}".to_owned(),
             managed_policies: vec!["ANPAQ3EGVXKZ7N2YH5W40".parse().unwrap()],
             tags: BTreeMap::from([
@@ -161,7 +162,9 @@ mod tests {
         let plain =
             Session { source_access_key: None, chained: false, ..session(SessionHolder::Root) };
         let subject = "system:serviceaccount:a:b".to_owned();
-        let federated = Session { oidc_provider: longest_provider(), subject, ..role_session() };
+        let claims = Some(SessionClaims::new("app".into(), vec!["pwd".into(), "mfa".into()]));
+        let federated =
+            Session { oidc_provider: longest_provider(), subject, claims, ..role_session() };
         for session in [role_session(), session(user), plain, federated, forwarded_session()] {
             let made = issue_credentials(&keyring, &session).unwrap();
             let (opened, secret) = decrypt(&keyring, &made.token).unwrap().unwrap();
@@ -220,7 +223,8 @@ mod tests {
         if let SessionHolder::Role { session, .. } = &mut session.holder {
             *session = name.parse().unwrap();
         }
-        session.source_identity = name;
+        session.source_identity = "x".repeat(256);
+        session.claims = Some(SessionClaims::new("𝐚".repeat(255), vec!["m".repeat(32); 16]));
         (session.oidc_provider, session.subject) = (longest_provider(), "s".repeat(255));
         let rest = session.packed_policy_len().unwrap() - session.inline_policy.len();
         session.inline_policy = "x".repeat(MAX_PACKED_POLICY_BYTES - rest);

@@ -161,6 +161,10 @@ pub fn reserved_tag() -> Fault {
     invalid_input("Tag keys that start with 'aws:' are reserved.")
 }
 
+pub fn reserved_session_tag() -> Fault {
+    Fault::new(duplicate_session_tags().code(), "Tag keys that start with 'aws:' are reserved.")
+}
+
 /// The request parameter called `member`, such as `userName`, holds an invalid name.
 pub fn invalid_name(member: &str) -> Fault {
     Fault::new(

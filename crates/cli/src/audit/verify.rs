@@ -1,6 +1,5 @@
 //! `keystead audit verify`, `prove`, `key` and `checkpoints`.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -18,9 +17,6 @@ use super::source::Source;
 use crate::arguments::RegionArguments;
 use crate::output::{self, OutputFormat, print_escaped};
 use crate::secret::eprint_line;
-
-/// No proof and no list of one node's checkpoints is larger.
-const MAX_FILE_BYTES: u64 = 4 << 20;
 
 #[derive(Args)]
 pub struct VerifyArguments {
@@ -228,11 +224,9 @@ fn check_proof(path: &Path, verifier: &Verifier) -> Result<()> {
 
 /// Reads a text file as editors and mail programs may have saved it.
 fn read_text(path: &Path) -> Result<String> {
-    let mut text = String::new();
-    let read = std::fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text));
-    read.with_context(|| format!("read {}", path.display()))?;
-    Ok(text.trim_start_matches('\u{feff}').trim_start().replace("\r\n", "\n"))
+    let text =
+        keystead_text_file::read(path).with_context(|| format!("read {}", path.display()))?;
+    Ok(text.trim_start().replace("\r\n", "\n"))
 }
 
 fn read_verifier(key: &str) -> Result<Verifier> {

@@ -12,10 +12,10 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, value_parser};
 use keystead_aws_client::{Client, json_string_field};
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use crate::output::OutputFormat;
+use crate::signals;
 use load::Load;
 use workload::Operation;
 
@@ -68,7 +68,7 @@ pub async fn run(arguments: BenchArguments) -> Result<()> {
         clients.push(Arc::new(Client::from_environment(endpoint).await?));
     }
     // Listen before a key exists, so that no signal leaves it behind.
-    let interrupted = listen_for_signals()?;
+    let interrupted = signals::listen()?;
     if let Some(key) = &arguments.key {
         let algorithm = arguments.operation.algorithm_of(&clients[0], key).await;
         return measure(&arguments, &clients, key, algorithm, interrupted).await;
@@ -141,17 +141,4 @@ async fn call_any(
         }
     }
     last.call(operation, input).await.map(drop)
-}
-
-fn listen_for_signals() -> Result<impl Future<Output = ()>> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut hangup = signal(SignalKind::hangup())?;
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hangup.recv() => {}
-        }
-    })
 }

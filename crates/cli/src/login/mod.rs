@@ -40,7 +40,7 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;
     let read_secret = |path: &PathBuf| {
-        let secret = std::fs::read_to_string(path).map(Zeroizing::new);
+        let secret = keystead_text_file::read(path).map(Zeroizing::new);
         let secret = secret.with_context(|| format!("read {}", path.display()));
         secret.map(|secret| Zeroizing::new(secret.trim().to_owned()))
     };

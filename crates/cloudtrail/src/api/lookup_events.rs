@@ -11,10 +11,10 @@ use keystead_types::{AccountId, UnixMillis};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::Fault;
 use crate::member::Reader;
 use crate::messages::Searched;
 use crate::service::CloudTrail;
+use keystead_access::json_service::Fault;
 
 const MAX_RESULTS: i64 = 50;
 const MAX_VALUE_CHARS: usize = 2000;

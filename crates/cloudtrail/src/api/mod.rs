@@ -1,6 +1,5 @@
 //! The part of CloudTrail's API that reads the trail, in the protocol AWS JSON 1.1.
 
-mod fault;
 mod lookup_events;
 mod trails;
 
@@ -9,12 +8,10 @@ use std::sync::{Arc, PoisonError};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use keystead_access::authenticate::authenticate;
-use keystead_access::authorise::Authoriser;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionInputs, RequestSource};
 use keystead_access::context::RequestContext;
+use keystead_access::json_service::{self, Fault};
 use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
-use keystead_access::resource::Resource;
 use keystead_api::messages;
 use keystead_audit::{Event, Parameters};
 use keystead_region::throttle::Class;
@@ -26,14 +23,12 @@ use serde::de::DeserializeOwned;
 use crate::messages::SEARCH_OPERATION;
 use crate::service::CloudTrail;
 
-pub use fault::Fault;
-
 pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";
 /// What the older SDKs put before `TARGET_PREFIX`.
 const NAMESPACE: &str = "com.amazonaws.cloudtrail.v20131101.";
 const EVENT_SOURCE: &str = "cloudtrail.amazonaws.com";
 const MAX_SEARCHES_PER_ACCOUNT: usize = 2;
-const MAX_BODY_BYTES: usize = 32 * 1024;
+const MAX_BODY_KIB: usize = 32;
 
 /// The operations, and the permission that each needs.
 const OPERATIONS: [(&str, &str); 4] = [
@@ -129,34 +124,18 @@ impl Handler<'_> {
         (view, caller): (&View, &Caller),
         event: &mut Event,
     ) -> Result<T, Fault> {
-        let input = self.decode()?;
+        let input = json_service::decode(&self.body, MAX_BODY_KIB)?;
         event.set_parameters(Parameters::from_message(&input));
         self.authorise(view, caller, event).map(|()| input)
     }
 
-    fn decode<T: DeserializeOwned>(&self) -> Result<T, Fault> {
-        if self.body.len() > MAX_BODY_BYTES {
-            return Err(Fault::new("ValidationException", "The request is larger than 32 KiB."));
-        }
-        let body: &[u8] = if self.body.is_empty() { b"{}" } else { &self.body };
-        serde_json::from_slice(body)
-            .map_err(|error| Fault::new("SerializationException", error.to_string()))
-    }
-
     fn authorise(&self, view: &View, caller: &Caller, event: &mut Event) -> Result<(), Fault> {
-        let principal = &caller.principal;
-        if caller.via_service().is_some() {
-            return Err(messages::access_denied_via_service(principal, self.action).into());
-        }
-        let inputs = ConditionInputs {
-            view,
-            region: self.service.region.name(),
-            principal: Some(principal),
-            session: caller.session.as_ref(),
-            source: RequestSource::Request(self.request),
-        };
-        let mut resources = [Resource::whole_account(self.action, principal.account())];
-        Ok(Authoriser::new(principal, inputs).check(&mut resources, event)?)
+        json_service::authorise(
+            (&self.service.region, view),
+            (self.request, caller),
+            self.action,
+            event,
+        )
     }
 }
 

@@ -101,7 +101,9 @@ impl EcKey {
             MessageType::Digest => {
                 self.signing_key.sign_digest(&import_digest(algorithm, message)?)
             }
-            MessageType::ExternalMu => return Err(OperationError::Unsupported),
+            MessageType::ExternalMu | MessageType::PreHash => {
+                return Err(OperationError::Unsupported);
+            }
         };
         Ok(signature.map_err(|_| CryptoError::Library)?.as_ref().to_vec())
     }

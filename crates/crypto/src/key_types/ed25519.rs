@@ -2,12 +2,12 @@
 
 use aws_lc_rs::encoding::{AsDer, Pkcs8V1Der};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
-use keystead_types::{KeySpec, SigningAlgorithm};
+use keystead_types::{KeySpec, MessageType, SigningAlgorithm};
 use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi;
-use crate::public_key::PublicKey;
+use crate::public_key::{PublicKey, ed25519ph_digest};
 use crate::secret::Key32;
 
 /// An Ed25519 private key. The secret is the seed, in locked memory.
@@ -49,6 +49,7 @@ impl Ed25519Key {
     pub(crate) fn sign(
         &self,
         algorithm: SigningAlgorithm,
+        message_type: MessageType,
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
         match algorithm {
@@ -56,12 +57,11 @@ impl Ed25519Key {
                 let signature = self.pair.try_sign(message).map_err(|_| CryptoError::Library)?;
                 Ok(signature.as_ref().to_vec())
             }
-            // The message is already a digest, and Ed25519ph hashes it again, as AWS does.
             SigningAlgorithm::Ed25519PhSha512 => {
                 let mut key = Zeroizing::new([0; 64]);
                 key[..32].copy_from_slice(self.seed.expose());
                 key[32..].copy_from_slice(self.pair.public_key().as_ref());
-                Ok(ffi::ed25519ph_sign(&key, message)?.to_vec())
+                Ok(ffi::ed25519ph_sign(&key, &ed25519ph_digest(message_type, message)?)?.to_vec())
             }
             _ => Err(OperationError::Unsupported),
         }

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use aws_lc_rs::encoding::{AsDer, Pkcs8V1Der};
 use aws_lc_rs::signature::{self, KeyPair as _, PqdsaKeyPair, PqdsaSigningAlgorithm};
 use keystead_types::{KeySpec, MessageType};
+use zeroize::Zeroizing;
 
 use super::get_or_try_init;
 use crate::error::{CryptoError, MaterialError, OperationError};
@@ -60,14 +61,19 @@ impl MlDsaKey {
                 let key = get_or_try_init(&self.external_mu_key, || self.parse_external_mu_key())?;
                 Ok(key.sign(message, len)?)
             }
-            MessageType::Digest => Err(OperationError::Unsupported),
+            MessageType::Digest | MessageType::PreHash => Err(OperationError::Unsupported),
         }
     }
 
-    fn parse_external_mu_key(&self) -> Result<Pkey, CryptoError> {
+    /// Encodes the key as PKCS#8, in the seed form of RFC 9881.
+    pub(crate) fn pkcs8(&self) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
         let der = AsDer::<Pkcs8V1Der>::as_der(&self.pair.private_key())
             .map_err(|_| CryptoError::Library)?;
-        Pkey::from_pkcs8(der.as_ref())
+        Ok(Zeroizing::new(der.as_ref().to_vec()))
+    }
+
+    fn parse_external_mu_key(&self) -> Result<Pkey, CryptoError> {
+        Pkey::from_pkcs8(&self.pkcs8()?)
     }
 }
 

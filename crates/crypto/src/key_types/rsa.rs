@@ -38,6 +38,12 @@ impl RsaKey {
         if fits { Ok(key) } else { Err(MaterialError::Malformed) }
     }
 
+    pub(crate) fn pkcs1_to_pkcs8(der: &[u8]) -> Result<Zeroizing<Vec<u8>>, MaterialError> {
+        let pair = KeyPair::from_der(der).map_err(|_| MaterialError::Malformed)?;
+        let pkcs8 = AsDer::<Pkcs8V1Der>::as_der(&pair).map_err(|_| CryptoError::Library)?;
+        Ok(Zeroizing::new(pkcs8.as_ref().to_vec()))
+    }
+
     /// Runs a pairwise consistency test. The library checks the relations between the key's
     /// numbers, but not that the factors are prime.
     fn is_consistent(&self) -> bool {
@@ -91,7 +97,9 @@ impl RsaKey {
                 let digest = import_digest(algorithm, message)?;
                 self.key_pair.sign_digest(encoding, &digest, &mut signature)
             }
-            MessageType::ExternalMu => return Err(OperationError::Unsupported),
+            MessageType::ExternalMu | MessageType::PreHash => {
+                return Err(OperationError::Unsupported);
+            }
         };
         signed.map_err(|_| CryptoError::Library)?;
         Ok(signature)

@@ -75,7 +75,8 @@ impl KeyMaterial {
     }
 
     /// Imports fixed test key material, for development nodes only. Like [`import`](Self::import),
-    /// but also accepts what KMS emulators do: secrets of any length, and EC keys in SEC 1 format.
+    /// but also accepts what KMS emulators do: secrets of any length, EC keys in SEC 1 format, RSA
+    /// keys in PKCS#1 format, and Ed25519 and ML-DSA keys in PKCS#8.
     pub fn from_fixture(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         /// The smallest hash block. HMAC zero-pads keys to a block, so padding here changes no MAC.
         const BLOCK_LEN: usize = 64;
@@ -86,6 +87,15 @@ impl KeyMaterial {
                 Self::import(spec, &Zeroizing::new([bytes, &[0; BLOCK_LEN]].concat())[..BLOCK_LEN])
             }
             kind::EC => EcKey::from_pkcs8_or_sec1(spec, bytes).map(Self::Ec),
+            kind::RSA => Self::import(spec, bytes)
+                .or_else(|_| Self::import(spec, &RsaKey::pkcs1_to_pkcs8(bytes)?)),
+            kind @ (kind::ED25519 | kind::ML_DSA) => {
+                // The PKCS#8 of these keys ends with their seed.
+                let seed = bytes.last_chunk::<32>().ok_or(MaterialError::Malformed)?;
+                let key = Self::from_secret(spec, kind, seed)?;
+                let is_same = key.pkcs8()?.is_some_and(|encoded| *encoded == bytes);
+                if is_same { Ok(key) } else { Err(MaterialError::Malformed) }
+            }
             _ => Self::import(spec, bytes),
         }
     }

@@ -58,7 +58,7 @@ impl KeyMaterial {
         match self {
             Self::Rsa(key) => key.sign(algorithm, message_type, message),
             Self::Ec(key) => key.sign(algorithm, message_type, message),
-            Self::Ed25519(key) => key.sign(algorithm, message),
+            Self::Ed25519(key) => key.sign(algorithm, message_type, message),
             Self::MlDsa(key) => key.sign(message_type, message),
             Self::Symmetric(_) | Self::Hmac(_) | Self::MlKem(_) => Err(OperationError::Unsupported),
         }

@@ -13,7 +13,7 @@ use crate::spec;
 pub struct DataKeyPair {
     /// SubjectPublicKeyInfo (RFC 5280), in DER.
     pub public_key: Vec<u8>,
-    /// PKCS#8 (RFC 5208), in DER; for ML-KEM in the seed form of RFC 9935.
+    /// PKCS#8 (RFC 5208), in DER; for ML-DSA and ML-KEM in the seed forms of RFC 9881 and 9935.
     pub private_key: Zeroizing<Vec<u8>>,
 }
 
@@ -43,12 +43,13 @@ impl fmt::Debug for DataKeyPair {
 
 impl KeyMaterial {
     /// Returns the private key as PKCS#8, or `None` for kinds that have no data key pairs.
-    fn pkcs8(&self) -> Result<Option<Zeroizing<Vec<u8>>>, CryptoError> {
+    pub(super) fn pkcs8(&self) -> Result<Option<Zeroizing<Vec<u8>>>, CryptoError> {
         match self {
             Self::Rsa(_) | Self::Ec(_) => Ok(Some(Zeroizing::new(self.secret().to_vec()))),
             Self::Ed25519(key) => key.pkcs8().map(Some),
             Self::MlKem(key) => key.pkcs8().map(Some),
-            Self::Symmetric(_) | Self::Hmac(_) | Self::MlDsa(_) => Ok(None),
+            Self::MlDsa(key) => key.pkcs8().map(Some),
+            Self::Symmetric(_) | Self::Hmac(_) => Ok(None),
         }
     }
 }

@@ -67,9 +67,9 @@ impl Credentials {
 /// Reads the credentials. Errors quote neither the path nor a line, as either may be a secret.
 fn read(path: &Path) -> Result<Vec<Credential>> {
     let text =
-        Zeroizing::new(std::fs::read_to_string(path).context("read the file of --credentials")?);
+        Zeroizing::new(keystead_text_file::read(path).context("read the file of --credentials")?);
     let credentials = (1..)
-        .zip(text.trim_start_matches('\u{feff}').lines().map(str::trim))
+        .zip(text.lines().map(str::trim))
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
         .map(|(number, line)| {
             parse(number, line).with_context(|| format!("--credentials, line {number}"))

@@ -21,8 +21,8 @@ pub fn validate_trust_policy(text: &str) -> Result<String, Fault> {
 }
 
 fn validate(kind: Kind, text: &str) -> Result<String, Fault> {
-    match Document::parse(kind, text) {
-        Ok(_) => Ok(text.to_owned()),
+    match Document::parse(kind, text).and_then(|document| document.check_new()) {
+        Ok(()) => Ok(text.to_owned()),
         Err(error) => Err(messages::malformed_policy(error)),
     }
 }

@@ -41,7 +41,14 @@ impl Operation for sts::AssumeRoleRequest {
         let invalid = || messages::invalid_role_arn(self.role_arn());
         let arn: IamArn = self.role_arn().parse().map_err(|_| invalid())?;
         arn.role_name().ok_or_else(invalid)?;
-        if matches!(call.caller.principal, Principal::Root(_) | Principal::Federated { .. }) {
+        // On a lenient node, the made-up credentials of a test suite stand for the root.
+        let development = call.region.settings.development.as_ref();
+        let may_assume = match call.caller.principal {
+            Principal::Root(_) => development.is_some_and(|node| node.lenient_account.is_some()),
+            Principal::Federated { .. } => false,
+            _ => true,
+        };
+        if !may_assume {
             return Err(messages::root_cannot_assume_role());
         }
         if !self.provided_contexts.is_empty() {

@@ -141,7 +141,10 @@ fn verify_forwarded_request(
     let known =
         authenticate::authenticate_forwarded(&forwarded, service, call.region, &call.view, time);
     known.map_err(|denied| match denied {
-        AuthenticationError::Rejected(rejection) => messages::invalid_forwarded_request(rejection),
+        AuthenticationError::Rejected(rejection)
+        | AuthenticationError::RejectedUnlessLenient(rejection) => {
+            messages::invalid_forwarded_request(rejection)
+        }
         AuthenticationError::Failed(error) => error.into(),
     })
 }

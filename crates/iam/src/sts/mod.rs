@@ -17,7 +17,7 @@ use keystead_audit::{Event, Parameters};
 use keystead_policy::{Document, Kind};
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
-use keystead_state::{AWS_POLICY_RULES_VERSION, View};
+use keystead_state::{AWS_POLICY_RULES_VERSION, IAM_CONDITIONS_VERSION, View};
 use keystead_types::{AccountId, UnixMillis};
 
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedHandler};
@@ -104,8 +104,11 @@ fn issue_credentials(
     let min_token_size =
         min_token_size.and_then(|token_size| usize::try_from(token_size).ok()).unwrap_or_default();
     let padding = min_token_size.saturating_sub(made.token.len());
-    if view.cluster_version() < AWS_POLICY_RULES_VERSION
-        && (padding > 0 || is_unsupported_by_version8(session, &view))
+    let needs_version9 = || padding > 0 || is_unsupported_by_version8(session, &view);
+    let needs_version10 =
+        || Document::is_rejected_by_version9(Kind::Identity, &session.inline_policy);
+    if (view.cluster_version() < AWS_POLICY_RULES_VERSION && needs_version9())
+        || (view.cluster_version() < IAM_CONDITIONS_VERSION && needs_version10())
     {
         return Err(keystead_api::messages::cluster_version_too_old().into());
     }

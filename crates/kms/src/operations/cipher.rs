@@ -10,7 +10,7 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::convert;
 use keystead_state::Key;
-use keystead_types::{EncryptionAlgorithm, KeySpec};
+use keystead_types::EncryptionAlgorithm;
 use zeroize::Zeroizing;
 
 use super::symmetric::{self, Ciphertext};
@@ -77,11 +77,8 @@ impl EncryptionScheme {
                 tracing::debug!(request = %call.request_id(), "another key's blob");
                 Err(messages::incorrect_key())
             }
-            Err(_) if key.spec == KeySpec::SymmetricDefault => {
-                Err(Error::without_message(ErrorCode::InvalidCiphertextException))
-            }
-            // The key is not symmetric. A later check reports the wrong algorithm, a clearer error.
-            Err(_) => Ok(()),
+            // AWS parses the ciphertext before it compares the algorithm with the key spec.
+            Err(_) => Err(Error::without_message(ErrorCode::InvalidCiphertextException)),
         }
     }
 

@@ -12,8 +12,8 @@ use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 use super::key_material::parse_enum;
 use super::key_overrides::{self, KeyOverrides};
 use super::{
-    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target, custom_store_key, metadata,
-    put_key_policy, tags,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, SelectText, Target,
+    custom_store_key, metadata, put_key_policy, tags,
 };
 use crate::propose;
 
@@ -30,6 +30,8 @@ impl Operation for CreateKey {
 
     const NAME: &'static str = "CreateKey";
     const READ_ONLY: bool = false;
+    const UNCHECKED_IN_DEVELOPMENT: Option<SelectText<Self::Input>> =
+        Some(key_overrides::material_tag_value);
 
     fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         // `CustomerMasterKeySpec` is the old name of `KeySpec`.
@@ -79,7 +81,7 @@ impl Operation for CreateKey {
         let mut tags = tags::parse(&input.tags)?;
         tags::check_count(call, &tags)?;
 
-        let fixed = match region.settings.dev_faults.is_some() {
+        let fixed = match region.settings.development.is_some() {
             true => KeyOverrides::take_from_tags(&mut tags, spec, origin, input.multi_region())?,
             false => KeyOverrides::default(),
         };

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keystead_api::{Error, ErrorCode};
+use keystead_api::{Error, ErrorCode, kms};
 use keystead_crypto::material::KeyMaterial;
 use keystead_types::{KeyId, KeySpec, Origin};
 use zeroize::Zeroizing;
 
 const ID_TAG: &str = "_custom_id_";
 pub(super) const MATERIAL_TAG: &str = "_custom_key_material_";
+/// A private key of `RSA_4096` has about 3,200 characters.
+const MAX_MATERIAL_CHARS: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct KeyOverrides {
@@ -41,6 +43,12 @@ impl KeyOverrides {
                 .transpose()?,
         })
     }
+}
+
+/// Selects the value of the key material tag. An RSA key is longer than other tags may be.
+pub(super) fn material_tag_value(request: &mut kms::CreateKeyRequest) -> Option<&mut String> {
+    let tag = request.tags.iter_mut().find(|tag| tag.tag_key() == MATERIAL_TAG)?;
+    tag.tag_value.as_mut().filter(|value| value.len() <= MAX_MATERIAL_CHARS)
 }
 
 pub(super) fn already_exists_error(id: KeyId) -> Error {

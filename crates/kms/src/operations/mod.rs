@@ -86,6 +86,9 @@ pub use key_state::StateRule;
 pub use plan::Plan;
 pub use rules::Rules;
 
+/// Selects a text field of a message, if the message has it.
+pub type SelectText<M> = fn(&mut M) -> Option<&mut String>;
+
 /// One KMS operation: its resources, checks, execution and audit record. A value of the type holds
 /// what [`Operation::prepare`] has parsed from one request.
 pub trait Operation: Send + Sync + Sized + 'static {
@@ -96,6 +99,8 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const NAME: &'static str;
     /// The value of `readOnly` in the audit record.
     const READ_ONLY: bool;
+    /// A field whose constraints do not apply on development nodes.
+    const UNCHECKED_IN_DEVELOPMENT: Option<SelectText<Self::Input>> = None;
     /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
     /// What the operation requires of its caller and its keys, such as the key state and usage.

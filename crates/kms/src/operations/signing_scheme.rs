@@ -20,6 +20,7 @@ impl SigningScheme {
             kms::MessageType::Unspecified | kms::MessageType::Raw => MessageType::Raw,
             kms::MessageType::Digest => MessageType::Digest,
             kms::MessageType::ExternalMu => MessageType::ExternalMu,
+            kms::MessageType::PreHash => MessageType::PreHash,
         };
         Self { algorithm: parse_enum(algorithm.as_text()), message_type }
     }

@@ -4,12 +4,14 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
 use keystead_crypto::seal::{Seal, SealError};
 use keystead_region::accounts::{self, NewAccount};
+use keystead_region::materials::KeyAttributes;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
-use keystead_types::{KeySpec, KeyUsage};
+use keystead_state::proto::{self, command::Operation};
+use keystead_types::{KeySpec, KeyUsage, Origin};
 
 use super::*;
-use crate::boot::{self, DataLocation, NodeSetup, PredefinedKey};
+use crate::boot::{DataLocation, NodeSetup};
 
 const KEY_COUNT: usize = 100;
 
@@ -22,17 +24,22 @@ async fn region_with_keys() -> (RegionServer, [Seal; 1]) {
     accounts::ensure_account(&region, &NewAccount::generate(account).unwrap()).await.unwrap();
     for _ in 0..KEY_COUNT {
         let id = keystead_types::KeyId::new(random::bytes().unwrap(), false);
-        let material = KeyMaterial::generate(KeySpec::SymmetricDefault).unwrap().into();
-        let (description, aliases) = (format!("key {id}"), Vec::new());
-        let key = PredefinedKey {
-            account,
-            id,
-            material,
-            usage: KeyUsage::EncryptDecrypt,
-            description,
-            aliases,
+        let (spec, usage, origin) =
+            (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt, Origin::AwsKms);
+        let of = KeyAttributes { account, id, spec, usage, origin };
+        let material = KeyMaterial::generate(spec).unwrap();
+        let create = proto::CreateKey {
+            key: Some(id.into()),
+            account: account.number(),
+            spec: spec.code().into(),
+            usage: usage.code().into(),
+            origin: origin.code().into(),
+            description: format!("key {id}"),
+            material: Some(region.wrap_material(&region.view(), &of, &material).unwrap()),
+            policy: keystead_policy::default_key_policy(account),
+            ..Default::default()
         };
-        boot::ensure_key(&region, key).await.unwrap();
+        region.propose_system_checked(Operation::CreateKey(create)).await.unwrap();
     }
     (region, seals)
 }

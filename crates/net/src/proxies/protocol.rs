@@ -1,12 +1,16 @@
-//! The PROXY protocol, version 2: a binary header before everything else on a connection.
-//! Source: HAProxy, "The PROXY protocol, versions 1 & 2", section 2.2.
+//! The PROXY protocol: a header before everything else on a connection. Version 1 is a line of
+//! text, and version 2 is binary. Source: HAProxy, "The PROXY protocol, versions 1 & 2", section 2.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The first bytes of every header.
+/// The first bytes of a header of version 1.
+const LINE_START: &[u8] = b"PROXY ";
+const MAX_LINE_LEN: usize = 107;
+
+/// The first bytes of a header of version 2.
 const SIGNATURE: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
 
 /// Bytes in the fixed part: signature (12), version/command (1), family/transport (1), length (2).
@@ -28,7 +32,12 @@ pub(super) async fn read_header(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<Option<IpAddr>> {
     let mut fixed = [0; FIXED_PART_LEN];
-    stream.read_exact(&mut fixed).await?;
+    let (start, rest) = fixed.split_at_mut(LINE_START.len());
+    stream.read_exact(start).await?;
+    if start == LINE_START {
+        return read_rest_of_line(stream).await;
+    }
+    stream.read_exact(rest).await?;
     let [rest @ .., command, family, high, low] = fixed;
     let len = usize::from(u16::from_be_bytes([high, low]));
     if rest != SIGNATURE
@@ -51,6 +60,31 @@ pub(super) async fn read_header(
     }
 }
 
+/// Reads byte by byte, because what follows the line belongs to the client.
+async fn read_rest_of_line(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<IpAddr>> {
+    let mut line = Vec::new();
+    while !line.ends_with(b"\r\n") {
+        if LINE_START.len() + line.len() == MAX_LINE_LEN {
+            return Err(malformed());
+        }
+        line.push(stream.read_u8().await?);
+    }
+    let line = std::str::from_utf8(&line[..line.len() - 2]).map_err(|_| malformed())?;
+    let source = match line.split(' ').collect::<Vec<_>>()[..] {
+        ["UNKNOWN", ..] => return Ok(None),
+        [family @ ("TCP4" | "TCP6"), source, destination, source_port, destination_port] => {
+            let address = |text: &str| {
+                text.parse().ok().filter(|ip: &IpAddr| ip.is_ipv4() == (family == "TCP4"))
+            };
+            let has_ports =
+                [source_port, destination_port].iter().all(|it| it.parse::<u16>().is_ok());
+            address(destination).and(address(source)).filter(|_| has_ports)
+        }
+        _ => None,
+    };
+    source.map(|address| Some(address.to_canonical())).ok_or_else(malformed)
+}
+
 /// Returns the first `N` bytes, which are the source address. Fails if there are fewer than `all`.
 fn source_address<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u8; N]> {
     let whole = addresses.get(..all).ok_or_else(malformed)?;
@@ -58,7 +92,7 @@ fn source_address<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "this is no header of the PROXY protocol, version 2")
+    io::Error::new(io::ErrorKind::InvalidData, "this is no header of the PROXY protocol")
 }
 
 #[cfg(test)]
@@ -91,6 +125,9 @@ mod tests {
             (header(0x20, 0, &[]), None),
             (header(0x21, 0, &[]), None),
             (header(0x21, 0x31, &[b'/'; 216]), None),
+            (b"PROXY TCP4 203.0.113.7 10.0.0.1 1 2\r\n".to_vec(), Some("203.0.113.7")),
+            (b"PROXY TCP6 2001:db8::7 ::1 1 2\r\n".to_vec(), Some("2001:db8::7")),
+            (b"PROXY UNKNOWN\r\n".to_vec(), None),
         ] {
             let (read, left) = read_header_and_count_rest(&[&header[..], b"POST"].concat()).await;
             assert_eq!(read.unwrap(), expected.map(|text| text.parse().unwrap()), "{header:?}");
@@ -116,7 +153,11 @@ mod tests {
             header(0x21, TCP4, &[0; 11]),
             header(0x21, TCP6, &[0; 35]),
             header(0x21, TCP4, &vec![0; MAX_VARIABLE_LEN + 1]),
-            b"PROXY TCP4 203.0.113.7 10.0.0.1 1 2\r\nPOST / HTTP/1.1\r\n".to_vec(),
+            b"PROXY TCP4 2001:db8::7 ::1 1 2\r\n".to_vec(),
+            b"PROXY TCP4 203.0.113.7 10.0.0.1 1\r\n".to_vec(),
+            b"PROXY TCP4 203.0.113.7 10.0.0.1 1 65536\r\n".to_vec(),
+            b"PROXY TCP4 203.0.113.7 10.0.0.1 1 2\nPOST / HTTP/1.1\r\n".to_vec(),
+            [&b"PROXY UNKNOWN "[..], &[b'x'; MAX_LINE_LEN], b"\r\n"].concat(),
         ] {
             assert!(read_header_and_count_rest(&bad).await.0.is_err(), "{bad:?}");
         }

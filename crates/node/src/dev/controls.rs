@@ -1,4 +1,5 @@
-//! The routes under `/_keystead/`, with which tests control a `keystead dev --ephemeral` node.
+//! The routes with which tests control a `keystead dev --ephemeral` node: its own under
+//! `/_keystead/`, and those of moto and LocalStack.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,13 +15,17 @@ use keystead_net::listener::{Body, ResponseFuture, Service};
 use keystead_server::{Frontend, is_from_web_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
+use serde_json::json;
 
-use super::faults;
 use super::regions::DevNode;
+use super::{cors, faults};
 
 const ROUTE_PREFIX: &str = "/_keystead/";
 const ROUTES_HELP: &str = "use POST /_keystead/reset; GET or DELETE /_keystead/calls; \
                       GET, POST or DELETE /_keystead/faults";
+const EMULATOR_PREFIXES: [&str; 2] = ["/moto-api", "/_localstack"];
+const EMULATOR_ROUTES_HELP: &str = "of the emulators' routes, Keystead has POST /moto-api/reset and \
+    /_localstack/state/reset, and GET /moto-api/, /_localstack/health and /_localstack/init/ready";
 const MAX_BODY_BYTES: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -37,28 +42,76 @@ impl Service for DevNode {
 
     fn answer(
         self: Arc<Self>,
-        request: Request<Incoming>,
+        mut request: Request<Incoming>,
         caller: Self::ConnectionInfo,
     ) -> ResponseFuture {
+        let Some(headers) = cors::admit(&mut request, &self.config.allowed_origins) else {
+            return route(self, request, caller);
+        };
         Box::pin(async move {
-            if !request.uri().path().starts_with(ROUTE_PREFIX) {
-                let front = self.current_state().running.front.clone();
-                return front.answer(request, caller).await;
-            }
-            // These routes are unauthenticated. Refuse web pages, and serve only if ephemeral.
-            let (status, reason) = if is_from_web_page(request.headers()) {
-                (StatusCode::FORBIDDEN, "requests from web pages are refused".to_owned())
-            } else if self.config.data_dir.is_some() {
-                (StatusCode::NOT_FOUND, "this route needs `keystead dev --ephemeral`".to_owned())
-            } else {
-                match Box::pin(handle_control_request(self, request)).await {
-                    Ok(response) => return response,
-                    Err(error) => (StatusCode::BAD_REQUEST, format!("{error:#}")),
-                }
+            let mut response = match *request.method() {
+                Method::OPTIONS => Response::new(Body::empty()),
+                _ => route(self, request, caller).await,
             };
-            error_response(status, &reason)
+            response.headers_mut().extend(headers);
+            response
         })
     }
+}
+
+fn route(
+    node: Arc<DevNode>,
+    request: Request<Incoming>,
+    caller: <Frontend as Service>::ConnectionInfo,
+) -> ResponseFuture {
+    let path = request.uri().path();
+    let is_of_emulator = EMULATOR_PREFIXES.iter().any(|prefix| path.starts_with(prefix));
+    if !is_of_emulator && !path.starts_with(ROUTE_PREFIX) {
+        return node.current_state().running.front.clone().answer(request, caller);
+    }
+    Box::pin(async move {
+        // These routes are unauthenticated. Refuse web pages, and serve only if ephemeral.
+        let (status, reason) = if is_from_web_page(request.headers()) {
+            (StatusCode::FORBIDDEN, "requests from web pages are refused".to_owned())
+        } else if node.config.data_dir.is_some() {
+            (StatusCode::NOT_FOUND, "this route needs `keystead dev --ephemeral`".to_owned())
+        } else if is_of_emulator {
+            let (head, _) = request.into_parts();
+            return handle_emulator_request(node, &head.method, head.uri.path()).await;
+        } else {
+            match handle_control_request(node, request).await {
+                Ok(response) => return response,
+                Err(error) => (StatusCode::BAD_REQUEST, format!("{error:#}")),
+            }
+        };
+        error_response(status, &reason)
+    })
+}
+
+async fn handle_emulator_request(
+    node: Arc<DevNode>,
+    method: &Method,
+    path: &str,
+) -> Response<Body> {
+    let answer = match (method.as_str(), path.trim_end_matches('/')) {
+        ("POST", "/moto-api/reset" | "/_localstack/state/reset") => match reset(node).await {
+            Ok(()) => json!({ "status": "ok" }),
+            Err(response) => return response,
+        },
+        ("GET" | "HEAD", "/moto-api") => json!({ "status": "ok" }),
+        ("GET" | "HEAD", "/_localstack/health") => {
+            json!({ "services": { "iam": "running", "kms": "running", "sts": "running" } })
+        }
+        ("GET", "/_localstack/init/ready") => json!({ "completed": true, "scripts": [] }),
+        _ => return error_response(StatusCode::NOT_FOUND, EMULATOR_ROUTES_HELP),
+    };
+    json_response(answer.to_string())
+}
+
+/// Resets the node. A separate task finishes that even if the caller disconnects.
+async fn reset(node: Arc<DevNode>) -> Result<(), Response<Body>> {
+    let done = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
+    done.map_err(|error| error_response(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")))
 }
 
 /// Handles a control request. An error means that the request is invalid.
@@ -70,7 +123,7 @@ async fn handle_control_request(
     let body =
         body.map_err(|error| anyhow!("read a body of at most {MAX_BODY_BYTES} bytes: {error}"))?;
     let (head, _) = request.into_parts();
-    let regions = node.current_state();
+    let regions = node.current_state().regions.clone();
     let route = head.uri.path().trim_start_matches(ROUTE_PREFIX).trim_end_matches('/');
     match (head.method, route, head.uri.query().filter(|query| !query.is_empty())) {
         (Method::GET, "calls", query) => {
@@ -84,11 +137,8 @@ async fn handle_control_request(
         (Method::DELETE, "faults", _) => regions.faults.lock().clear(),
         (Method::DELETE, "calls", _) => regions.recent_events.clear(),
         (Method::POST, "reset", _) => {
-            // A separate task finishes the reset even if the caller disconnects.
-            let reset = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
-            if let Err(error) = reset {
-                let reason = format!("{error:#}");
-                return Ok(error_response(StatusCode::INTERNAL_SERVER_ERROR, &reason));
+            if let Err(response) = reset(node).await {
+                return Ok(response);
             }
         }
         _ => return Ok(error_response(StatusCode::NOT_FOUND, ROUTES_HELP)),

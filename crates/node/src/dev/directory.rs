@@ -25,6 +25,16 @@ pub fn refuse_server_directory(folder: &Path, regions: &[Region]) -> Result<()> 
     )
 }
 
+/// Returns the Regions that a development node has stored in `folder`.
+pub fn stored_regions(folder: &Path) -> Vec<Region> {
+    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let stored = paths.filter(|path| has_database(path) && is_dev_region_dir(path));
+    let mut names: Vec<Region> =
+        stored.filter_map(|path| path.file_name()?.to_str()?.parse().ok()).collect();
+    names.sort();
+    names
+}
+
 fn find_server_directory(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
     if has_database(folder) {
         return Some(folder.to_owned());

@@ -22,7 +22,7 @@ struct FaultJson {
 }
 
 pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let body = &keystead_text_file::decode(body.to_vec())?;
     let FaultJson { operation: name, error, delay_ms, times } = serde_json::from_slice(body)
         .context(
             r#"expected JSON such as {"operation":"Decrypt","error":"ThrottlingException"}"#,

@@ -1,9 +1,12 @@
 //! A development node: it needs no setup, and may serve several Regions.
 
 mod controls;
+mod cors;
 mod directory;
 mod faults;
 mod local_kms_seed;
+mod predefined_key;
+mod region_set;
 mod regions;
 pub mod seed;
 
@@ -24,8 +27,9 @@ use crate::signals::ShutdownSignals;
 use regions::DevNode;
 use seed::Seed;
 
-pub use directory::refuse_server_directory;
-pub use regions::DevConfig;
+pub use cors::parse_origin;
+pub use directory::{refuse_server_directory, stored_regions};
+pub use region_set::DevConfig;
 
 const MONITORING_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
 
@@ -35,8 +39,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 pub fn read_seed(path: &Path) -> Result<Seed> {
     let parse = if local_kms_seed::is_yaml(path) { local_kms_seed::parse } else { Seed::parse };
     let failed = || format!("read seed file {}", path.display());
-    let text = std::fs::read_to_string(path).with_context(failed)?;
-    parse(text.trim_start_matches('\u{feff}')).with_context(failed)
+    let text = keystead_text_file::read(path).with_context(failed)?;
+    parse(&text).with_context(failed)
 }
 
 /// Runs a development node until it stops. Once the node is ready, calls `announce` with the first
@@ -50,7 +54,7 @@ pub async fn run(
     let listener = Listener::bind(address, None).await?;
     let node = Arc::new(DevNode::start(config).await?);
     let serving = async {
-        let DevConfig { data_dir: folder, accounts, regions, .. } = &node.config;
+        let DevConfig { data_dir: folder, accounts, regions, .. } = &*node.config;
         if let Some(folder) = folder {
             let admin = AdminSocket::bind(&folder.join(AdminSocket::FILE_NAME)).await?;
             let current = node.current_state();
@@ -67,5 +71,7 @@ pub async fn run(
             .await
     };
     let outcome = serving.await;
-    serve::shut_down(node.current_state().running.front.regions(), outcome).await
+    let last = node.current_state();
+    let outcome = outcome.and(last.regions.stop_later_regions().await);
+    serve::shut_down(last.running.front.regions(), outcome).await
 }

@@ -5,12 +5,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
-use keystead_lifecycle::boot::PredefinedKey;
 use keystead_region::accounts::NewAccount;
-use keystead_types::{AccessKeyId, AccountId, AliasName, KeyId, KeySpec, KeyUsage};
+use keystead_types::{AccessKeyId, AccountId, AliasName, KeyId, KeySpec, KeyUsage, Origin};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+
+use super::predefined_key::PredefinedKey;
 
 const DEFAULT_SECRET: &str = "test";
 
@@ -38,14 +39,23 @@ pub struct AccountSeed {
 pub struct KeySeed {
     pub account: Option<String>,
     pub id: String,
-    /// A secret in base64, or a private key in PEM.
-    pub material: String,
+    /// Secrets in base64, oldest first, or a private key in PEM.
+    #[serde(rename = "material", deserialize_with = "one_material")]
+    pub materials: Vec<String>,
+    #[serde(skip)]
+    pub is_external: bool,
+    #[serde(skip)]
+    pub rotates: bool,
     pub spec: Option<String>,
     pub usage: Option<String>,
     #[serde(default)]
     pub description: String,
     #[serde(default)]
     pub aliases: Vec<String>,
+}
+
+fn one_material<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    String::deserialize(deserializer).map(|material| vec![material])
 }
 
 /// Parses an account given as `ID` or `ID:ACCESS_KEY:SECRET`.
@@ -97,14 +107,19 @@ impl Seed {
 
 impl KeySeed {
     fn to_new_key(&self, owner: AccountId) -> Result<PredefinedKey> {
-        let material = self.parse_material()?;
-        let spec = material.spec();
-        let usage = match (&self.usage, &material) {
-            (Some(usage), _) => usage.parse()?,
-            (None, KeyMaterial::Symmetric(_)) => KeyUsage::EncryptDecrypt,
-            (None, KeyMaterial::Hmac(_)) => KeyUsage::GenerateVerifyMac,
-            (None, _) => KeyUsage::SignVerify,
+        let named: Option<KeySpec> = self.spec.as_deref().map(str::parse).transpose()?;
+        let materials = self.materials.iter().map(|text| parse_material(text, named));
+        let materials = materials.collect::<Result<Vec<_>>>()?;
+        let spec =
+            materials.first().map(KeyMaterial::spec).or(named).unwrap_or(KeySpec::SymmetricDefault);
+        let usage = match &self.usage {
+            Some(usage) => usage.parse()?,
+            None if spec == KeySpec::SymmetricDefault => KeyUsage::EncryptDecrypt,
+            None if spec::lookup(spec).has_public_key => KeyUsage::SignVerify,
+            None => KeyUsage::GenerateVerifyMac,
         };
+        let can_rotate = spec == KeySpec::SymmetricDefault && !self.is_external;
+        ensure!(can_rotate || materials.len() <= 1, "this kind of key has only one key material");
         ensure!(
             spec::lookup(spec).usage(usage).is_some(),
             "{spec} keys cannot have the usage {usage}"
@@ -113,32 +128,34 @@ impl KeySeed {
         Ok(PredefinedKey {
             account: self.account.as_deref().map_or(Ok(owner), str::parse)?,
             id: self.id.parse::<KeyId>().context("the id must be a UUID in lower case")?,
-            material: material.into(),
+            spec,
             usage,
+            origin: if self.is_external { Origin::External } else { Origin::AwsKms },
+            materials,
+            rotates: self.rotates && can_rotate,
             description: self.description.clone(),
             aliases: aliases.collect::<Result<_, _>>().context("write aliases as alias/NAME")?,
         })
     }
+}
 
-    fn parse_material(&self) -> Result<KeyMaterial> {
-        let named: Option<KeySpec> = self.spec.as_deref().map(str::parse).transpose()?;
-        if self.material.contains("-----BEGIN") {
-            let key = parse_private_key(&self.material).context(
-                "material is no unencrypted RSA or ECDSA private key of a size that KMS has, in \
-                PKCS#8; convert it with `openssl pkey`",
-            )?;
-            ensure!(
-                named.is_none_or(|spec| spec == key.spec()),
-                "material has the spec {}",
-                key.spec()
-            );
-            return Ok(key);
-        }
-        let bytes = STANDARD.decode(self.material.trim()).context("material is not base64")?;
-        let spec = named.unwrap_or(KeySpec::SymmetricDefault);
-        ensure!(spec != KeySpec::SymmetricDefault || bytes.len() == 32, "material is not 32 bytes");
-        KeyMaterial::from_fixture(spec, &bytes).with_context(|| format!("read material for {spec}"))
+fn parse_material(text: &str, named: Option<KeySpec>) -> Result<KeyMaterial> {
+    if text.contains("-----BEGIN") {
+        let key = parse_private_key(text).context(
+            "material is no unencrypted private key of a kind and size that KMS has; convert it \
+            to PKCS#8 with `openssl pkey`",
+        )?;
+        ensure!(
+            named.is_none_or(|spec| spec == key.spec()),
+            "material has the spec {}",
+            key.spec()
+        );
+        return Ok(key);
     }
+    let bytes = STANDARD.decode(text.trim()).context("material is not base64")?;
+    let spec = named.unwrap_or(KeySpec::SymmetricDefault);
+    ensure!(spec != KeySpec::SymmetricDefault || bytes.len() == 32, "material is not 32 bytes");
+    KeyMaterial::from_fixture(spec, &bytes).with_context(|| format!("read material for {spec}"))
 }
 
 fn parse_private_key(pem: &str) -> Option<KeyMaterial> {

@@ -117,7 +117,10 @@ impl TwoRegions {
             // Set the transport before `connect`, which would otherwise set a plain one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));
         }
-        LocalRegionTransport::connect(&exchanges).await.unwrap();
+        let local = Arc::new(LocalRegionTransport::default());
+        for exchange in &exchanges {
+            local.connect(exchange).await.unwrap();
+        }
         let [exchange_a, exchange_b] = exchanges;
         Self { a, b, exchange_a, exchange_b, tasks: Mutex::default() }
     }

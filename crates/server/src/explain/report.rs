@@ -42,7 +42,7 @@ impl Explainer<'_> {
 
     fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
         // A development node has no `[security]` section in which to enable the checks.
-        if self.region.settings.dev_faults.is_some() {
+        if self.region.settings.development.is_some() {
             return Vec::new();
         }
         let settings = self.region.settings.security.unsafe_settings();

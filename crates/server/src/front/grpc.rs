@@ -100,20 +100,20 @@ pub(super) fn deadline_exceeded() -> Response<Body> {
 
 async fn invoke(front: &Frontend, request: HttpRequest) -> Reply<Bytes> {
     let HttpRequest { head, body, context, memory } = request;
-    let Some(default) = front.default_region() else { return Err(messages::internal()).into() };
+    let Some(default) = front.regions.default() else { return Err(messages::internal()).into() };
     if let Some(method) = method_of(grpc_sts::SERVICE, head.uri.path()) {
         return grpc_sts::invoke(default, &context, method, body).await.into();
     }
     let of_batch =
         method_of(grpc_batch::SERVICE, head.uri.path()).and_then(grpc_batch::operation_of);
+    let region = match header_text(&head.headers, REGION_HEADER) {
+        None => Ok(default.clone()),
+        Some(name) => front.regions.named(name).await.ok_or_else(|| messages::wrong_region(name)),
+    };
     let found = || {
         let operation = of_batch.or_else(|| method_of(KMS_SERVICE, head.uri.path()));
         let invoke = front.registry.find(operation.unwrap_or_default())?;
-        let region = match header_text(&head.headers, REGION_HEADER) {
-            None => default,
-            Some(name) => front.region(name).ok_or_else(|| messages::wrong_region(name))?,
-        };
-        Ok((invoke, region, body?))
+        Ok((invoke, region?, body?))
     };
     match found() {
         Err(error) => Err(default.kms.reject(&context, error).await).into(),

@@ -1,10 +1,12 @@
-//! AWS JSON 1.1, for KMS and CloudTrail: `x-amz-target` names the operation, and errors carry `__type`.
+//! AWS JSON 1.1, for KMS, CloudTrail and the tagging API: `x-amz-target` names the operation, and
+//! errors carry `__type`.
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use keystead_access::credentials::Credentials;
 use keystead_access::pipeline::Reply;
 use keystead_api::{Error, Wire, messages};
+use keystead_kms::tagging;
 use keystead_sigv4::{ReceivedRequest, scoped_region};
 use keystead_types::RequestId;
 use tonic::body::Body;
@@ -19,22 +21,33 @@ const TARGET_PREFIX: &str = "TrentService.";
 pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
     let HttpRequest { head, body, mut context, .. } = request;
     let request_id = Some(context.request_id);
-    let Some(region) = front.region_or_default(|| scoped_region(&head.headers)) else {
+    let Some(region) = front.regions.signed_or_default(|| scoped_region(&head.headers)).await
+    else {
         return error_response(&messages::internal(), request_id);
     };
     let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
-    if let (Some(operation), Ok(body)) = (keystead_cloudtrail::operation_of_target(target), &body) {
-        let (operation, body) = (operation.to_owned(), body.clone());
+    let of_tagging = target.strip_prefix(tagging::TARGET_PREFIX);
+    if let (Some(operation), Ok(body)) =
+        (of_tagging.or(keystead_cloudtrail::operation_of_target(target)), &body)
+    {
+        let (is_tagging, operation, body) =
+            (of_tagging.is_some(), operation.to_owned(), body.clone());
         let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
         context.credentials = Credentials::Signature(Box::new(signed));
-        let (status, body) = match region.cloudtrail.invoke(&context, &operation, body).await.result
-        {
+        let reply = match is_tagging {
+            true => region.kms.invoke_tagging(&context, &operation, body).await,
+            false => region.cloudtrail.invoke(&context, &operation, body).await,
+        };
+        let (status, body) = match reply.result {
             Ok(body) => (200, body),
             Err(fault) => (fault.http_status, fault.to_aws_json()),
         };
         return json_response(status, body, request_id);
     }
     let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
+    if let ("ReplicateKey", Ok(body)) = (operation, &body) {
+        Box::pin(front.regions.start_replica_region(body)).await;
+    }
     let found = body.and_then(|body| Ok((front.registry.find(operation)?, body)));
     let Reply { result, log_index: index, leader } = match found {
         Err(error) => Err(Box::pin(region.kms.reject(&context, error)).await).into(),

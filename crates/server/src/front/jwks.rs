@@ -27,7 +27,7 @@ pub(super) async fn serve(front: &Frontend, head: &Parts) -> Response<Body> {
         Some(id) => id.parse().ok(),
         None => front.options.jwks_account,
     };
-    let (Some(account), Some(region)) = (account, front.default_region()) else {
+    let (Some(account), Some(region)) = (account, front.regions.default()) else {
         let text = "Use /ACCOUNT/.well-known/jwks.json with an account id of 12 digits. \
                     The path without an account needs the setting jwks.account.\n";
         return text_response(StatusCode::NOT_FOUND, text);

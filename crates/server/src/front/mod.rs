@@ -10,6 +10,7 @@ mod health;
 mod json;
 mod jwks;
 mod query;
+mod regions;
 mod request;
 mod routes;
 mod run_to_completion;
@@ -38,11 +39,13 @@ use tonic::body::Body;
 
 use crate::readiness::Readiness;
 use crate::served_region::ServedRegion;
+use regions::Regions;
 use request::{ConnectionInfo, HttpRequest};
 use routes::{Route, is_grpc};
 use run_to_completion::RunToCompletion;
 
 pub use browser::is_from_web_page;
+pub use regions::RegionSource;
 pub use sealed::serve_sealed_until;
 
 /// The limit for a request body. The largest valid requests are smaller: a policy of 128 KiB with
@@ -67,7 +70,7 @@ pub struct FrontendOptions {
 
 /// Serves client requests for all Regions on one listener.
 pub struct Frontend {
-    regions: Vec<Arc<ServedRegion>>,
+    regions: Regions,
     registry: Registry,
     options: FrontendOptions,
     proxies: Proxies,
@@ -88,6 +91,7 @@ impl Frontend {
         let proxies = Proxies::default();
         let (registry, scheduler) = (Registry::default(), FairScheduler::new());
         let detached = TaskTracker::new();
+        let regions = Regions { fixed: regions, source: None };
         Self { regions, registry, options, proxies, grpc, scheduler, detached_requests: detached }
     }
 
@@ -96,8 +100,15 @@ impl Frontend {
         Self { proxies: Proxies::new(proxies), ..self }
     }
 
+    #[must_use]
+    pub fn with_region_source(mut self, source: Arc<dyn RegionSource>) -> Self {
+        self.regions.source = Some(source);
+        self
+    }
+
+    /// Returns the Regions that are served from the start.
     pub fn regions(&self) -> &[Arc<ServedRegion>] {
-        &self.regions
+        &self.regions.fixed
     }
 
     /// Waits up to `grace` for requests that still run after their callers cancelled or left.
@@ -109,24 +120,6 @@ impl Frontend {
                 "requests without a caller were aborted"
             );
         }
-    }
-
-    fn region(&self, name: &str) -> Option<&Arc<ServedRegion>> {
-        self.regions.iter().find(|region| region.server.name().as_str() == name)
-    }
-
-    /// Returns the Region for requests that name none.
-    fn default_region(&self) -> Option<&Arc<ServedRegion>> {
-        self.regions.first()
-    }
-
-    /// Returns the Region that a request was signed for, or the default if that one is not served.
-    fn region_or_default<'a>(
-        &self,
-        scope: impl FnOnce() -> Option<&'a str>,
-    ) -> Option<&Arc<ServedRegion>> {
-        let scope = (self.regions.len() > 1).then(scope).flatten();
-        scope.and_then(|name| self.region(name)).or_else(|| self.default_region())
     }
 }
 
@@ -170,7 +163,7 @@ impl Service for Frontend {
                         self.scheduler.run(&info.throttle_connection, answering).await;
                     // If this node's state has diverged, make the client reconnect. Load balancers
                     // route only new connections away from an unhealthy node.
-                    if self.regions.iter().any(|region| region.server.node().has_diverged()) {
+                    if self.regions().iter().any(|region| region.server.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
                     }
                     response

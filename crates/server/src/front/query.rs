@@ -30,8 +30,9 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         action,
     );
     // Clients sign IAM and global STS requests for us-east-1. This node may not serve that Region.
-    let region = front
-        .region_or_default(|| scope_part(2).flatten().or_else(|| scoped_region(&head.headers)));
+    let scope = scope_part(2).flatten().or_else(|| scoped_region(&head.headers));
+    let region =
+        front.regions.signed_or_default(|| scope.filter(|_| !front.regions.share_iam())).await;
     let signed = ReceivedRequest { head, presigned, body: body.unwrap_or_default() };
     context.credentials = Credentials::Signature(Box::new(signed));
     let result = match region {
@@ -42,7 +43,7 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         Ok(body) => respond(StatusCode::OK, format, body, Some(request_id)),
         Err(fault) => fault_response(service, format, &fault, Some(request_id)),
     };
-    if front.default_region().is_some_and(|region| token_proof::is_expected(&region.server)) {
+    if front.regions.default().is_some_and(|region| token_proof::is_expected(&region.server)) {
         response
             .headers_mut()
             .insert(token_proof::PROOF_EXPECTED_HEADER, HeaderValue::from_static("true"));

@@ -8,7 +8,7 @@ use keystead_policy::{
 };
 use keystead_types::{IamArn, KeyArn, RootOrUserArn, SessionArn};
 
-use super::versions::AWS_POLICY_RULES_VERSION;
+use super::versions::{AWS_POLICY_RULES_VERSION, IAM_CONDITIONS_VERSION};
 use super::{OpResult, customer_key_unless_stale, done};
 use crate::model::Policy;
 use crate::proto::{self, Command, Reason};
@@ -65,6 +65,9 @@ fn bind_principals(
     // with a newer version may send such a policy when it replicates a key.
     let is_too_new = rules_for_cluster_version(view) == RulesVersion::Version8
         && Document::parse_with_rules(RulesVersion::Version8, kind, &unbound.text).is_err();
+    let is_too_new = is_too_new
+        || (view.cluster_version() < IAM_CONDITIONS_VERSION
+            && Document::is_rejected_by_version9(kind, &unbound.text));
     if unbound.parse_error.is_some() || unbound.document.kind() != kind || is_too_new {
         return Err(Reason::PolicyMalformed);
     }

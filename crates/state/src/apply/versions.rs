@@ -28,6 +28,8 @@ const KEY_STORES_VERSION: u32 = 9;
 pub const AUDIT_VERSION: u32 = 10;
 /// From this cluster version, changes of a key's tags need not make each other stale.
 pub const CONCURRENT_TAGS_VERSION: u32 = 10;
+/// IAM's policies can have `ForAllValues` on any key, and sessions keep the claims of OIDC tokens.
+pub const IAM_CONDITIONS_VERSION: u32 = 10;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -51,8 +53,11 @@ pub fn required_version(operation: &Operation) -> u32 {
         Operation::UntagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_RULES_VERSION,
-        _ if names_aws_managed_policy(operation) => AWS_POLICY_RULES_VERSION,
         _ => match stored_policy(operation) {
+            Some((kind, text)) if Document::is_rejected_by_version9(kind, text) => {
+                IAM_CONDITIONS_VERSION
+            }
+            _ if names_aws_managed_policy(operation) => AWS_POLICY_RULES_VERSION,
             Some((kind, text)) if Document::is_rejected_by_version8(kind, text) => {
                 AWS_POLICY_RULES_VERSION
             }

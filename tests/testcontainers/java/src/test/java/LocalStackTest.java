@@ -1,12 +1,10 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import org.junit.jupiter.api.Test;
 import org.testcontainers.localstack.LocalStackContainer;
 import org.testcontainers.utility.DockerImageName;
 import software.amazon.awssdk.core.SdkBytes;
 import software.amazon.awssdk.services.kms.KmsClient;
-import software.amazon.awssdk.services.kms.model.KmsException;
 import software.amazon.awssdk.services.kms.model.Tag;
 
 /** Testcontainers' LocalStack module. Only the image's name refers to Keystead. */
@@ -32,8 +30,7 @@ class LocalStackTest {
           .withEnv("AWS_SECRET_ACCESS_KEY", "a secret: $HOME")
           .start();
       useKey(client(stack, stack.getSecretKey()), "eu-west-1");
-      var refusal = assertThrows(KmsException.class, client(stack, "test")::listKeys);
-      assertEquals("InvalidSignatureException", refusal.awsErrorDetails().errorCode());
+      assertEquals(1, client(stack, "another secret").listKeys().keys().size());
     }
   }
 

@@ -1,19 +1,24 @@
 //! `keystead key`: everyday key operations through the public KMS API.
 
+mod deletion;
+mod policy;
+mod signatures;
+mod small_data;
+mod state;
+
 use std::collections::BTreeMap;
-use std::io::{IsTerminal, Read, Write};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, json_string_field};
 use serde_json::{Value, json};
 
-use crate::arguments::AdminKeyArguments;
+use crate::arguments::{AdminKeyArguments, parse_pair};
 use crate::audit::usage;
 use crate::output::{self, OutputFormat};
-use crate::{deletion, erasure, import, withdraw};
+use crate::{erasure, import, withdraw};
+use state::KeyName;
 
 /// Arguments of `keystead key`.
 #[derive(Args)]
@@ -59,16 +64,15 @@ enum KeyCommand {
     /// Import key material from a file; it is wrapped before it is sent.
     Import(import::ImportArguments),
     /// Rotate the key material of a key now; existing ciphertexts still decrypt.
-    Rotate {
-        /// Key id or ARN.
-        #[arg(long)]
-        key_id: String,
-    },
+    Rotate(KeyName),
+    /// Disable a key; nobody can use it until it is enabled.
+    Disable(KeyName),
+    /// Enable a disabled key.
+    Enable(KeyName),
     /// Schedule the deletion of a key; shows when it was last used and asks for confirmation.
     ScheduleDeletion {
-        /// Key id or ARN.
-        #[arg(long)]
-        key_id: String,
+        #[command(flatten)]
+        key: KeyName,
         /// Waiting period in days, 7 to 30.
         #[arg(long, value_name = "DAYS")]
         pending_window_in_days: Option<u32>,
@@ -76,12 +80,23 @@ enum KeyCommand {
         #[arg(long)]
         yes: bool,
     },
+    /// Cancel the deletion of a key; it is then disabled.
+    CancelDeletion(KeyName),
+    /// Print the key policy of a key.
+    GetPolicy(KeyName),
+    /// Replace the key policy of a key.
+    PutPolicy {
+        /// Key id, ARN or alias.
+        key: String,
+        /// JSON file with the policy, or - for standard input.
+        file: PathBuf,
+    },
     /// Show when each node erased deleted or expired key material from its disk; for operators.
     #[command(mut_arg("key_id", |key| key.help("Key id or ARN, also of a deleted key")))]
     ErasureStatus(AdminKeyArguments),
     /// Delete the aliases that publish a key, whatever its key policy says; for operators.
     Withdraw(AdminKeyArguments),
-    /// Encrypt standard input, at most 4,096 bytes, and print the ciphertext in base64.
+    /// Encrypt standard input, at most 4,096 bytes, and print the ciphertext in base64; for files, see `keystead encrypt`.
     Encrypt {
         /// Key id, ARN or alias.
         key: String,
@@ -97,6 +112,15 @@ enum KeyCommand {
         /// Encryption context pair: `name=value`; may be repeated.
         #[arg(long = "context", value_parser = parse_pair)]
         context: Vec<(String, String)>,
+    },
+    /// Sign a file of any size, and print the signature in base64.
+    Sign(signatures::SignArguments),
+    /// Verify the signature of a file of any size.
+    Verify(signatures::VerifyArguments),
+    /// Print the public key of a key in PEM.
+    PublicKey {
+        /// Key id, ARN or alias.
+        key: String,
     },
 }
 
@@ -115,26 +139,38 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         }
         KeyCommand::Usage(arguments) => usage::run(client().await?, json, arguments).await,
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
-        KeyCommand::Rotate { key_id } => {
-            let input = json!({ "KeyId": key_id });
-            output::print_field(
-                json,
-                &client().await?.call("RotateKeyOnDemand", &input).await?,
-                "KeyId",
-            )
+        KeyCommand::Rotate(key) => {
+            let client = client().await?;
+            let input = json!({ "KeyId": key.resolve(&client).await? });
+            output::print_field(json, &client.call("RotateKeyOnDemand", &input).await?, "KeyId")
         }
-        KeyCommand::ScheduleDeletion { key_id, pending_window_in_days, yes } => {
-            deletion::schedule(&client().await?, json, &key_id, pending_window_in_days, yes).await
+        KeyCommand::Disable(key) => state::set_enabled(&client().await?, json, &key, false).await,
+        KeyCommand::Enable(key) => state::set_enabled(&client().await?, json, &key, true).await,
+        KeyCommand::ScheduleDeletion { key, pending_window_in_days, yes } => {
+            let client = client().await?;
+            let key_id = key.resolve(&client).await?;
+            deletion::schedule(&client, json, &key_id, pending_window_in_days, yes).await
+        }
+        KeyCommand::CancelDeletion(key) => {
+            state::cancel_deletion(&client().await?, json, &key).await
+        }
+        KeyCommand::GetPolicy(key) => policy::get(&client().await?, json, &key).await,
+        KeyCommand::PutPolicy { key, file } => {
+            policy::put(&client().await?, json, &key, &file).await
         }
         KeyCommand::ErasureStatus(arguments) => erasure::status(json, arguments).await,
         KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,
         KeyCommand::Encrypt { key, context } => {
-            let (client, context) = (client().await?, BTreeMap::from_iter(context));
-            let data = STANDARD.encode(read_stdin()?);
-            let input = json!({ "KeyId": key, "Plaintext": data, "EncryptionContext": context });
-            output::print_field(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
+            small_data::encrypt(&client().await?, json, &key, context).await
         }
-        KeyCommand::Decrypt { key, context } => decrypt(&client().await?, json, key, context).await,
+        KeyCommand::Decrypt { key, context } => {
+            small_data::decrypt(&client().await?, json, key, context).await
+        }
+        KeyCommand::Sign(arguments) => signatures::sign(&client().await?, json, arguments).await,
+        KeyCommand::Verify(arguments) => {
+            signatures::verify(&client().await?, json, arguments).await
+        }
+        KeyCommand::PublicKey { key } => signatures::public_key(&client().await?, json, &key).await,
     }
 }
 
@@ -181,32 +217,7 @@ async fn list(client: &Client, json: bool) -> Result<()> {
     output::print_table(&columns, &rows)
 }
 
-async fn decrypt(
-    client: &Client,
-    json: bool,
-    key: Option<String>,
-    context: Vec<(String, String)>,
-) -> Result<()> {
-    let ciphertext = String::from_utf8(read_stdin()?).context("read base64")?;
-    let context = BTreeMap::from_iter(context);
-    let mut input = json!({ "CiphertextBlob": ciphertext.trim(), "EncryptionContext": context });
-    if let Some(key) = key {
-        input["KeyId"] = key.into();
-    }
-    let answer = client.call("Decrypt", &input).await?;
-    if json {
-        return output::print_object(true, &answer);
-    }
-    let plaintext =
-        STANDARD.decode(json_string_field(&answer, "Plaintext")).context("read the plaintext")?;
-    std::io::stdout().write_all(&plaintext)?;
-    if std::io::stdout().is_terminal() && !plaintext.ends_with(b"\n") {
-        output::print_line("")?;
-    }
-    Ok(())
-}
-
-async fn list_all_pages(client: &Client, operation: &str, member: &str) -> Result<Vec<Value>> {
+pub async fn list_all_pages(client: &Client, operation: &str, member: &str) -> Result<Vec<Value>> {
     let (mut items, mut marker) = (Vec::new(), Value::Null);
     loop {
         let answer = client.call(operation, &json!({ "Marker": marker })).await?;
@@ -216,16 +227,4 @@ async fn list_all_pages(client: &Client, operation: &str, member: &str) -> Resul
             return Ok(items);
         }
     }
-}
-
-fn read_stdin() -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    std::io::stdin().read_to_end(&mut bytes).context("read standard input")?;
-    Ok(bytes)
-}
-
-fn parse_pair(text: &str) -> Result<(String, String), String> {
-    text.split_once('=')
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .ok_or_else(|| format!("{text:?} is not of the form name=value"))
 }

@@ -7,7 +7,7 @@ use keystead_aws_client::{Client, error_code, now};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
-use crate::output;
+use crate::output::{self, parse_time};
 
 /// A key that was used within this time is probably still needed.
 const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY_MS;
@@ -73,10 +73,4 @@ async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>>
         notes.push(text.into());
     }
     Ok(notes)
-}
-
-/// Parses a timestamp in seconds since the epoch.
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
-fn parse_time(value: &Value) -> Option<UnixMillis> {
-    Some(UnixMillis((value.as_f64()?.max(0.0) * 1000.0) as u64))
 }

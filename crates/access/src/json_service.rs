@@ -1,0 +1,100 @@
+//! What the small services in the protocol AWS JSON share: CloudTrail and the tagging API.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use keystead_api::{Error, messages};
+use keystead_audit::Event;
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::authorise::Authoriser;
+use crate::caller::Caller;
+use crate::conditions::{ConditionInputs, RequestSource};
+use crate::context::RequestContext;
+use crate::pipeline::ServiceError;
+use crate::resource::Resource;
+
+/// Decodes an input of at most `max_kib` KiB. An empty body means `{}`.
+pub fn decode<T: DeserializeOwned>(body: &[u8], max_kib: usize) -> Result<T, Fault> {
+    if body.len() > max_kib * 1024 {
+        let text = format!("The request is larger than {max_kib} KiB.");
+        return Err(Fault::new("ValidationException", text));
+    }
+    serde_json::from_slice(if body.is_empty() { b"{}" } else { body })
+        .map_err(|error| Fault::new("SerializationException", error.to_string()))
+}
+
+/// Authorises an action on the caller's whole account.
+pub fn authorise(
+    (region, view): (&RegionServer, &View),
+    (request, caller): (&RequestContext, &Caller),
+    action: &'static str,
+    event: &mut Event,
+) -> Result<(), Fault> {
+    let principal = &caller.principal;
+    if caller.via_service().is_some() {
+        return Err(messages::access_denied_via_service(principal, action).into());
+    }
+    let inputs = ConditionInputs {
+        view,
+        region: region.name(),
+        principal: Some(principal),
+        session: caller.session.as_ref(),
+        source: RequestSource::Request(request),
+    };
+    let mut resources = [Resource::whole_account(action, principal.account())];
+    Ok(Authoriser::new(principal, inputs).check(&mut resources, event)?)
+}
+
+#[derive(Debug, Clone)]
+pub struct Fault {
+    code: &'static str,
+    pub http_status: u16,
+    message: String,
+}
+
+impl Fault {
+    /// Returns an error of the client.
+    pub fn new(code: &'static str, message: impl Into<String>) -> Self {
+        Self { code, http_status: 400, message: message.into() }
+    }
+
+    pub fn to_aws_json(&self) -> Bytes {
+        json!({ "__type": self.code, "message": self.message }).to_string().into()
+    }
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        let code = match error.code().as_str() {
+            "KMSInternalException" => "InternalFailure",
+            code => code,
+        };
+        Self {
+            code,
+            http_status: error.http_status(),
+            message: error.message_or_fallback().to_owned(),
+        }
+    }
+}
+
+impl ServiceError for Fault {
+    fn code_name(&self) -> &'static str {
+        self.code
+    }
+
+    fn is_denial(&self) -> bool {
+        self.code == "AccessDeniedException"
+    }
+
+    fn audit_fields(&self) -> (Cow<'static, str>, Option<&str>) {
+        (if self.is_denial() { "AccessDenied" } else { self.code }.into(), Some(&self.message))
+    }
+
+    fn audit_write_error() -> Self {
+        messages::internal().into()
+    }
+}

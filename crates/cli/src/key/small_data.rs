@@ -1,0 +1,72 @@
+//! `keystead key encrypt` and `decrypt`: data that is small enough for KMS to encrypt it itself.
+
+use std::collections::BTreeMap;
+use std::io::{IsTerminal, Read, Write, stdin, stdout};
+
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use keystead_aws_client::{Client, ServiceError, json_string_field};
+use keystead_crypto::spec::MAX_PLAINTEXT_LEN;
+use serde_json::json;
+
+use crate::output;
+
+/// Several times the longest ciphertext, in base64 and UTF-16.
+const MAX_CIPHERTEXT_BYTES: usize = 64 * 1024;
+
+pub(super) async fn encrypt(
+    client: &Client,
+    json: bool,
+    key: &str,
+    context: Vec<(String, String)>,
+) -> Result<()> {
+    let plaintext = read_stdin(MAX_PLAINTEXT_LEN + 1)?;
+    if plaintext.len() > MAX_PLAINTEXT_LEN {
+        let message = format!(
+            "KMS encrypts at most 4,096 bytes; for a file of any size, use `keystead encrypt --key {key} FILE`"
+        );
+        // Scripts get the exit status that they would get if KMS had refused.
+        return Err(ServiceError { code: "ValidationException".into(), message }.into());
+    }
+    let (plaintext, context) = (STANDARD.encode(plaintext), BTreeMap::from_iter(context));
+    let input = json!({ "KeyId": key, "Plaintext": plaintext, "EncryptionContext": context });
+    output::print_field(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
+}
+
+pub(super) async fn decrypt(
+    client: &Client,
+    json: bool,
+    key: Option<String>,
+    context: Vec<(String, String)>,
+) -> Result<()> {
+    let given = read_stdin(MAX_CIPHERTEXT_BYTES)?;
+    ensure!(
+        !keystead_esdk::is_message(&given),
+        "this is a file of `keystead encrypt`; use `keystead decrypt`"
+    );
+    let text = keystead_text_file::read_from(given.as_slice()).context("read base64")?;
+    let (ciphertext, context) =
+        (String::from_iter(text.split_whitespace()), BTreeMap::from_iter(context));
+    let mut input = json!({ "CiphertextBlob": ciphertext, "EncryptionContext": context });
+    if let Some(key) = key {
+        input["KeyId"] = key.into();
+    }
+    let answer = client.call("Decrypt", &input).await?;
+    if json {
+        return output::print_object(true, &answer);
+    }
+    let plaintext =
+        STANDARD.decode(json_string_field(&answer, "Plaintext")).context("read the plaintext")?;
+    stdout().write_all(&plaintext)?;
+    if stdout().is_terminal() && !plaintext.ends_with(b"\n") {
+        output::print_line("")?;
+    }
+    Ok(())
+}
+
+fn read_stdin(max_bytes: usize) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    stdin().take(max_bytes as u64).read_to_end(&mut bytes).context("read standard input")?;
+    Ok(bytes)
+}

@@ -1,0 +1,66 @@
+//! `keystead key enable`, `disable` and `cancel-deletion`.
+
+use anyhow::{Context, Result};
+use clap::Args;
+use keystead_aws_client::{Client, json_string_field};
+use serde_json::json;
+
+use crate::output;
+
+/// The key that a command changes.
+#[derive(Args)]
+pub struct KeyName {
+    /// Key id, ARN or alias.
+    #[arg(required_unless_present = "key_id")]
+    key: Option<String>,
+    /// The same as KEY.
+    #[arg(long, conflicts_with = "key")]
+    key_id: Option<String>,
+}
+
+impl KeyName {
+    pub(super) async fn resolve(&self, client: &Client) -> Result<String> {
+        resolve_alias(client, self.key.as_ref().or(self.key_id.as_ref()).context("name a key")?)
+            .await
+    }
+}
+
+/// Returns the ARN of the key if `name` is an alias. The operations that change keys take none.
+pub(super) async fn resolve_alias(client: &Client, name: &str) -> Result<String> {
+    if !name.starts_with("alias/") && !name.contains(":alias/") {
+        return Ok(name.to_owned());
+    }
+    let answer = client.call("DescribeKey", &json!({ "KeyId": name })).await?;
+    Ok(json_string_field(&answer["KeyMetadata"], "Arn").to_owned())
+}
+
+pub(super) async fn set_enabled(
+    client: &Client,
+    json: bool,
+    key: &KeyName,
+    enabled: bool,
+) -> Result<()> {
+    let (operation, state) =
+        if enabled { ("EnableKey", "enabled") } else { ("DisableKey", "disabled") };
+    let key = key.resolve(client).await?;
+    client.call(operation, &json!({ "KeyId": key })).await?;
+    print_done(json, &key, &format!("{key} is {state}."))
+}
+
+pub(super) async fn cancel_deletion(client: &Client, json: bool, key: &KeyName) -> Result<()> {
+    let input = json!({ "KeyId": key.resolve(client).await? });
+    let answer = client.call("CancelKeyDeletion", &input).await?;
+    let key = json_string_field(&answer, "KeyId");
+    print_done(
+        json,
+        key,
+        &format!("{key} will not be deleted. Before you use it, run `keystead key enable`."),
+    )
+}
+
+pub(super) fn print_done(json: bool, key: &str, text: &str) -> Result<()> {
+    match json {
+        true => output::print_object(true, &json!({ "KeyId": key })),
+        false => output::print_escaped(text),
+    }
+}

@@ -1,0 +1,129 @@
+//! `keystead migrate`: recreates the keys of another service with the AWS KMS API, without their
+//! key material.
+
+mod plan;
+mod source;
+mod target;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use http::Uri;
+use keystead_aws_client::{Client, error_code};
+use serde_json::json;
+
+use crate::output::{print_escaped, print_line, print_table};
+use crate::secret::confirm;
+use plan::{Action, Step};
+use source::Source;
+use target::Target;
+
+const MATERIAL_WARNING: &str = "Key material does not come along: each copy is a new key. It cannot \
+    decrypt the old key's ciphertexts,\nor verify its signatures and MACs. Keep the old service until you have \
+    re-encrypted your data.\nGrants are not copied. The source is only read.";
+
+/// Arguments of `keystead migrate`.
+#[derive(Args)]
+pub struct MigrateArguments {
+    /// Endpoint of the old service, such as https://kms.eu-central-1.amazonaws.com.
+    #[arg(long, value_name = "URL")]
+    from: Uri,
+    /// Profile in the shared credentials file with an access key of the old service.
+    #[arg(long, value_name = "PROFILE")]
+    from_profile: String,
+    /// Region of the old service; default: that in the name of an AWS endpoint, else AWS_REGION.
+    #[arg(long, value_name = "REGION")]
+    from_region: Option<String>,
+    /// Copy only this key of the old service: an id, ARN or alias; may be repeated.
+    #[arg(long = "key", value_name = "KEY")]
+    keys: Vec<String>,
+    /// Show the plan, and change nothing.
+    #[arg(long, conflicts_with = "yes")]
+    plan: bool,
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+    /// Endpoint of Keystead; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    #[arg(long, value_name = "URL")]
+    endpoint_url: Option<String>,
+}
+
+pub async fn run(arguments: MigrateArguments) -> Result<()> {
+    let MigrateArguments { from, from_profile, from_region, keys, .. } = &arguments;
+    ensure!(from.scheme().is_some(), "--from needs https:// or http://");
+    let client = Client::from_environment(arguments.endpoint_url.as_deref()).await?;
+    let of_host =
+        from.host().filter(|host| host.contains(".amazonaws.com") || host.ends_with(".api.aws"));
+    let of_host = of_host.and_then(|host| {
+        host.split('.').find(|part| part.parse::<keystead_types::Region>().is_ok())
+    });
+    let region = from_region.as_deref().or(of_host).unwrap_or(client.region()).to_owned();
+    let source = Source::new(Client::of_profile(from_profile, from.clone(), &region)?)?;
+    let endpoint = client.endpoint().clone();
+    let target =
+        Target::read(client).await.with_context(|| format!("read the keys at {endpoint}"))?;
+    let steps = plan::make(&source, &target, keys)
+        .await
+        .with_context(|| format!("read the keys at {from}"))?;
+
+    print_line(&format!(
+        "From {from} in {region}, to the account {} at {endpoint}:\n",
+        target.account
+    ))?;
+    print_plan(&steps)?;
+    let count =
+        |is_it: fn(&Action) -> bool| steps.iter().filter(|step| is_it(&step.action)).count();
+    let to_copy = count(|action| matches!(action, Action::Copy(_) | Action::Finish(_)));
+    let mut failed = count(|action| matches!(action, Action::Unreadable));
+    if to_copy == 0 {
+        print_line("\nThere is nothing to copy.")?;
+    } else {
+        print_line(&format!("\n{MATERIAL_WARNING}\n"))?;
+        if !arguments.plan {
+            confirm(arguments.yes, &format!("Copy {to_copy} of {} keys?", steps.len()))?;
+            failed += execute(&target, &steps).await?;
+        }
+    }
+    ensure!(
+        failed == 0,
+        "{failed} of {} keys cannot be copied; remove the causes, and repeat the command",
+        steps.len()
+    );
+    Ok(())
+}
+
+fn print_plan(steps: &[Step]) -> Result<()> {
+    let row = |Step { key, action, notes }: &Step| {
+        json!({
+            "Action": action.name(),
+            "KeyId": key.field("KeyId"),
+            "Aliases": key.aliases,
+            "KeySpec": (!matches!(action, Action::Unreadable)).then(|| key.spec()),
+            "KeyState": key.field("KeyState"),
+            "Notes": notes.join("; "),
+        })
+    };
+    print_table(
+        &["Action", "KeyId", "Aliases", "KeySpec", "KeyState", "Notes"],
+        &Vec::from_iter(steps.iter().map(row)),
+    )
+}
+
+/// Copies the keys, and returns how many of them the cluster refused.
+async fn execute(target: &Target, steps: &[Step]) -> Result<usize> {
+    let mut refused = 0;
+    for Step { key, action, .. } in steps {
+        let (Action::Copy(settings) | Action::Finish(settings)) = action else { continue };
+        let id = key.field("KeyId");
+        match target.copy(key, settings).await {
+            Ok(copy) => print_escaped(&format!("copied  {id} to {copy}"))?,
+            Err(error) if error_code(&error).is_some() => {
+                refused += 1;
+                print_escaped(&format!("failed  {id}: {error:#}"))?;
+            }
+            Err(error) => {
+                return Err(error.context(format!("copy {id}; repeat the command to go on")));
+            }
+        }
+    }
+    Ok(refused)
+}

@@ -1,0 +1,218 @@
+//! GetResources of the Resource Groups Tagging API: finds the keys of an account by their tags.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use keystead_access::authenticate::authenticate;
+use keystead_access::caller::Caller;
+use keystead_access::context::RequestContext;
+use keystead_access::json_service::{self, Fault};
+use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_api::messages;
+use keystead_audit::{Event, Parameters};
+use keystead_region::paging::Paginator;
+use keystead_region::throttle::Class;
+use keystead_state::{Key, View};
+use keystead_types::{AccountId, KeyArn, KeyId};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::service::Kms;
+
+pub const TARGET_PREFIX: &str = "ResourceGroupsTaggingAPI_20170126.";
+const OPERATION: &str = "GetResources";
+const EVENT_SOURCE: &str = "tagging.amazonaws.com";
+const MAX_BODY_KIB: usize = 128;
+const MAX_PAGE_KEYS: usize = 100;
+/// A page ends after it has looked at so many keys, even if it is empty.
+const MAX_SEARCHED_KEYS: usize = 2000;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all(deserialize = "PascalCase", serialize = "camelCase"))]
+struct Input {
+    pagination_token: Option<String>,
+    tag_filters: Vec<TagFilter>,
+    resources_per_page: Option<usize>,
+    tags_per_page: Option<usize>,
+    resource_type_filters: Vec<String>,
+    #[serde(rename(deserialize = "ResourceARNList", serialize = "resourceARNList"))]
+    resource_arns: Vec<String>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all(deserialize = "PascalCase"))]
+struct TagFilter {
+    key: String,
+    values: Vec<String>,
+}
+
+impl Kms {
+    /// Authenticates, throttles, authorises, executes and audits one call of the tagging API.
+    pub fn invoke_tagging<'a>(
+        &'a self,
+        request: &'a RequestContext,
+        operation: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
+        Box::pin(async move {
+            let event = |name| request.audit_event(EVENT_SOURCE, name, self.region.name());
+            if operation != OPERATION {
+                let text = "Keystead has only GetResources of the tagging API. Tag keys with TagResource of KMS.";
+                let fault = Fault::new("UnsupportedOperationException", text);
+                return Err(pipeline::reject(&self.audit, request, event("Unknown"), fault).await)
+                    .into();
+            }
+            let handler = Handler { kms: self, request, body };
+            pipeline::run(&handler, &self.region, &self.audit, request, event(OPERATION)).await
+        })
+    }
+}
+
+struct Handler<'a> {
+    kms: &'a Kms,
+    request: &'a RequestContext,
+    body: Bytes,
+}
+
+impl RequestHandler for Handler<'_> {
+    type Response = Bytes;
+    type Fault = Fault;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
+        Ok(Some(authenticate(self.request, &self.kms.region, view, "tagging")?))
+    }
+
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
+        Ok(self.respond(attempt, event)?.to_string().into())
+    }
+}
+
+impl Handler<'_> {
+    fn respond(
+        &self,
+        Attempt { view, caller, .. }: Attempt,
+        event: &mut Event,
+    ) -> Result<Value, Fault> {
+        let (region, caller) = (&*self.kms.region, caller.ok_or_else(messages::internal)?);
+        let account = caller.principal.account();
+        region.throttle.charge_quota(account, Class::Lists)?;
+        let _admitted = region.throttle.admit(account)?;
+        let input: Input = json_service::decode(&self.body, MAX_BODY_KIB)?;
+        input.check()?;
+        event.set_parameters(Parameters::from_message(&input));
+        json_service::authorise(
+            (region, &view),
+            (self.request, &caller),
+            "tag:GetResources",
+            event,
+        )?;
+        let (found, token) = match input.resource_arns.is_empty() {
+            true => self.search(&view, account, &input)?,
+            false => (self.look_up(&view, account, &input.resource_arns), String::new()),
+        };
+        let describe = |key: &&Key| {
+            let arn = KeyArn { region: region.name().clone(), account, id: key.id };
+            let tags: Vec<_> =
+                key.tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect();
+            json!({ "ResourceARN": arn.to_string(), "Tags": tags })
+        };
+        let found: Vec<_> = found.iter().map(describe).collect();
+        Ok(json!({ "PaginationToken": token, "ResourceTagMappingList": found }))
+    }
+
+    /// Returns a page of keys, and the token of the next page, which is empty after the last one.
+    fn search<'v>(
+        &self,
+        view: &'v View,
+        account: AccountId,
+        input: &Input,
+    ) -> Result<(Vec<&'v Key>, String), Fault> {
+        let pages = Paginator::new(self.kms.region.keyring(), OPERATION, account, &[]);
+        let token = input.pagination_token.as_deref().filter(|token| !token.is_empty());
+        let after: Option<KeyId> =
+            pages.decode_marker(token).map_err(|_| invalid("PaginationToken is not valid."))?;
+        let mut keys = view.keys_of(account, after).filter(|_| input.includes_keys()).peekable();
+        let (mut found, mut last, mut tags) = (Vec::new(), None, 0);
+        for _ in 0..MAX_SEARCHED_KEYS {
+            let Some(key) = keys.peek() else { break };
+            if input.matches(key) {
+                tags += key.tags.len();
+                let has_too_many_tags =
+                    !found.is_empty() && input.tags_per_page.is_some_and(|most| tags > most);
+                if has_too_many_tags
+                    || found.len() == input.resources_per_page.unwrap_or(MAX_PAGE_KEYS)
+                {
+                    break;
+                }
+                found.push(&***key);
+            }
+            last = keys.next().map(|key| key.id.to_string());
+        }
+        let token = last.filter(|_| keys.peek().is_some()).map(|id| pages.encode_marker(&id));
+        Ok((found, token.transpose()?.unwrap_or_default()))
+    }
+
+    fn look_up<'v>(&self, view: &'v View, account: AccountId, arns: &[String]) -> Vec<&'v Key> {
+        let id_of = |text: &String| {
+            let arn: KeyArn = text.parse().ok()?;
+            (arn.account == account && arn.region == *self.kms.region.name()).then_some(arn.id)
+        };
+        let ids: BTreeSet<KeyId> = arns.iter().filter_map(id_of).collect();
+        let keys = ids.iter().filter_map(|id| view.key(id)).map(|key| &**key);
+        keys.filter(|key| key.account == account && !key.tags.is_empty()).collect()
+    }
+}
+
+impl Input {
+    fn check(&self) -> Result<(), Fault> {
+        let has_filters = !self.tag_filters.is_empty() || !self.resource_type_filters.is_empty();
+        let has_pages = self.resources_per_page.or(self.tags_per_page).is_some()
+            || self.pagination_token.as_ref().is_some_and(|token| !token.is_empty());
+        let is_wrong = |filter: &TagFilter| filter.key.is_empty() || filter.values.len() > 20;
+        let problems = [
+            (self.tag_filters.len() > 50, "TagFilters can have at most 50 keys."),
+            (
+                self.tag_filters.iter().any(is_wrong),
+                "A tag filter needs a Key, and at most 20 Values.",
+            ),
+            (
+                self.resource_arns.len() > MAX_PAGE_KEYS,
+                "ResourceARNList can have at most 100 ARNs.",
+            ),
+            (
+                self.resources_per_page.is_some_and(|count| !(1..=MAX_PAGE_KEYS).contains(&count)),
+                "ResourcesPerPage must be from 1 to 100.",
+            ),
+            (
+                self.tags_per_page.is_some_and(|count| !(100..=500).contains(&count)),
+                "TagsPerPage must be from 100 to 500.",
+            ),
+            (
+                !self.resource_arns.is_empty() && (has_filters || has_pages),
+                "ResourceARNList cannot be used with filters or pagination.",
+            ),
+        ];
+        problems.iter().find(|(holds, _)| *holds).map_or(Ok(()), |(_, text)| Err(invalid(text)))
+    }
+
+    fn includes_keys(&self) -> bool {
+        let types = &self.resource_type_filters;
+        types.is_empty() || types.iter().any(|name| name == "kms" || name == "kms:key")
+    }
+
+    /// Whether a key has tags, and for each filter one that fits.
+    fn matches(&self, key: &Key) -> bool {
+        let fits = |TagFilter { key: wanted, values }: &TagFilter| {
+            let found = key.tags.iter().find(|(name, _)| name == wanted);
+            found.is_some_and(|(_, value)| {
+                values.is_empty() || values.iter().any(|one| one == value)
+            })
+        };
+        !key.tags.is_empty() && self.tag_filters.iter().all(fits)
+    }
+}
+
+fn invalid(text: &str) -> Fault {
+    Fault::new("InvalidParameterException", text)
+}

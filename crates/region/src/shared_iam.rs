@@ -1,0 +1,101 @@
+//! Repeats the changes of IAM in all Regions of a development node. See [`SharedIam`].
+
+use std::sync::{Arc, PoisonError, Weak};
+
+use keystead_api::Error;
+use keystead_state::Command;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::outcome;
+
+use crate::region::{AppliedCommand, RegionServer, SharedIam};
+
+impl SharedIam {
+    /// Adds a new, empty Region. The first one is the home Region.
+    pub async fn add_region(&self, region: &Arc<RegionServer>) -> Result<(), Error> {
+        self.region_names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(region.name().clone());
+        if self.home.set(Arc::downgrade(region)).is_ok() {
+            return Ok(());
+        }
+        let mut copies = self.copies.lock().await;
+        for change in &copies.changes {
+            region.send(region.system_command(change.clone())?).await?;
+        }
+        copies.regions.push(Arc::downgrade(region));
+        Ok(())
+    }
+
+    pub fn serves(&self, region: &str) -> bool {
+        let names = self.region_names.lock().unwrap_or_else(PoisonError::into_inner);
+        names.iter().any(|name| name.as_str() == region)
+    }
+
+    pub fn home(&self) -> Option<Arc<RegionServer>> {
+        self.home.get()?.upgrade()
+    }
+
+    /// Proposes a command. If it changes IAM, the other Regions repeat it.
+    pub(crate) async fn propose(
+        &self,
+        region: &RegionServer,
+        command: Command,
+    ) -> Result<AppliedCommand, Error> {
+        let Some(change) = command.operation.clone().filter(changes_iam) else {
+            return region.send(command).await;
+        };
+        // The lock gives all Regions the same order of changes.
+        let mut copies = self.copies.lock().await;
+        let applied = region.send(command).await?;
+        let result = &applied.outcome.result;
+        if !matches!(result, None | Some(outcome::Result::Stale(_) | outcome::Result::Rejected(_)))
+        {
+            for region in copies.regions.iter().filter_map(Weak::upgrade) {
+                region.send(region.system_command(change.clone())?).await?;
+            }
+            copies.changes.push(change);
+        }
+        Ok(applied)
+    }
+}
+
+/// Whether an operation changes accounts or their IAM entities.
+fn changes_iam(operation: &Operation) -> bool {
+    matches!(
+        operation,
+        Operation::CreateAccount(_)
+            | Operation::SetAccountSuspended(_)
+            | Operation::RevokeSessions(_)
+            | Operation::CreateUser(_)
+            | Operation::CreateGroup(_)
+            | Operation::CreateRole(_)
+            | Operation::CreateManagedPolicy(_)
+            | Operation::CreateOidcProvider(_)
+            | Operation::UpdateEntity(_)
+            | Operation::DeleteEntity(_)
+            | Operation::TagEntity(_)
+            | Operation::UntagEntity(_)
+            | Operation::PutInlinePolicy(_)
+            | Operation::DeleteInlinePolicy(_)
+            | Operation::AttachPolicy(_)
+            | Operation::DetachPolicy(_)
+            | Operation::PutPermissionsBoundary(_)
+            | Operation::DeletePermissionsBoundary(_)
+            | Operation::PutRoleBoundary(_)
+            | Operation::DeleteRoleBoundary(_)
+            | Operation::AddUserToGroup(_)
+            | Operation::RemoveUserFromGroup(_)
+            | Operation::CreatePolicyVersion(_)
+            | Operation::DeletePolicyVersion(_)
+            | Operation::SetDefaultPolicyVersion(_)
+            | Operation::CreateAccessKey(_)
+            | Operation::UpdateAccessKey(_)
+            | Operation::DeleteAccessKey(_)
+            | Operation::UpdateRole(_)
+            | Operation::UpdateAssumeRolePolicy(_)
+            | Operation::AddClientId(_)
+            | Operation::RemoveClientId(_)
+            | Operation::PutThumbprints(_)
+    )
+}

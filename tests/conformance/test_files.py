@@ -1,0 +1,149 @@
+"""`keystead encrypt` and `decrypt`, alone and with the AWS Encryption SDK for Python."""
+
+import os
+import pty
+import random
+import signal
+import stat
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import aws_encryption_sdk
+import botocore.session
+import pytest
+from aws_encryption_sdk import Algorithm, CommitmentPolicy
+from commands import Shell
+from node import OTHER_REGION, REGION, binary
+
+FRAME = 64 * 1024
+SUITES = {
+    "unsigned": ([], Algorithm.AES_256_GCM_HKDF_SHA512_COMMIT_KEY),
+    "signed": (["--sign"], Algorithm.AES_256_GCM_HKDF_SHA512_COMMIT_KEY_ECDSA_P384),
+}
+
+
+@pytest.fixture
+def shell(node, tmp_path):
+    (tmp_path / "report").write_bytes(b"secret")
+    return Shell(node, tmp_path)
+
+
+@pytest.fixture
+def provider(node, key, monkeypatch):
+    for name, value in node.exports.items():
+        monkeypatch.setenv(name, value)
+    session = botocore.session.Session()
+    return aws_encryption_sdk.StrictAwsKmsMasterKeyProvider(
+        key_ids=[key["Arn"]], botocore_session=session
+    )
+
+
+@pytest.mark.parametrize("suite", SUITES)
+@pytest.mark.parametrize("size", [0, FRAME, FRAME + 1, 20 * FRAME + 7])
+def test_both_ways_with_the_sdk(shell, key, provider, size, suite):
+    sdk, (options, algorithm) = aws_encryption_sdk.EncryptionSDKClient(), SUITES[suite]
+    data, context = random.Random(size).randbytes(size), {"team": "büro", "a": "b=c"}
+    pairs = [f"--context={name}={value}" for name, value in context.items()]
+    ours = shell.output("encrypt", "--key", key["KeyId"], *options, *pairs, stdin=data)
+    plaintext, header = sdk.decrypt(source=ours, key_provider=provider)
+    assert plaintext == data and header.algorithm == algorithm
+    assert context.items() <= header.encryption_context.items()
+    # A frame length of 0 means a message without frames.
+    for frame in (4096, FRAME, 0):
+        how = {"algorithm": algorithm, "encryption_context": context, "frame_length": frame}
+        theirs, _ = sdk.encrypt(source=data, key_provider=provider, **how)
+        assert shell.output("decrypt", *pairs, stdin=theirs) == data
+
+
+def test_a_file_without_key_commitment_is_refused(shell, provider):
+    policy = CommitmentPolicy.FORBID_ENCRYPT_ALLOW_DECRYPT
+    sdk = aws_encryption_sdk.EncryptionSDKClient(commitment_policy=policy)
+    old, _ = sdk.encrypt(source=b"secret", key_provider=provider)
+    assert "key commitment" in shell.error("decrypt", "--out", "out", stdin=old)
+
+
+@pytest.mark.one_node
+@pytest.mark.parametrize("suite", SUITES)
+def test_every_changed_byte_and_every_cut(shell, key, suite):
+    good = shell.output("encrypt", "--key", key["Arn"], *SUITES[suite][0], stdin=b"secret")
+    places = range(len(good))
+    changed = [good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :] for at in places]
+
+    def error(damaged):
+        return shell.error("decrypt", "--out", "out", stdin=damaged)
+
+    with ThreadPoolExecutor(3) as pool:
+        assert all("out was not written" in said for said in pool.map(error, changed))
+        assert all("cut" in said for said in pool.map(error, [good[:at] for at in places[1:]]))
+    assert "empty" in error(b"")
+    assert "after" in error(good + b"\n")
+    assert "Encryption SDK" in error(b"plain text\n")
+
+
+def test_names_and_modes(shell, key):
+    encrypt, folder = ("encrypt", "--key", key["KeyId"], "report"), shell.folder
+    shell.output(*encrypt)
+    assert "--force" in shell.error(*encrypt)
+    assert "--force" in shell.error("decrypt", "report.encrypted")
+    (folder / "report").write_bytes(b"older")
+    shell.output("decrypt", "report.encrypted", "--force")
+    assert shell.files().keys() == {"report", "report.encrypted"}
+    assert shell.files()["report"] == b"secret"
+    assert {stat.S_IMODE(file.stat().st_mode) for file in folder.iterdir()} == {0o600}
+    assert shell.output("decrypt", "report.encrypted", "--out", "-") == b"secret"
+    assert "not written" in shell.error("decrypt", "--force", "--out", "report", stdin=b"damaged")
+    assert "absent" in shell.error("encrypt", "--key", key["KeyId"], "absent")
+
+
+@pytest.mark.dev("one endpoint serves two Regions")
+def test_any_of_several_keys_decrypts(shell, kms, key, other_region):
+    far = other_region.create_key()["KeyMetadata"]["Arn"]
+    file = shell.output("encrypt", "--key", key["KeyId"], "--key", far, stdin=b"secret")
+    stranger = kms.create_key()["KeyMetadata"]["KeyId"]
+    assert "none of the file's keys" in shell.error("decrypt", "--key", stranger, stdin=file)
+    kms.disable_key(KeyId=key["KeyId"])
+    assert shell.output("decrypt", stdin=file) == b"secret"
+    other_region.disable_key(KeyId=far)
+    said = shell.error("decrypt", stdin=file)
+    assert said.count("DisabledException") == 2 and REGION in said and OTHER_REGION in said
+
+
+def test_the_context_must_match(shell, key):
+    file = shell.output("encrypt", "--key", key["KeyId"], "--context", "team=a", stdin=b"secret")
+    assert shell.output("decrypt", stdin=file) == b"secret"
+    assert "team=b" in shell.error("decrypt", "--context", "team=b", stdin=file)
+    reserved = "--context", "aws-crypto-public-key=x"
+    assert "aws-crypto-" in shell.error("encrypt", "--key", key["KeyId"], *reserved, "report")
+
+
+@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGKILL])
+def test_an_interruption_leaves_no_file(shell, key, how):
+    file = shell.output("encrypt", "--key", key["KeyId"], stdin=bytes(100 * FRAME))
+    command, before = [binary(), "decrypt", "--out", "out"], shell.files()
+    where = {"env": shell.node.shell(), "cwd": shell.folder}
+    with subprocess.Popen(command, stdin=subprocess.PIPE, **where) as process:
+        # This returns when the command has read nearly all of it.
+        process.stdin.write(file[:-FRAME])
+        process.stdin.flush()
+        process.send_signal(how)
+        assert process.wait(30) != 0
+    assert shell.files() == before
+
+
+def test_a_terminal_gets_no_ciphertext(shell, key):
+    screen, terminal = pty.openpty()
+    command = [binary(), "encrypt", "--key", key["KeyId"]]
+    how = {"input": b"x", "stdout": terminal, "stderr": subprocess.PIPE}
+    done = subprocess.run(command, env=shell.node.shell(), check=False, **how)
+    os.close(terminal)
+    os.close(screen)
+    assert done.returncode == 1 and b"--out" in done.stderr
+
+
+def test_a_full_device(shell, key):
+    said = shell.error("encrypt", "--key", key["KeyId"], "report", "--out", "/dev/full")
+    assert "No space left" in said
+
+
+def test_key_encrypt_points_here(shell, key):
+    assert "keystead encrypt" in shell.error("key", "encrypt", key["KeyId"], stdin=bytes(4097))

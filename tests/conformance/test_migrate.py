@@ -1,0 +1,128 @@
+"""`keystead migrate` between two nodes. tests/manual/test_moving.py copies from moto."""
+
+import json
+
+import pytest
+import urllib3
+from audit_trail import development_node
+from commands import Shell
+from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT
+from people import new_user
+from policies import FOREIGN_ROOT, ROOT, policy, statement
+
+CHANGES = ["CreateKey", "EnableKeyRotation", "DisableKey", "CreateAlias", "UntagResource"]
+
+
+class Move:
+    """From the other account of one node into the first account of another."""
+
+    def __init__(self, source, target, folder):
+        self.source, self.target, self.shell = source, target, Shell(target, folder)
+        self.old, self.new = source.client(account=OTHER_ACCOUNT), target.client()
+        self.profiles = folder / "credentials"
+        self.use(CREDENTIALS[OTHER_ACCOUNT])
+
+    def use(self, credentials):
+        text = "[old]\naws_access_key_id = {}\naws_secret_access_key = {}\n"
+        self.profiles.write_text(text.format(*credentials))
+
+    def create(self, name, **parameters):
+        key = self.old.create_key(**parameters)["KeyMetadata"]["KeyId"]
+        self.old.create_alias(AliasName=f"alias/{name}", TargetKeyId=key)
+        return key
+
+    def run(self, *options, status=0, source=None):
+        where = "--from", source or self.source.endpoint, "--from-profile", "old"
+        done = self.shell.run("migrate", *where, *options, AWS_SHARED_CREDENTIALS_FILE=self.profiles)
+        printed = (done.stdout + done.stderr).decode()
+        assert done.returncode == status, printed
+        return printed
+
+    def copy(self, name):
+        return self.new.describe_key(KeyId=f"alias/{name}")["KeyMetadata"]
+
+    def count(self):
+        return len(self.new.list_keys(Limit=1000)["Keys"])
+
+
+def control(node, method, route, **body):
+    answer = urllib3.request(method, f"{node.endpoint}/_keystead/{route}", json=body or None)
+    assert answer.status < 300, answer.data
+    return answer
+
+
+@pytest.fixture
+def move(tmp_path):
+    with development_node("--ephemeral") as source, development_node("--ephemeral") as target:
+        yield Move(source, target, tmp_path)
+
+
+def test_it_copies_once_and_only_reads_the_source(move):
+    tags = [{"TagKey": "team", "TagValue": "pay"}]
+    document = policy(statement(Sid="Mine", Principal={"AWS": FOREIGN_ROOT}))
+    key = move.create("pay", Description="wages", Tags=tags, Policy=json.dumps(document))
+    move.old.enable_key_rotation(KeyId=key, RotationPeriodInDays=90)
+    move.old.schedule_key_deletion(KeyId=move.create("former"))
+    move.create("imported", Origin="EXTERNAL")
+    control(move.source, "DELETE", "calls")
+    assert "Key material does not come along" in move.run("--plan")
+    assert "--yes" in move.run(status=1) and move.count() == 0
+    move.run("--yes")
+    assert "nothing to copy" in move.run("--yes") and move.count() == 3
+    states = [move.copy(name)["KeyState"] for name in ("pay", "former", "imported")]
+    assert states == ["Enabled", "PendingDeletion", "PendingImport"]
+    copy = {"KeyId": move.copy("pay")["KeyId"]}
+    assert move.copy("pay")["Description"] == "wages"
+    assert tags[0] in move.new.list_resource_tags(**copy)["Tags"]
+    assert move.new.get_key_rotation_status(**copy)["RotationPeriodInDays"] == 90
+    [copied] = json.loads(move.new.get_key_policy(**copy)["Policy"])["Statement"]
+    assert (copied["Sid"], copied["Principal"]) == ("Mine", {"AWS": ROOT})
+    calls = control(move.source, "GET", "calls").json()["calls"]
+    assert {call["readOnly"] for call in calls} == {True}
+
+
+@pytest.mark.parametrize("operation", CHANGES)
+def test_a_second_run_finishes_the_first(move, operation):
+    key = move.create("pay")
+    move.old.enable_key_rotation(KeyId=key)
+    move.old.disable_key(KeyId=key)
+    control(move.target, "POST", "faults", operation=operation, error="AccessDeniedException")
+    assert "repeat the command" in move.run("--yes", status=1)
+    control(move.target, "DELETE", "faults")
+    move.run("--yes")
+    copy = move.copy("pay")
+    assert move.count() == 1 and copy["KeyState"] == "Disabled"
+    assert move.new.get_key_rotation_status(KeyId=copy["KeyId"])["KeyRotationEnabled"]
+
+
+def test_one_bad_key_does_not_stop_the_others(move):
+    stranger = new_user(move.source, account=OTHER_ACCOUNT).arn
+    owner, other = (statement(Principal={"AWS": arn}) for arn in (FOREIGN_ROOT, stranger))
+    hidden = owner | {"Effect": "Deny", "Action": "kms:GetKeyPolicy"}
+    move.create("unknown", Policy=json.dumps(policy(owner, other)))
+    move.create("hidden", Policy=json.dumps(policy(owner, hidden)))
+    move.create("taken")
+    move.create("good")
+    mine = move.new.create_key()["KeyMetadata"]["KeyId"]
+    move.new.create_alias(AliasName="alias/taken", TargetKeyId=mine)
+    printed = move.run("--yes", status=1)
+    for words in ("2 of 4 keys", "unreadable", "invalid principals", "names another key here"):
+        assert words in printed
+    assert move.count() == 2 and move.copy("taken")["KeyId"] == mine and move.copy("good")
+
+
+def test_several_pages_and_a_selection(move):
+    for number in range(120):
+        move.create(f"key-{number}")
+    move.run("--yes", "--key", "alias/key-7")
+    assert move.count() == 1
+    control(move.source, "POST", "faults", operation="*", error="ThrottlingException", times=2)
+    move.run("--yes")
+    assert "nothing to copy" in move.run("--yes") and move.count() == 120
+
+
+def test_an_account_is_not_copied_into_itself(move):
+    move.new.create_key()
+    move.use(CREDENTIALS[ACCOUNT])
+    assert "itself" in move.run("--yes", status=1, source=move.target.endpoint)
+    assert move.count() == 1
