@@ -6,6 +6,7 @@ import uuid
 
 import pytest
 from botocore.exceptions import ClientError
+from node import LENIENT_HINT
 
 ANY = object()
 EMPTY = ""
@@ -35,7 +36,7 @@ def check_error(response, code, message=ANY, status=400):
     error = response["Error"]
     assert error["Code"] == code, error
     if message is not ANY:
-        assert error.get("Message", "") == message
+        assert error.get("Message", "").removesuffix(LENIENT_HINT) == message
     assert response["ResponseMetadata"]["HTTPStatusCode"] == status
     assert UUID.fullmatch(response["ResponseMetadata"]["RequestId"])
 

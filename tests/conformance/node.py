@@ -39,6 +39,8 @@ EXPORTED = ENDPOINTS | {
     "AWS_REGION",
     "AWS_DEFAULT_REGION",
 }
+# A development node adds this to AWS's text of some errors.
+LENIENT_HINT = " (`keystead dev --lenient` accepts any credentials, Region and time.)"
 START_SECONDS = 60
 # It reads the models of the services, which takes longer than all else about a client.
 SESSION, MAKING = boto3.session.Session(), threading.Lock()
@@ -113,7 +115,8 @@ class Reply:
     @property
     def message(self):
         body = self.body
-        return body.get("message", body.get("Message"))
+        text = body.get("message", body.get("Message"))
+        return text and text.removesuffix(LENIENT_HINT)
 
 
 class Process:

@@ -97,6 +97,12 @@ def test_libraries_verify(shell, kms, spec, size):
     assert b"valid" in shell.output("key", "verify", key, "--signature", "sig", stdin=data)
 
 
+def test_a_signature_does_not_replace_its_file(shell, kms):
+    (shell.folder / "file").write_bytes(b"text")
+    sign = "key", "sign", signing_key(kms, "ECC_NIST_P256"), "file"
+    assert "is also the output" in shell.error(*sign, "--out", "./file", "--force")
+
+
 def test_a_key_of_another_kind(shell, alias):
     assert "SIGN_VERIFY" in shell.error("key", "sign", alias, stdin=b"x")
     assert "has no public key" in shell.error("key", "public-key", alias)

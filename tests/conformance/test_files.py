@@ -74,10 +74,10 @@ def test_every_changed_byte_and_every_cut(shell, key, suite):
 
     with ThreadPoolExecutor(3) as pool:
         assert all("out was not written" in said for said in pool.map(error, changed))
-        assert all("cut" in said for said in pool.map(error, [good[:at] for at in places[1:]]))
-    assert "empty" in error(b"")
-    assert "after" in error(good + b"\n")
-    assert "Encryption SDK" in error(b"plain text\n")
+        assert all("cut" in said for said in pool.map(error, [good[:at] for at in places[3:]]))
+    assert "bytes follow its end" in error(good + b"\n")
+    for foreign in (b"", good[:1], good[:2], b"plain text\n"):
+        assert "not a file of `keystead encrypt`" in error(foreign)
 
 
 def test_names_and_modes(shell, key):
@@ -128,6 +128,30 @@ def test_an_interruption_leaves_no_file(shell, key, how):
         process.send_signal(how)
         assert process.wait(30) != 0
     assert shell.files() == before
+
+
+def test_a_signal_ends_the_wait_for_a_reader(shell, key):
+    os.mkfifo(shell.folder / "pipe")
+    command = ["timeout", "--kill-after", "20", "1", binary(), "encrypt", "--key", key["KeyId"]]
+    where = {"env": shell.node.shell(), "cwd": shell.folder}
+    # `timeout` has this status only if SIGTERM was enough.
+    assert subprocess.call([*command, "report", "--out", "pipe"], **where) == 124
+
+
+def test_the_output_is_not_appended_to_the_input(shell, key):
+    command = [binary(), "encrypt", "--key", key["KeyId"], "report", "--out", "-"]
+    where = {"env": shell.node.shell(), "cwd": shell.folder, "stderr": subprocess.PIPE}
+    with (shell.folder / "report").open("ab") as report:
+        done = subprocess.run(command, stdout=report, check=False, **where)
+    assert b"is also the output" in done.stderr and shell.files() == {"report": b"secret"}
+
+
+def test_usual_mistakes_get_advice(shell, key):
+    assert "alias/backups" in shell.error("encrypt", "--key", "backups", "report")
+    said = shell.error("encrypt", "--key", key["KeyId"], "report", "--out", "absent/out")
+    assert "its folder does not exist" in said
+    small = shell.output("key", "encrypt", key["KeyId"], stdin=b"x")
+    assert "keystead key decrypt" in shell.error("decrypt", stdin=small)
 
 
 def test_a_terminal_gets_no_ciphertext(shell, key):

@@ -218,7 +218,6 @@ def test_trust_policies_that_are_taken(iam, role):
         trust({"Federated": issuer}, "sts:AssumeRoleWithWebIdentity", Condition=web),
         trust({"Service": "logs.amazonaws.com"}, "sts:*"),
         trust("*", "sts:SetSourceIdentity", Effect="Deny"),
-        policy({"Effect": "Deny", "NotPrincipal": {"AWS": ROOT}, "Action": "*"}),
     ]:
         iam.update_assume_role_policy(RoleName=role, PolicyDocument=json.dumps(document))
         assert iam.get_role(RoleName=role)["Role"]["AssumeRolePolicyDocument"] == document

@@ -22,9 +22,9 @@ BAD_USAGE = "InvalidKeyUsageException"
 INVALID = "ValidationException"
 UNSUPPORTED = "UnsupportedOperationException"
 
-# 25 kinds of keys; 13 signing algorithms with 3 message types for two operations, 4 encryption
+# 25 kinds of keys; 13 signing algorithms with 4 message types for two operations, 4 encryption
 # algorithms for four, 4 MAC algorithms for two, one algorithm for three, none for four.
-CELLS = 25 * (2 * 13 * 3 + 4 * 4 + 2 * 4 + 3 + 4)
+CELLS = 25 * (2 * 13 * 4 + 4 * 4 + 2 * 4 + 3 + 4)
 # Each spec with each usage and with none.
 CREATIONS = 20 * (5 + 1)
 
@@ -44,6 +44,9 @@ def expected(key, operation, algorithm, message_type):
     algorithm = algorithm or "SYMMETRIC_DEFAULT"
     if usage != needed:
         return BAD_USAGE, f"{key.arn} key usage is {usage} which is not valid for {name}."
+    decrypts = operation in ("Decrypt", "ReEncrypt from")
+    if decrypts and algorithm == "SYMMETRIC_DEFAULT" and spec != algorithm:
+        return "InvalidCiphertextException", ""
     if algorithm not in ALGORITHMS[spec, usage]:
         return BAD_USAGE, f"Algorithm {algorithm} is incompatible with key spec {spec}."
     if message_type and message_type not in MESSAGES[algorithm]:

@@ -62,8 +62,8 @@ def test_only_a_lenient_node_accepts(habit, lenient, strict, server):
         return node.send(signed(node.endpoint, LIST_KEYS, b"{}", **HABITS[habit]))
 
     assert call(lenient).status == 200
-    assert call(strict).status == 400 and HINT in call(strict).message
-    assert call(server).status == 400 and HINT not in call(server).message
+    assert call(strict).status == 400 and HINT in call(strict).text
+    assert call(server).status == 400 and HINT not in call(server).text
 
 
 def test_the_server_has_no_way_to_be_lenient(tmp_path):

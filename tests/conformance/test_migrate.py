@@ -108,6 +108,8 @@ def test_one_bad_key_does_not_stop_the_others(move):
     printed = move.run("--yes", status=1)
     for words in ("2 of 4 keys", "unreadable", "invalid principals", "names another key here"):
         assert words in printed
+    assert "(alias/unknown): " in printed
+    assert f"must exist here: {stranger.replace(OTHER_ACCOUNT, ACCOUNT)}" in printed
     assert move.count() == 2 and move.copy("taken")["KeyId"] == mine and move.copy("good")
 
 
@@ -119,6 +121,10 @@ def test_several_pages_and_a_selection(move):
     control(move.source, "POST", "faults", operation="*", error="ThrottlingException", times=2)
     move.run("--yes")
     assert "nothing to copy" in move.run("--yes") and move.count() == 120
+
+
+def test_an_empty_source_may_be_the_wrong_one(move):
+    assert "check --from-region" in move.run("--plan")
 
 
 def test_an_account_is_not_copied_into_itself(move):

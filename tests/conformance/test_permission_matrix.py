@@ -6,7 +6,7 @@ import json
 import pytest
 from expect import alias_arn, denied, denied_ciphertext, denied_explicitly
 from families import enumeration
-from node import OTHER_ACCOUNT
+from node import LENIENT_HINT, OTHER_ACCOUNT
 from people import iam_of, new_user, unique_name
 from policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
 from test_authorisation import TOUCHES, each_of, each_touch, names, told
@@ -69,7 +69,7 @@ def people(wire):
 
 
 def said(answer):
-    return answer.code, answer.message
+    return answer.code, answer.message.removesuffix(LENIENT_HINT)
 
 
 def refusal(text):

@@ -1,8 +1,9 @@
 //! An input of any size: a file or standard input, with a progress bar on a terminal.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -23,7 +24,10 @@ pub fn open(path: Option<&Path>) -> Result<impl Read + Send + use<>> {
     };
     let file = file.with_context(|| format!("read {name}"))?;
     let about = file.metadata().with_context(|| format!("read {name}"))?;
-    ensure!(!about.is_dir(), "{name} is a directory; pack it first, for example with tar");
+    ensure!(
+        !about.is_dir(),
+        "{name} is a directory; this command takes one file, such as an archive"
+    );
     let (bar, template) = match about.is_file() {
         true => (
             ProgressBar::new(about.len()),
@@ -35,6 +39,19 @@ pub fn open(path: Option<&Path>) -> Result<impl Read + Send + use<>> {
         .with_style(ProgressStyle::with_template(template)?)
         .with_finish(ProgressFinish::AndClear);
     Ok(BufReader::with_capacity(BUFFER_BYTES, Progress { file, bar }))
+}
+
+/// Fails if the input is the same file as `output`, or as standard output without one.
+pub fn ensure_is_not_output(input: Option<&Path>, output: Option<&Path>) -> Result<()> {
+    let identity = |path: Option<&Path>, standard: BorrowedFd<'_>| {
+        let about = named(path)
+            .map_or_else(|| File::from(standard.try_clone_to_owned()?).metadata(), fs::metadata);
+        about.ok().filter(fs::Metadata::is_file).map(|about| (about.dev(), about.ino()))
+    };
+    let (input, output) =
+        (identity(input, io::stdin().as_fd()), identity(output, io::stdout().as_fd()));
+    ensure!(input.is_none() || input != output, "the input file is also the output");
+    Ok(())
 }
 
 struct Progress {

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 use tempfile::{Builder, NamedTempFile, TempPath};
 
@@ -50,8 +50,14 @@ impl OutputFile {
             _ => {}
         }
         // The target of a symbolic link is replaced, and the link remains.
+        let given = path;
         let path =
             fs::canonicalize(path).or_else(|_| std::path::absolute(path)).with_context(failed)?;
+        ensure!(
+            folder_of(&path).try_exists().with_context(failed)?,
+            "{}: its folder does not exist",
+            given.display()
+        );
         let (file, hidden) = match create_unnamed(folder_of(&path)) {
             Some(file) => (file, None),
             None => {

@@ -6,7 +6,9 @@ use keystead_crypto::CryptoError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("this is not a file of `keystead encrypt` or of the AWS Encryption SDK")]
+    #[error(
+        "this is not a file of `keystead encrypt` or of the AWS Encryption SDK; for the output of `keystead key encrypt`, use `keystead key decrypt`"
+    )]
     NotAMessage,
     #[error("the file is cut short")]
     Truncated,

@@ -208,11 +208,51 @@ const IAM_FEATURES: &[UnsupportedFeature] = &[
         label: "organisations",
         list_actions: &[("iam:ListOrganizationsFeatures", "EnabledFeatures")],
         rejected_actions: &[
+            "iam:DisableOrganizationLevelResources",
             "iam:DisableOrganizationsRootCredentialsManagement",
             "iam:DisableOrganizationsRootSessions",
+            "iam:EnableOrganizationLevelResources",
             "iam:EnableOrganizationsRootCredentialsManagement",
             "iam:EnableOrganizationsRootSessions",
         ],
+        ..EMPTY_FEATURE
+    },
+    UnsupportedFeature {
+        label: "workload identity providers",
+        rejected_actions: &[
+            "iam:CreateWorkloadIdentityProvider",
+            "iam:CreateWorkloadIdentityProviderOutboundSigner",
+            "iam:CreateWorkloadIdentityTemplate",
+            "iam:DeleteWorkloadIdentityProvider",
+            "iam:DeleteWorkloadIdentityProviderOutboundSigner",
+            "iam:DeleteWorkloadIdentityProviderResourcePolicy",
+            "iam:DeleteWorkloadIdentityTemplate",
+            "iam:DeleteWorkloadIdentityTemplateAttestationPolicy",
+            "iam:DisableWorkloadIdentityProviderOutboundSigner",
+            "iam:EnableWorkloadIdentityProviderOutboundSigner",
+            "iam:GetWorkloadIdentityProvider",
+            "iam:GetWorkloadIdentityProviderDeletionStatus",
+            "iam:GetWorkloadIdentityProviderResourcePolicy",
+            "iam:GetWorkloadIdentityTemplate",
+            "iam:GetWorkloadIdentityTemplateAttestationPolicy",
+            "iam:ListWorkloadIdentityProviderOutboundSigners",
+            "iam:ListWorkloadIdentityProviderTags",
+            "iam:ListWorkloadIdentityProviders",
+            "iam:ListWorkloadIdentityTemplateTags",
+            "iam:ListWorkloadIdentityTemplates",
+            "iam:PutWorkloadIdentityProviderResourcePolicy",
+            "iam:PutWorkloadIdentityTemplateAttestationPolicy",
+            "iam:TagWorkloadIdentityProvider",
+            "iam:TagWorkloadIdentityTemplate",
+            "iam:UntagWorkloadIdentityProvider",
+            "iam:UntagWorkloadIdentityTemplate",
+            "iam:UpdateWorkloadIdentityProviderOutboundSigner",
+        ],
+        ..EMPTY_FEATURE
+    },
+    UnsupportedFeature {
+        label: "IAM Identity Center",
+        rejected_actions: &["iam:UpdateOpenIDConnectProvider"],
         ..EMPTY_FEATURE
     },
     UnsupportedFeature {
@@ -246,6 +286,20 @@ const IAM_FEATURES: &[UnsupportedFeature] = &[
 
 /// All STS actions that are not implemented.
 const STS_FEATURES: &[UnsupportedFeature] = &[
+    UnsupportedFeature {
+        label: "scoped credentials",
+        rejected_actions: &["sts:GetScopedCredentials"],
+        ..EMPTY_FEATURE
+    },
+    UnsupportedFeature {
+        label: "workload identity providers",
+        rejected_actions: &[
+            "sts:GetCertificate",
+            "sts:GetTrustBundles",
+            "sts:IssueWorkloadIdentityContext",
+        ],
+        ..EMPTY_FEATURE
+    },
     UnsupportedFeature {
         label: "organisations",
         rejected_actions: &["sts:AssumeRoot", "sts:GetDelegatedAccessToken"],

@@ -28,9 +28,12 @@ pub(super) async fn generate(
             Some(plaintext) => ("Encrypt", "Plaintext", STANDARD.encode(plaintext.expose()).into()),
         };
         input[member] = value;
-        let answer = call(client, key, operation, &input)
-            .await
-            .with_context(|| format!("use the key {key}"))?;
+        let answer = call(client, key, operation, &input).await.with_context(|| {
+            match key.parse::<KeyId>().is_ok() || key.contains('/') {
+                true => format!("cannot use {key}"),
+                false => format!("cannot use {key}; an alias is written alias/{key}"),
+            }
+        })?;
         if data_key.is_none() {
             data_key = Some(plaintext_of(&answer)?);
         }
@@ -95,7 +98,8 @@ fn describe(key: &str, error: &anyhow::Error) -> String {
         Some("InvalidCiphertextException" | "IncorrectKeyException") => {
             format!("the file is damaged, or another service encrypted it for {key}")
         }
-        _ => format!("use the key {key}"),
+        _ if error.to_string().contains(key) => "cannot use the file's key".to_owned(),
+        _ => format!("cannot use {key}"),
     }
 }
 

@@ -73,7 +73,7 @@ struct CommonArguments {
 
 pub async fn encrypt(arguments: EncryptArguments) -> Result<()> {
     let EncryptArguments { file, keys, context, sign, out, common } = arguments;
-    let out = output_path(out, file.as_deref(), |file| file.with_added_extension(EXTENSION));
+    let out = output_path(out, file.as_deref(), |file| file.with_added_extension(EXTENSION))?;
     ensure!(
         out.is_some() || !stdout().is_terminal(),
         "the output is not text; redirect it, or use --out"
@@ -95,7 +95,7 @@ pub async fn decrypt(arguments: DecryptArguments) -> Result<()> {
     let out = output_path(out, file.as_deref(), |file| match file.extension() {
         Some(extension) if extension == EXTENSION => file.with_extension(""),
         _ => file.with_added_extension("decrypted"),
-    });
+    })?;
     let (input, required) = (input_file::open(file.as_deref())?, to_context(context)?);
     let work = async |output| {
         let decryptor = spawn_blocking(|| Decryptor::open(input)).await??;
@@ -117,11 +117,16 @@ fn output_path(
     out: Option<PathBuf>,
     input: Option<&Path>,
     beside: fn(&Path) -> PathBuf,
-) -> Option<PathBuf> {
-    match out {
+) -> Result<Option<PathBuf>> {
+    let path = match out {
         Some(out) => named(Some(&out)).map(Path::to_owned),
         None => named(input).map(beside),
+    };
+    // A named output may replace the input, because it appears only at the end.
+    if path.is_none() {
+        input_file::ensure_is_not_output(input, None)?;
     }
+    Ok(path)
 }
 
 /// Runs `work`. The output file appears only if it succeeds.
@@ -131,8 +136,9 @@ async fn write(
     work: impl AsyncFnOnce(BufWriter<File>) -> Result<()>,
 ) -> Result<()> {
     keystead_crypto::memory::forbid_core_dumps();
-    let interrupted = signals::listen()?;
+    // Opening a pipe waits for its reader. Until then, a signal must end the process.
     let output = OutputFile::create(path, force)?;
+    let interrupted = signals::listen()?;
     let writer = BufWriter::with_capacity(BUFFER_BYTES, output.writer()?);
     let done = tokio::select! {
         done = work(writer) => done,

@@ -57,6 +57,7 @@ pub struct VerifyArguments {
 }
 
 pub(super) async fn sign(client: &Client, json: bool, arguments: SignArguments) -> Result<()> {
+    input_file::ensure_is_not_output(arguments.message.file.as_deref(), arguments.out.as_deref())?;
     let out =
         arguments.out.as_deref().map(|out| OutputFile::create(named(Some(out)), arguments.force));
     let out = out.transpose()?;

@@ -69,6 +69,9 @@ pub async fn run(arguments: MigrateArguments) -> Result<()> {
         "From {from} in {region}, to the account {} at {endpoint}:\n",
         target.account
     ))?;
+    if steps.is_empty() {
+        return print_line("The old service has no keys there. If it should, check --from-region.");
+    }
     print_plan(&steps)?;
     let count =
         |is_it: fn(&Action) -> bool| steps.iter().filter(|step| is_it(&step.action)).count();
@@ -118,7 +121,9 @@ async fn execute(target: &Target, steps: &[Step]) -> Result<usize> {
             Ok(copy) => print_escaped(&format!("copied  {id} to {copy}"))?,
             Err(error) if error_code(&error).is_some() => {
                 refused += 1;
-                print_escaped(&format!("failed  {id}: {error:#}"))?;
+                let alias =
+                    key.aliases.first().map(|name| format!(" ({name})")).unwrap_or_default();
+                print_escaped(&format!("failed  {id}{alias}: {error:#}"))?;
             }
             Err(error) => {
                 return Err(error.context(format!("copy {id}; repeat the command to go on")));

@@ -1,7 +1,10 @@
 //! Decides what happens to each key of the old service.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, ensure};
 use keystead_aws_client::error_code;
+use keystead_policy::{Document, Kind, NamedPrincipal};
 
 use super::source::{Settings, Source, SourceKey};
 use super::target::Target;
@@ -98,6 +101,7 @@ async fn decide(
         }
         settings.policy = policy;
     }
+    notes.extend(policy_note(&settings.policy));
     if key.is_external() {
         notes.push("it waits for `keystead key import`, which enables it".into());
     }
@@ -105,6 +109,20 @@ async fn decide(
         notes.push("it will be deleted in 30 days".into());
     }
     Ok((if copy.is_some() { Action::Finish(settings) } else { Action::Copy(settings) }, notes))
+}
+
+/// Says why Keystead will or may refuse a key policy.
+fn policy_note(policy: &str) -> Option<String> {
+    let document = match Document::parse(Kind::Key, policy) {
+        Ok(document) => document,
+        Err(error) => return Some(format!("its policy will be refused: {error}")),
+    };
+    let named = document.principals().filter_map(|named| match named {
+        NamedPrincipal::Arn(name) | NamedPrincipal::UniqueId(name) => Some(name.as_str()),
+        _ => None,
+    });
+    let named = Vec::from_iter(BTreeSet::from_iter(named));
+    (!named.is_empty()).then(|| format!("these principals must exist here: {}", named.join(", ")))
 }
 
 fn reason_to_skip(key: &SourceKey) -> Option<&'static str> {

@@ -10,7 +10,7 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::convert;
 use keystead_state::Key;
-use keystead_types::EncryptionAlgorithm;
+use keystead_types::{EncryptionAlgorithm, KeyUsage};
 use zeroize::Zeroizing;
 
 use super::symmetric::{self, Ciphertext};
@@ -78,7 +78,11 @@ impl EncryptionScheme {
                 Err(messages::incorrect_key())
             }
             // AWS parses the ciphertext before it compares the algorithm with the key spec.
-            Err(_) => Err(Error::without_message(ErrorCode::InvalidCiphertextException)),
+            Err(_) if key.usage == KeyUsage::EncryptDecrypt => {
+                Err(Error::without_message(ErrorCode::InvalidCiphertextException))
+            }
+            // A later check reports the wrong key usage, which is a clearer error.
+            Err(_) => Ok(()),
         }
     }
 
