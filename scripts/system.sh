@@ -19,6 +19,7 @@ declare -A PROGRAMS_OF=(
   [monitoring]="prometheus:prometheus promtool:promtool"
   [packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
   [testcontainers]="$ENGINE javac:default-jdk-headless mvn:maven npm:npm"
+  [console]="chromium:chromium npm:npm"
   [manual]="ip:iproute2 curl:curl jq:jq"
   [clients]="ip:iproute2 curl:curl jq:jq npm:npm"
   [syscalls]="strace:strace"

@@ -33,7 +33,9 @@ class Move:
 
     def run(self, *options, status=0, source=None):
         where = "--from", source or self.source.endpoint, "--from-profile", "old"
-        done = self.shell.run("migrate", *where, *options, AWS_SHARED_CREDENTIALS_FILE=self.profiles)
+        done = self.shell.run(
+            "migrate", *where, *options, AWS_SHARED_CREDENTIALS_FILE=self.profiles
+        )
         printed = (done.stdout + done.stderr).decode()
         assert done.returncode == status, printed
         return printed

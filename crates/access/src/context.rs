@@ -48,6 +48,8 @@ pub struct ClientInfo {
     /// `aws:SourceArn` and (below) `aws:SourceAccount`, as claimed by a calling service.
     pub source_arn: Option<String>,
     pub source_account: Option<String>,
+    /// The version of the key policy that a PutKeyPolicy request may replace, if it names one.
+    pub expected_policy: Option<String>,
 }
 
 /// The parts of a request that stay the same when the client retries it.

@@ -1,4 +1,4 @@
-//! What the small services in the protocol AWS JSON share: CloudTrail and the tagging API.
+//! What the small services in the protocol AWS JSON share: CloudTrail, the tagging API and the review API.
 
 use std::borrow::Cow;
 
@@ -60,6 +60,10 @@ impl Fault {
     /// Returns an error of the client.
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
         Self { code, http_status: 400, message: message.into() }
+    }
+
+    pub fn message(&self) -> &str {
+        &self.message
     }
 
     pub fn to_aws_json(&self) -> Bytes {

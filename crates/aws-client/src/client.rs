@@ -37,13 +37,13 @@ impl Client {
         Ok(Self { endpoint, region, credentials })
     }
 
+    pub fn new(endpoint: Uri, region: &str, credentials: Credentials) -> Self {
+        Self { endpoint, region: region.to_owned(), credentials }
+    }
+
     /// Creates a client with the credentials of a profile, whatever the environment says.
     pub fn of_profile(profile: &str, endpoint: Uri, region: &str) -> Result<Self> {
-        Ok(Self {
-            endpoint,
-            region: region.to_owned(),
-            credentials: Credentials::of_profile(profile)?,
-        })
+        Ok(Self::new(endpoint, region, Credentials::of_profile(profile)?))
     }
 
     pub fn region(&self) -> &str {
@@ -63,7 +63,18 @@ impl Client {
 
     /// Calls a service that speaks AWS JSON. `target` is the whole `x-amz-target`.
     pub async fn call_service(&self, service: &str, target: &str, input: &Value) -> Result<Value> {
-        let request = self.json_request(service, target, serde_json::to_vec(input)?)?;
+        self.call_with_header(service, target, input, None).await
+    }
+
+    pub async fn call_with_header(
+        &self,
+        service: &str,
+        target: &str,
+        input: &Value,
+        header: Option<(&'static str, &str)>,
+    ) -> Result<Value> {
+        let headers = Vec::from_iter(json_headers(target).into_iter().chain(header));
+        let request = self.signed_request(service, &headers, serde_json::to_vec(input)?)?;
         let response = send(&self.endpoint, request).await?;
         self.parse_response((response.status().as_u16(), response.into_body()))
     }
@@ -75,11 +86,9 @@ impl Client {
         operation: &str,
         input: &Value,
     ) -> Result<Value> {
-        let mut request = self.json_request(
-            "kms",
-            &format!("TrentService.{operation}"),
-            serde_json::to_vec(input)?,
-        )?;
+        let target = format!("TrentService.{operation}");
+        let mut request =
+            self.signed_request("kms", &json_headers(&target), serde_json::to_vec(input)?)?;
         let mut url = self.endpoint.clone().into_parts();
         url.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = url.try_into().context("the endpoint needs https:// or http://")?;
@@ -119,10 +128,20 @@ impl Client {
     }
 
     pub async fn call_sts(&self, action: &str, fields: &[(&str, &str)]) -> Result<Response<Bytes>> {
-        let common = [("Action", action), ("Version", "2011-06-15")];
+        self.call_query(("sts", "2011-06-15"), action, fields).await
+    }
+
+    /// Calls a service that speaks AWS's Query protocol, given by its name and its version.
+    pub async fn call_query(
+        &self,
+        (service, version): (&str, &str),
+        action: &str,
+        fields: &[(&str, &str)],
+    ) -> Result<Response<Bytes>> {
+        let common = [("Action", action), ("Version", version)];
         let body = encode_form(common.into_iter().chain(fields.iter().copied()));
         let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
-        let request = self.signed_request("sts", &content, body.into_bytes())?;
+        let request = self.signed_request(service, &content, body.into_bytes())?;
         sts::call_sts(&self.endpoint, request).await
     }
 
@@ -131,16 +150,6 @@ impl Client {
         let response = self.call_sts("GetCallerIdentity", &[]).await?;
         sts::element_text(&String::from_utf8_lossy(response.body()), "Account")
             .context("STS named no account")
-    }
-
-    fn json_request(
-        &self,
-        service: &str,
-        target: &str,
-        body: Vec<u8>,
-    ) -> Result<Request<Full<Bytes>>> {
-        let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", target)];
-        self.signed_request(service, &headers, body)
     }
 
     fn signed_request(
@@ -162,6 +171,10 @@ impl Client {
         };
         signed_post(&credentials, &self.region, service, headers, body.into())
     }
+}
+
+fn json_headers(target: &str) -> [(&'static str, &str); 2] {
+    [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", target)]
 }
 
 /// Builds a POST request for the path `/`. The signature covers all `headers`.

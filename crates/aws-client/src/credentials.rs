@@ -64,7 +64,7 @@ impl Credentials {
     }
 
     /// Parses credentials in the output format of `credential_process`.
-    fn from_json(found: &Value) -> Result<Self> {
+    pub fn from_json(found: &Value) -> Result<Self> {
         let member = |name: &str| {
             Some(json_string_field(found, name).to_owned()).filter(|text| !text.is_empty())
         };

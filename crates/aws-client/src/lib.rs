@@ -9,4 +9,5 @@ pub mod sts;
 pub mod transport;
 
 pub use client::{Client, now, signed_post};
+pub use credentials::Credentials;
 pub use transport::{ServiceError, error_code, json_string_field};

@@ -100,7 +100,7 @@ pub fn parse_credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<V
 }
 
 /// Returns the text of the first element named `name`.
-pub(crate) fn element_text(xml: &str, name: &str) -> Option<String> {
+pub fn element_text(xml: &str, name: &str) -> Option<String> {
     let mut tokens = Tokenizer::from(xml).map_while(Result::ok);
     tokens.find(|token| matches!(token, Token::ElementStart { local, .. } if *local == name))?;
     let mut content = String::new();

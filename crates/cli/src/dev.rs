@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use keystead_aws_client::{Client, Credentials};
 use keystead_config::{ExternalConfig, declared, parse_address};
 use keystead_node::dev::{self, DevConfig, seed};
 use keystead_node::signals::ShutdownSignals;
@@ -13,9 +14,10 @@ use keystead_region::accounts::NewAccount;
 use keystead_types::Region;
 
 use crate::account::print_root_access_keys;
+use crate::console;
 use crate::logging;
 use crate::output::print_line;
-use crate::secret::harden_process;
+use crate::secret::{eprint_line, harden_process};
 
 /// Arguments of `keystead dev`.
 #[derive(Args)]
@@ -58,6 +60,9 @@ pub struct DevArguments {
     /// TOML file with users, groups, roles and policies, in the format of `keystead apply`.
     #[arg(long, value_name = "FILE")]
     apply: Option<PathBuf>,
+    /// Fill the first account with a small example, to try the console.
+    #[arg(long)]
+    demo: bool,
     /// TOML file with the settings xks_proxy, hsm and attestation of `keystead server`.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -71,8 +76,53 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     if !arguments.ephemeral {
         dev::refuse_server_directory(&arguments.data_dir, &arguments.regions)?;
     }
-    let address = arguments.listen;
-    dev::run(load_config(arguments)?, address, signals, print_shell_exports).await
+    let (address, has_demo) = (arguments.listen, arguments.demo);
+    let config = load_config(arguments)?;
+    let data_dir = config.data_dir.clone();
+    let announce = move |account: &NewAccount, region: &Region, address: SocketAddr, operations| {
+        print_shell_exports(account, region, local(address), operations)?;
+        let root = root_client(account, region, local(address))?;
+        // A node for other machines is in a container, as a rule, where no browser could open the link.
+        if address.ip().is_loopback() {
+            let link = console::start_for_development(
+                root.clone(),
+                &account.account.to_string(),
+                data_dir.as_deref(),
+            )?;
+            // A script may have closed the pipe when it had the exports.
+            let _ = print_line(&format!("# Console: {link}"));
+        }
+        tokio::spawn(finish_start(has_demo.then_some(root)));
+        Ok(())
+    };
+    dev::run(config, address, signals, &announce).await
+}
+
+async fn finish_start(demo: Option<Client>) {
+    if let Some(root) = demo
+        && let Err(error) = keystead_console::demo::fill(&root).await
+    {
+        eprint_line(&format!("the example is not complete: {error:#}"));
+    }
+    // Testcontainers waits for this line. Ignore errors: a script may already have closed the pipe.
+    let _ = print_line("# Ready.");
+}
+
+/// Containers listen on 0.0.0.0, which some systems cannot connect to. Returns 127.0.0.1 instead.
+fn local(mut address: SocketAddr) -> SocketAddr {
+    if address.ip() == Ipv4Addr::UNSPECIFIED {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    address
+}
+
+fn root_client(account: &NewAccount, region: &Region, address: SocketAddr) -> Result<Client> {
+    let credentials = Credentials {
+        access_key_id: account.access_key_id.to_string(),
+        secret_access_key: account.secret.as_str().to_owned().into(),
+        session_token: None,
+    };
+    Ok(Client::new(format!("http://{address}").parse()?, region.as_str(), credentials))
 }
 
 fn load_config(arguments: DevArguments) -> Result<DevConfig> {
@@ -120,13 +170,9 @@ fn check_address(arguments: &DevArguments) -> Result<()> {
 fn print_shell_exports(
     account: &NewAccount,
     region: &Region,
-    mut address: SocketAddr,
+    address: SocketAddr,
     operations: SocketAddr,
 ) -> Result<()> {
-    // Containers listen on 0.0.0.0, which some systems cannot connect to. Print 127.0.0.1 instead.
-    if address.ip() == Ipv4Addr::UNSPECIFIED {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
     let endpoint = format!("http://{address}");
     print_line("# Keystead is ready. Paste these lines into the shell that you use:")?;
     let exports = [
@@ -149,8 +195,5 @@ fn print_shell_exports(
         keystead.kms.v1.KeyManagementService/ListKeys"
     ))?;
     print_line(&format!("# Older tools: aws --endpoint-url {endpoint} kms list-keys"))?;
-    print_line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))?;
-    // Testcontainers waits for this line. Ignore errors: a script may already have closed the pipe.
-    let _ = print_line("# Ready.");
-    Ok(())
+    print_line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))
 }

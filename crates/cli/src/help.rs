@@ -5,7 +5,7 @@ use std::fmt::Write;
 use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Keys and files", &["encrypt", "decrypt", "key", "migrate"]),
+    ("Keys and files", &["encrypt", "decrypt", "key", "console", "migrate"]),
     ("Run a node", &["dev", "server", "config", "unseal", "status", "diagnose", "bench"]),
     ("Operate a cluster", &["cluster", "backup", "seal", "root", "region", "break-glass"]),
     (

@@ -11,6 +11,7 @@ mod cluster;
 mod cluster_creation;
 mod completions_and_man;
 mod config_check;
+mod console;
 mod credentials;
 mod dev;
 mod diagnose;
@@ -130,6 +131,8 @@ enum Command {
     Key(key::KeyArguments),
     /// Recreate the keys of AWS KMS or of an emulator here, without their key material.
     Migrate(migrate::MigrateArguments),
+    /// Open the web console: who may use a key, who did, and what a change would do.
+    Console(console::ConsoleArguments),
     /// Measure the throughput and latency of a cluster.
     Bench(bench::BenchArguments),
     /// Print temporary credentials for an OIDC token, in the format of `credential_process`.
@@ -209,6 +212,7 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::WhoCan(arguments) => explain::who_can(arguments).await,
             Command::Report(arguments) => explain::report(arguments).await,
             Command::Audit(command) => Box::pin(audit::run(*command)).await,
+            Command::Console(arguments) => Box::pin(console::run(arguments)).await,
             Command::Encrypt(arguments) => Box::pin(files::encrypt(arguments)).await,
             Command::Decrypt(arguments) => Box::pin(files::decrypt(arguments)).await,
             Command::Key(arguments) => Box::pin(key::run(arguments)).await,

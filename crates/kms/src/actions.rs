@@ -27,13 +27,20 @@ pub struct Action {
 
 /// Looks up an action, ignoring case. Returns `None` if the action does not apply to keys.
 pub fn find_action(name: &str) -> Option<&'static Action> {
+    actions_by_name().get(&name.to_ascii_lowercase())
+}
+
+pub fn all_actions() -> impl Iterator<Item = &'static Action> {
+    actions_by_name().values()
+}
+
+fn actions_by_name() -> &'static BTreeMap<String, Action> {
     static ACTIONS: OnceLock<BTreeMap<String, Action>> = OnceLock::new();
-    let actions = ACTIONS.get_or_init(|| {
+    ACTIONS.get_or_init(|| {
         let mut actions = ActionCollector::default();
         visit_all_operations(&mut actions);
         actions.by_name
-    });
-    actions.get(&name.to_ascii_lowercase())
+    })
 }
 
 #[derive(Default)]

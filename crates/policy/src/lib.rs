@@ -5,6 +5,7 @@
 //! records the result of every statement.
 #![forbid(unsafe_code)]
 
+mod assumption;
 mod caller;
 mod changed_semantics;
 mod condition;
@@ -29,6 +30,7 @@ mod rules;
 mod trust;
 mod value;
 
+pub use assumption::Assumption;
 pub use caller::{Caller, NamedPrincipal};
 pub use condition_keys::{ConditionKey, ConditionValueType, condition_key};
 pub use context::Context;

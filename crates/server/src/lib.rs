@@ -11,6 +11,7 @@ mod front;
 mod gauges;
 mod monitoring_port;
 mod readiness;
+mod review;
 mod served_region;
 
 pub use explain::{ReinterpretedStatement, reinterpreted_statements};

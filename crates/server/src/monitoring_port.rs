@@ -80,6 +80,7 @@ impl MonitoringPort {
         let refreshing = tokio::task::spawn_blocking(move || {
             self.metrics.iter().for_each(Metrics::refresh);
             gauges::refresh(&self.readiness());
+            self.metrics.iter().for_each(|metrics| metrics.sample(keystead_region::clock::now().0));
             drop(turn);
         });
         // This fails only while the runtime shuts down.

@@ -3,6 +3,7 @@
 
 mod buckets;
 mod collector;
+pub mod history;
 mod otlp;
 mod plan;
 mod recorder;
@@ -52,6 +53,11 @@ impl Metrics {
     pub fn refresh(&self) {
         self.process.collect();
         self.prometheus.run_upkeep();
+    }
+
+    /// Adds the current values to the [`history`], if its next sample is due.
+    pub fn sample(&self, time_ms: u64) {
+        history::sample_if_due(time_ms, || self.render());
     }
 
     /// Renders all metrics in the Prometheus text format.

@@ -90,6 +90,9 @@ enum KeyCommand {
         key: String,
         /// JSON file with the policy, or - for standard input.
         file: PathBuf,
+        /// Show who would gain and who would lose which action, and change nothing.
+        #[arg(long)]
+        plan: bool,
     },
     /// Show when each node erased deleted or expired key material from its disk; for operators.
     #[command(mut_arg("key_id", |key| key.help("Key id or ARN, also of a deleted key")))]
@@ -155,8 +158,11 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
             state::cancel_deletion(&client().await?, json, &key).await
         }
         KeyCommand::GetPolicy(key) => policy::get(&client().await?, json, &key).await,
-        KeyCommand::PutPolicy { key, file } => {
+        KeyCommand::PutPolicy { key, file, plan: false } => {
             policy::put(&client().await?, json, &key, &file).await
+        }
+        KeyCommand::PutPolicy { key, file, plan: true } => {
+            policy::plan(client().await?, json, &key, &file).await
         }
         KeyCommand::ErasureStatus(arguments) => erasure::status(json, arguments).await,
         KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,

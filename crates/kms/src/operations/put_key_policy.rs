@@ -1,10 +1,10 @@
 //! PutKeyPolicy: replaces the key policy.
 
 use keystead_access::conditions::KeyProperties;
-use keystead_api::{Error, kms, messages};
+use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::{Document, Kind, MAX_KEY_POLICY_BYTES, Reason};
 use keystead_state::proto;
-use keystead_types::AccountId;
+use keystead_types::{AccountId, lower_hex};
 
 use super::list_key_policies::DEFAULT_POLICY_NAME;
 use super::{Call, Failure, Operation, Parameters, Plan, Target, get_key_policy};
@@ -33,6 +33,12 @@ impl Operation for PutKeyPolicy {
         get_key_policy::check_policy_name(input.policy_name.as_deref())?;
         check_key_policy(call, input.policy())?;
         let key = call.key(0)?;
+        // A change of the policy after this View makes the request stale, so it gets here again.
+        let expected = call.request.client.expected_policy.as_ref();
+        if expected.is_some_and(|version| *version != lower_hex(&key.policy.id)) {
+            let text = "The key policy has changed since it was read.";
+            return Err(Error::new(ErrorCode::ConflictException, text).into());
+        }
         let checked = !input.bypass_policy_lockout_safety_check();
         let lockout_check =
             checked.then(|| call.lockout_check(&KeyProperties::from(&**key), key.account));

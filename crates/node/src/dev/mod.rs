@@ -35,6 +35,9 @@ const MONITORING_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
+/// Gets the first account, the first Region, the address for clients and the monitoring address.
+pub type Announce = dyn Fn(&NewAccount, &Region, SocketAddr, SocketAddr) -> Result<()> + Sync;
+
 /// Reads a seed file (the initial contents of the node): TOML, or YAML in the format of local-kms.
 pub fn read_seed(path: &Path) -> Result<Seed> {
     let parse = if local_kms_seed::is_yaml(path) { local_kms_seed::parse } else { Seed::parse };
@@ -43,13 +46,12 @@ pub fn read_seed(path: &Path) -> Result<Seed> {
     parse(&text).with_context(failed)
 }
 
-/// Runs a development node until it stops. Once the node is ready, calls `announce` with the first
-/// account, the first Region, the address for clients and the monitoring address.
+/// Runs a development node until it stops. Calls `announce` once the node is ready.
 pub async fn run(
     config: DevConfig,
     address: SocketAddr,
     signals: ShutdownSignals,
-    announce: fn(&NewAccount, &Region, SocketAddr, SocketAddr) -> Result<()>,
+    announce: &Announce,
 ) -> Result<()> {
     let listener = Listener::bind(address, None).await?;
     let node = Arc::new(DevNode::start(config).await?);

@@ -476,6 +476,17 @@ impl Admin for AdminService {
         .await
     }
 
+    async fn review(
+        &self,
+        request: Request<proto::ReviewRequest>,
+    ) -> Result<Response<proto::ReviewResponse>, Status> {
+        let input = request.get_ref();
+        let name = crate::review::find_operation(&input.operation).unwrap_or("Unknown");
+        let call = self.call(&request, name, &input.region).with("account", &input.account);
+        let call = call.with("request", String::from_utf8_lossy(&input.json));
+        call.read(self.answer_review(name, input)).await
+    }
+
     async fn audit(
         &self,
         request: Request<proto::AuditRequest>,

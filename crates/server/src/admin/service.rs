@@ -3,14 +3,17 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use keystead_admin_api::proto::{ReviewRequest, ReviewResponse};
 use keystead_audit::AuditTrail;
 use keystead_lifecycle::seals::{FailedAttempts, UnsealGate};
 use keystead_region::region::RegionServer;
+use keystead_review_api::{GetNodeHealth, Operation};
 use keystead_state::View;
 use tonic::Status;
 
 use crate::explain::{ExplainError, Explainer};
 use crate::readiness::Readiness;
+use crate::review;
 use crate::served_region::ServedRegion;
 
 /// The timeout of the read barrier, which waits for all acknowledged writes.
@@ -55,6 +58,34 @@ impl AdminService {
         };
         let unknown = || Status::not_found(format!("this node does not serve Region {name}"));
         found.ok_or_else(unknown)
+    }
+
+    pub(super) async fn answer_review(
+        &self,
+        name: &str,
+        input: &ReviewRequest,
+    ) -> Result<ReviewResponse, Status> {
+        // A node reports its health also when the cluster has no majority.
+        let (region, view) = match name {
+            GetNodeHealth::NAME => {
+                self.region(&input.region).map(|region| (region.clone(), region.view()))?
+            }
+            _ => self.region_after_barrier(&input.region).await?,
+        };
+        let account = input
+            .account
+            .parse()
+            .map_err(|_| Status::invalid_argument("an account id has 12 digits"))?;
+        let answer = review::answer_operator(
+            Explainer { region: &region, view: &view },
+            account,
+            name,
+            &input.json,
+        )
+        .await;
+        Ok(ReviewResponse {
+            json: answer.map_err(|fault| Status::invalid_argument(fault.message()))?.into(),
+        })
     }
 
     /// Runs `answer` with an `Explainer` for the latest View, on a blocking thread: it may be slow.

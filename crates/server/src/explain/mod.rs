@@ -4,7 +4,7 @@
 mod changed_semantics;
 mod erasure;
 mod report;
-mod roles;
+pub(crate) mod roles;
 mod simulated_request;
 #[cfg(test)]
 mod tests;
@@ -79,7 +79,10 @@ impl Explainer<'_> {
         Simulation { time: keystead_region::clock::now(), overrides: Vec::new() }
     }
 
-    fn condition_inputs<'c>(&'c self, simulation: &'c Simulation) -> ConditionInputs<'c> {
+    pub(crate) fn condition_inputs<'c>(
+        &'c self,
+        simulation: &'c Simulation,
+    ) -> ConditionInputs<'c> {
         ConditionInputs {
             view: self.view,
             region: self.region.name(),
@@ -95,7 +98,7 @@ impl Explainer<'_> {
     }
 
     /// Resolves an ARN to the principal that authentication would produce.
-    fn resolve_principal(&self, arn: &str) -> Result<Principal, ExplainError> {
+    pub(crate) fn resolve_principal(&self, arn: &str) -> Result<Principal, ExplainError> {
         if let Ok(session) = arn.parse() {
             return self.resolve_session(&session);
         }

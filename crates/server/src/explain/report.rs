@@ -70,7 +70,7 @@ impl Explainer<'_> {
     }
 
     /// Returns an account id that does not exist in this Region.
-    fn unused_account_id(&self) -> AccountId {
+    pub(crate) fn unused_account_id(&self) -> AccountId {
         let mut numbers = (1..).filter_map(AccountId::from_number);
         let free = numbers.find(|id| self.view.account(*id).is_none());
         free.expect("there are more numbers than accounts")

@@ -20,7 +20,7 @@ pub(super) fn all_roles(view: &View) -> impl Iterator<Item = &Arc<Role>> {
     view.accounts().flat_map(|account| view.roles_of(account.id, None))
 }
 
-pub(super) fn simulated_session(role: &Role) -> Principal {
+pub(crate) fn simulated_session(role: &Role) -> Principal {
     Principal::Session {
         account: role.account,
         role: role.arn().path_and_name().into(),
@@ -63,7 +63,7 @@ impl Explainer<'_> {
         reached.into_values().collect()
     }
 
-    fn may_assume(&self, principal: &Principal, role: &Arc<Role>) -> bool {
+    pub(crate) fn may_assume(&self, principal: &Principal, role: &Arc<Role>) -> bool {
         let resource = Resource {
             action: ASSUME_ROLE_ACTION,
             condition_values: ConditionValues::default(),

@@ -1,4 +1,4 @@
-//! AWS JSON 1.1, for KMS, CloudTrail and the tagging API: `x-amz-target` names the operation, and
+//! AWS JSON 1.1, for KMS and three small services: `x-amz-target` names the operation, and
 //! errors carry `__type`.
 
 use bytes::Bytes;
@@ -18,6 +18,25 @@ const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
 const TARGET_PREFIX: &str = "TrentService.";
 
+/// The services in this protocol besides KMS.
+enum SmallService {
+    CloudTrail,
+    Tagging,
+    Review,
+}
+
+impl SmallService {
+    /// Returns the service and the operation that an `x-amz-target` names.
+    fn of_target(target: &str) -> Option<(Self, &str)> {
+        let operations = [
+            (Self::CloudTrail, keystead_cloudtrail::operation_of_target(target)),
+            (Self::Tagging, target.strip_prefix(tagging::TARGET_PREFIX)),
+            (Self::Review, target.strip_prefix(keystead_review_api::TARGET_PREFIX)),
+        ];
+        operations.into_iter().find_map(|(service, operation)| Some((service, operation?)))
+    }
+}
+
 pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Body> {
     let HttpRequest { head, body, mut context, .. } = request;
     let request_id = Some(context.request_id);
@@ -26,17 +45,14 @@ pub(super) async fn serve(front: &Frontend, request: HttpRequest) -> Response<Bo
         return error_response(&messages::internal(), request_id);
     };
     let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
-    let of_tagging = target.strip_prefix(tagging::TARGET_PREFIX);
-    if let (Some(operation), Ok(body)) =
-        (of_tagging.or(keystead_cloudtrail::operation_of_target(target)), &body)
-    {
-        let (is_tagging, operation, body) =
-            (of_tagging.is_some(), operation.to_owned(), body.clone());
+    if let (Some((service, operation)), Ok(body)) = (SmallService::of_target(target), &body) {
+        let (operation, body) = (operation.to_owned(), body.clone());
         let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
         context.credentials = Credentials::Signature(Box::new(signed));
-        let reply = match is_tagging {
-            true => region.kms.invoke_tagging(&context, &operation, body).await,
-            false => region.cloudtrail.invoke(&context, &operation, body).await,
+        let reply = match service {
+            SmallService::CloudTrail => region.cloudtrail.invoke(&context, &operation, body).await,
+            SmallService::Tagging => region.kms.invoke_tagging(&context, &operation, body).await,
+            SmallService::Review => region.invoke_review(&context, &operation, body).await,
         };
         let (status, body) = match reply.result {
             Ok(body) => (200, body),

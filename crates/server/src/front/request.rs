@@ -88,6 +88,9 @@ impl HttpRequest {
             referer: text(header::REFERER),
             source_arn: text(const { HeaderName::from_static("x-amz-source-arn") }),
             source_account: text(const { HeaderName::from_static("x-amz-source-account") }),
+            expected_policy: text(
+                const { HeaderName::from_static(keystead_review_api::IF_POLICY_HEADER) },
+            ),
         };
         let trace = RequestTrace::start(header_text(
             headers,

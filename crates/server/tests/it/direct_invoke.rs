@@ -83,6 +83,7 @@ fn request_context(account: &NewAccount) -> RequestContext {
         referer: None,
         source_arn: None,
         source_account: None,
+        expected_policy: None,
     };
     let context = RequestContext::new(client, Connection::new(ADDRESS), RequestTrace::start(None));
     let (id, secret) = (account.access_key_id.to_string(), account.secret.clone());

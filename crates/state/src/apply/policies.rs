@@ -54,6 +54,13 @@ impl Policy {
     }
 }
 
+impl View {
+    /// Whether a new policy may name this principal.
+    pub fn has_principal(&self, named: &NamedPrincipal) -> bool {
+        resolve_principal(self, named).is_some()
+    }
+}
+
 /// Builds a policy in which each user and role is bound to its unique id.
 fn bind_principals(
     view: &View,

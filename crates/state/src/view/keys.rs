@@ -103,11 +103,11 @@ impl View {
     }
 
     /// Returns an account's aliases whose names come after `after`, ordered by name.
-    pub fn aliases_of(
-        &self,
+    pub fn aliases_of<'a>(
+        &'a self,
         account: AccountId,
         after: Option<&AliasName>,
-    ) -> impl Iterator<Item = &Alias> {
+    ) -> impl Iterator<Item = &'a Alias> + use<'a> {
         let start = match after {
             Some(name) => Bound::Excluded((account, name.clone())),
             None => Bound::Included((account, AliasName::min_value())),

@@ -1,0 +1,138 @@
+//! `keystead console`: serves the web console on this machine.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto::ListAccountsRequest;
+use keystead_aws_client::Client;
+use keystead_config::parse_address;
+use keystead_console::{AccountAccess, Backend, Console, OperatorAccess};
+use keystead_review_api::GetCaller;
+use keystead_server::admin::AdminSocket;
+use keystead_types::AccountId;
+
+use crate::arguments::RegionArguments;
+use crate::output::{print_escaped, print_line};
+use crate::secret::{eprint_line, harden_process};
+use crate::signals;
+
+/// Arguments of `keystead console`.
+#[derive(Args)]
+pub struct ConsoleArguments {
+    /// Loopback address for the pages; port 0 selects a free port.
+    #[arg(long, default_value = "127.0.0.1:0", value_name = "ADDR", value_parser = parse_address)]
+    listen: SocketAddr,
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    #[arg(long, value_name = "URL")]
+    endpoint_url: Option<String>,
+    /// As an operator, without AWS credentials: the account to show; default: the first.
+    #[arg(long, value_name = "ID", conflicts_with = "endpoint_url")]
+    account: Option<AccountId>,
+    #[command(flatten, next_help_heading = "Operator")]
+    node: RegionArguments,
+}
+
+pub async fn run(arguments: ConsoleArguments) -> Result<()> {
+    harden_process();
+    let ConsoleArguments { listen, endpoint_url, account, node } = arguments;
+    let (stopped, region) = (signals::listen()?, node.region_name());
+    let is_operator_named = account.is_some() || !node.is_default_node();
+    let admin = match node.connect().await {
+        Err(error) if is_operator_named => return Err(error),
+        connected => connected.ok(),
+    };
+    let client = match account {
+        Some(_) => None,
+        None => match find_client(endpoint_url.as_deref(), &region).await {
+            Err(error) if admin.is_some() && endpoint_url.is_none() => {
+                eprint_line(&format!(
+                    "Without AWS credentials, the console changes nothing: {error:#}"
+                ));
+                None
+            }
+            found => Some(found?),
+        },
+    };
+    let mut operator = None;
+    if let Some(mut admin) = admin {
+        let (account, node) = (choose_account(&mut admin, &region, account).await?, Arc::new(node));
+        let connect = move || {
+            let node = node.clone();
+            Box::pin(async move { node.connect().await }) as _
+        };
+        operator = Some(OperatorAccess { connect: Box::new(connect), region, account });
+    }
+    let who = client.as_ref().map_or("an operator", |(_, arn)| arn).to_owned();
+    let backend = Backend {
+        account: client.map(|(client, _)| AccountAccess::of_environment(client)),
+        operator,
+    };
+    let (console, link) = Console::bind(listen, backend)?;
+    print_escaped(&format!(
+        "The console calls the cluster as {who}. This link works once; Ctrl-C ends the console."
+    ))?;
+    print_line(&link)?;
+    tokio::select! {
+        () = console.serve() => Ok(()),
+        () = stopped => Ok(()),
+    }
+}
+
+/// Returns a client whose credentials work, and the ARN of their owner.
+async fn find_client(endpoint: Option<&str>, region: &str) -> Result<(Client, String)> {
+    let client = Client::from_environment(endpoint)
+        .await?
+        .with_region(Some(region).filter(|name| !name.is_empty()));
+    let backend = Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
+    let caller = backend.review(&GetCaller {}).await?;
+    Ok((client, caller.arn.context("the cluster does not name the caller")?))
+}
+
+async fn choose_account(
+    admin: &mut AdminClient,
+    region: &str,
+    wanted: Option<AccountId>,
+) -> Result<String> {
+    let listed = admin
+        .api()
+        .list_accounts(ListAccountsRequest { region: region.to_owned() })
+        .await
+        .into_message();
+    // A sealed node lists no accounts, but the page of the cluster works.
+    let Ok(listed) = listed else { return Ok(wanted.map_or("0".repeat(12), |id| id.to_string())) };
+    let ids: Vec<_> = listed.accounts.into_iter().map(|account| account.id).collect();
+    let chosen = wanted
+        .map(|id| id.to_string())
+        .or(ids.first().cloned())
+        .context("the cluster has no account")?;
+    ensure!(ids.contains(&chosen), "there is no account {chosen}");
+    Ok(chosen)
+}
+
+/// Starts the console of a development node, and returns its link.
+pub fn start_for_development(
+    root: Client,
+    account: &str,
+    data_dir: Option<&Path>,
+) -> Result<String> {
+    let operator = data_dir.map(|folder| {
+        let socket = folder.join(AdminSocket::FILE_NAME);
+        let connect = move || {
+            let socket = socket.clone();
+            Box::pin(async move { Ok(AdminClient::connect_local(&socket).await?) }) as _
+        };
+        OperatorAccess {
+            connect: Box::new(connect),
+            region: root.region().to_owned(),
+            account: account.to_owned(),
+        }
+    });
+    let backend = Backend { account: Some(AccountAccess::fixed(root)), operator };
+    let (console, link) = Console::bind((Ipv4Addr::LOCALHOST, 0).into(), backend)?;
+    tokio::spawn(console.serve());
+    Ok(link)
+}

@@ -1,0 +1,173 @@
+//! The changes that the console can make: each is one call of KMS, and has an equal command.
+
+use keystead_review_api::KeySummary;
+use serde_json::{Value, json};
+
+use crate::form::Form;
+use crate::problem::Problem;
+use crate::text::{KeyName, command};
+
+pub(crate) struct Change {
+    /// The question before the change, without its question mark.
+    pub title: String,
+    pub consequence: &'static str,
+    pub operation: &'static str,
+    pub input: Value,
+    pub command: String,
+    /// Whether applications can no longer use the key afterwards.
+    pub stops_use: bool,
+}
+
+impl Change {
+    pub fn of_key(form: &Form, key: &KeySummary) -> Result<Self, Problem> {
+        let (arn, name, value) = (key.arn.as_str(), key.name(), form.get("name"));
+        let change = |title, consequence, operation, mut input: Value, words: &[&str]| {
+            if !matches!(operation, "CreateAlias" | "DeleteAlias") {
+                input["KeyId"] = arn.into();
+            }
+            let stops_use = matches!(operation, "DisableKey" | "ScheduleKeyDeletion");
+            Ok(Self { title, consequence, operation, input, command: command(words), stops_use })
+        };
+        let days = || {
+            form.get("days")
+                .trim()
+                .parse::<u32>()
+                .map_err(|_| Problem::invalid("The days must be a whole number."))
+        };
+        let (none, own, aws) = (
+            json!({}),
+            |verb| ["keystead", "key", verb, arn],
+            |verb| vec!["aws", "kms", verb, "--key-id", arn],
+        );
+        match form.get("action") {
+            "enable" => change(
+                format!("Enable {name}"),
+                "Everybody who may use the key can do so again.",
+                "EnableKey",
+                none,
+                &own("enable"),
+            ),
+            "disable" => change(
+                format!("Disable {name}"),
+                "Nobody can use the key until you enable it again. This takes effect at once, on every node.",
+                "DisableKey",
+                none,
+                &own("disable"),
+            ),
+            "schedule-deletion" => change(
+                format!("Delete {name} in {} days", days()?),
+                "Nobody can use the key from now on. After the waiting period, nothing that it encrypted can ever be decrypted.",
+                "ScheduleKeyDeletion",
+                json!({ "PendingWindowInDays": days()? }),
+                &[
+                    &own("schedule-deletion")[..],
+                    &["--pending-window-in-days", &days()?.to_string()],
+                ]
+                .concat(),
+            ),
+            "cancel-deletion" => change(
+                format!("Keep {name}"),
+                "The key will not be deleted. It stays disabled until you enable it.",
+                "CancelKeyDeletion",
+                none,
+                &own("cancel-deletion"),
+            ),
+            "rotate" => change(
+                format!("Rotate {name} now"),
+                "The key gets new key material. Old ciphertexts still decrypt.",
+                "RotateKeyOnDemand",
+                none,
+                &own("rotate"),
+            ),
+            "enable-rotation" => change(
+                format!("Rotate {name} every {} days", days()?),
+                "Old ciphertexts still decrypt after a rotation.",
+                "EnableKeyRotation",
+                json!({ "RotationPeriodInDays": days()? }),
+                &[
+                    &aws("enable-key-rotation")[..],
+                    &["--rotation-period-in-days", &days()?.to_string()],
+                ]
+                .concat(),
+            ),
+            "disable-rotation" => change(
+                format!("Stop rotating {name}"),
+                "The key keeps its key material.",
+                "DisableKeyRotation",
+                none,
+                &aws("disable-key-rotation"),
+            ),
+            "add-alias" => {
+                let alias = alias_name(value);
+                change(
+                    format!("Add {alias} to {name}"),
+                    "Applications can then name the key by this alias. Policies that ask for aliases may then apply to it.",
+                    "CreateAlias",
+                    json!({ "AliasName": alias, "TargetKeyId": arn }),
+                    &["aws", "kms", "create-alias", "--alias-name", &alias, "--target-key-id", arn],
+                )
+            }
+            "delete-alias" if key.aliases.iter().flatten().any(|alias| alias == value) => change(
+                format!("Delete {value}"),
+                "Applications that name the key by this alias fail. The key stays.",
+                "DeleteAlias",
+                json!({ "AliasName": value }),
+                &["aws", "kms", "delete-alias", "--alias-name", value],
+            ),
+            "delete-alias" => Err(Problem::invalid(format!("The key no longer has {value}."))),
+            "tag" => {
+                let tags = json!([{ "TagKey": value, "TagValue": form.get("value") }]);
+                let text = tags.to_string();
+                change(
+                    format!("Tag {name}"),
+                    "Policies that ask for tags may then decide otherwise.",
+                    "TagResource",
+                    json!({ "Tags": tags }),
+                    &[&aws("tag-resource")[..], &["--tags", &text]].concat(),
+                )
+            }
+            "untag" => change(
+                format!("Remove a tag from {name}"),
+                "Policies that ask for tags may then decide otherwise.",
+                "UntagResource",
+                json!({ "TagKeys": [value] }),
+                &[&aws("untag-resource")[..], &["--tag-keys", &json!([value]).to_string()]]
+                    .concat(),
+            ),
+            "revoke-grant" => change(
+                format!("Revoke a grant of {name}"),
+                "The grantee loses what the grant allows, at once.",
+                "RevokeGrant",
+                json!({ "GrantId": value }),
+                &[&aws("revoke-grant")[..], &["--grant-id", value]].concat(),
+            ),
+            _ => Err(Problem::invalid("The console has no such change.")),
+        }
+    }
+
+    /// The field `kind` has a key spec, a space and a key usage.
+    pub fn new_key(form: &Form) -> Self {
+        let ((spec, usage), description) =
+            (form.get("kind").split_once(' ').unwrap_or_default(), form.get("description"));
+        let (described, alias) = (format!("--description={description}"), new_alias(form));
+        let mut words = vec!["keystead", "key", "create", "--spec", spec, "--usage", usage];
+        words.extend(alias.iter().flat_map(|alias| ["--alias", alias]));
+        words.extend((!description.is_empty()).then_some(described.as_str()));
+        Self {
+            title: format!("Create {}", alias.as_deref().unwrap_or("a key")),
+            consequence: "The key gets the default policy: the account's IAM policies decide who may use it.",
+            operation: "CreateKey",
+            input: json!({ "KeySpec": spec, "KeyUsage": usage, "Description": description }),
+            command: command(&words),
+            stops_use: false,
+        }
+    }
+}
+
+pub(crate) fn new_alias(form: &Form) -> Option<String> {
+    Some(form.get("alias").trim()).filter(|name| !name.is_empty()).map(alias_name)
+}
+
+fn alias_name(typed: &str) -> String {
+    format!("alias/{}", typed.trim().trim_start_matches("alias/"))
+}

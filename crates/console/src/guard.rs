@@ -1,0 +1,87 @@
+//! Lets in only the browser that opened the link.
+//!
+//! The link's token works once, and gives a cookie. A browser sends its cookies to every port of a
+//! host, so the cookie is bound to a path that other programs on this machine do not know.
+
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+
+use anyhow::Result;
+use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use http::{Method, request};
+use keystead_crypto::{constant_time_eq, random};
+use keystead_types::lower_hex;
+
+const COOKIE: &str = "keystead-console";
+const SECURITY_HEADERS: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("cache-control", "no-store"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    // With `no-referrer`, a browser would send `Origin: null` with a form.
+    ("referrer-policy", "same-origin"),
+    ("x-content-type-options", "nosniff"),
+];
+
+pub(crate) struct Guard {
+    address: SocketAddr,
+    base: String,
+    token: Mutex<Option<String>>,
+    session: String,
+}
+
+impl Guard {
+    /// Returns the guard and its link.
+    pub fn new(address: SocketAddr) -> Result<(Self, String)> {
+        let (base, token) = (
+            format!("/{}/", lower_hex(&random::bytes::<12>()?)),
+            lower_hex(&random::bytes::<16>()?),
+        );
+        let (link, session) = (
+            format!("http://{address}{base}login?token={token}"),
+            lower_hex(&random::bytes::<32>()?),
+        );
+        Ok((Self { address, base, token: Mutex::new(Some(token)), session }, link))
+    }
+
+    /// Returns the page that a request names, unless it is for another host or from another site.
+    pub fn page<'a>(&self, request: &'a request::Parts) -> Option<&'a str> {
+        let text = |name| request.headers.get(name).and_then(|value| value.to_str().ok());
+        let host = text(header::HOST)?;
+        let is_own_host = host == self.address.to_string()
+            || host == format!("localhost:{}", self.address.port());
+        let is_own_origin = match text(header::ORIGIN) {
+            Some(origin) => origin.strip_prefix("http://") == Some(host),
+            None => request.method == Method::GET,
+        };
+        let (base, page) = request.uri.path().split_at_checked(self.base.len())?;
+        (is_own_host && is_own_origin && constant_time_eq(base.as_bytes(), self.base.as_bytes()))
+            .then_some(page)
+    }
+
+    /// Uses up the token, and returns the value of `Set-Cookie`.
+    pub fn redeem(&self, given: &str) -> Option<String> {
+        let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        token.take_if(|token| constant_time_eq(token.as_bytes(), given.as_bytes()))?;
+        Some(format!("{COOKIE}={}; Path={}; HttpOnly; SameSite=Lax", self.session, self.base))
+    }
+
+    pub fn has_session(&self, headers: &HeaderMap) -> bool {
+        let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
+        let mut cookies = lines
+            .flat_map(|line| line.split(';'))
+            .filter_map(|cookie| cookie.trim().split_once('='));
+        cookies.any(|(name, value)| {
+            name == COOKIE && constant_time_eq(value.as_bytes(), self.session.as_bytes())
+        })
+    }
+}
+
+pub(crate) fn add_security_headers(headers: &mut HeaderMap) {
+    for (name, value) in SECURITY_HEADERS {
+        headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
+    }
+}

@@ -1,0 +1,21 @@
+//! The web console. It serves pages on the loopback address, and calls the cluster as its user.
+//!
+//! The pages have no scripts: forms and links do everything, and plots are SVG.
+#![forbid(unsafe_code)]
+
+mod backend;
+mod change;
+pub mod demo;
+mod form;
+mod guard;
+mod pages;
+mod plot;
+mod policy_edit;
+pub mod preview;
+mod problem;
+mod server;
+mod text;
+mod usage;
+
+pub use backend::{AccountAccess, Backend, OperatorAccess};
+pub use server::Console;

@@ -1,0 +1,150 @@
+//! Searches the audit trail of the account.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::PoisonError;
+
+use askama::Template;
+use keystead_aws_client::{json_string_field, now};
+use keystead_cloudtrail::messages::Search;
+use keystead_cloudtrail::{Filter, SEARCH_OPERATION};
+use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
+use serde_json::Value;
+
+use super::visit::{Outcome, Verification, Visit};
+use crate::form::{Form, key_link};
+use crate::problem::Problem;
+use crate::text::{KeyName, Name, Time};
+use crate::usage::{explanation_link, key_of, principal_of, time_of, warnings};
+
+const PAGE_ROWS: usize = 50;
+/// How many records one search returns, and how many searches one page makes.
+const SEARCH_RECORDS: usize = 200;
+const MAX_SEARCHES: usize = 10;
+/// How many of a page's keys are shown by their alias.
+const MAX_NAMED_KEYS: usize = 10;
+const PERIODS: [(&str, &str); 5] = [
+    ("", "Any time"),
+    ("1", "Last hour"),
+    ("24", "Last day"),
+    ("168", "Last week"),
+    ("720", "Last 30 days"),
+];
+const RESULTS: [(&str, &str); 4] =
+    [("", "Any result"), ("AccessDenied", "Denied"), ("Error", "Failed"), ("Success", "Succeeded")];
+
+#[derive(Template)]
+#[template(path = "audit.html")]
+struct AuditPage<'a> {
+    form: &'a Form,
+    rows: Vec<Row>,
+    key_names: BTreeMap<String, String>,
+    next: Option<String>,
+    warnings: BTreeSet<String>,
+    is_operator: bool,
+    verification: Option<Verification>,
+}
+
+impl AuditPage<'_> {
+    fn key_name(&self, key: &str) -> String {
+        self.key_names
+            .get(key)
+            .cloned()
+            .unwrap_or_else(|| key.rsplit(":key/").next().unwrap_or(key).to_owned())
+    }
+}
+
+struct Row {
+    time: u64,
+    principal: String,
+    operation: String,
+    key: Option<String>,
+    error: String,
+    explanation: Option<String>,
+    json: String,
+}
+
+impl Row {
+    fn new(record: &Value) -> Self {
+        Self {
+            time: time_of(record).unwrap_or_default(),
+            principal: principal_of(record),
+            operation: json_string_field(record, "eventName").to_owned(),
+            key: key_of(record).map(str::to_owned),
+            error: json_string_field(record, "errorCode").to_owned(),
+            explanation: explanation_link(record, None),
+            json: format!("{record:#}"),
+        }
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
+    visit.require("search the audit trail", "cloudtrail:LookupEvents")?;
+    let (form, mut search) = (&visit.form, read_search(&visit.form)?);
+    let (mut rows, mut problems) = (Vec::new(), BTreeSet::new());
+    for _ in 0..MAX_SEARCHES {
+        let searched = visit.backend.search(search.clone()).await?;
+        problems.extend(warnings(&searched));
+        search.after = searched.page.next;
+        for found in &searched.page.records {
+            let record: Value = serde_json::from_str(&found.line).unwrap_or_default();
+            if !is_look_of_console(&record) || !search.filter.operations.is_empty() {
+                rows.push(Row::new(&record));
+            }
+            if rows.len() == PAGE_ROWS {
+                search.after = Some(found.cursor);
+                break;
+            }
+        }
+        if rows.len() == PAGE_ROWS || search.after.is_none() {
+            break;
+        }
+    }
+    let mut key_names = BTreeMap::new();
+    for key_id in BTreeSet::from_iter(rows.iter().filter_map(|row| row.key.clone()))
+        .into_iter()
+        .take(MAX_NAMED_KEYS)
+    {
+        let found = visit.backend.review(&GetKeyDetails { key_id: key_id.clone() }).await?.key;
+        key_names.extend(found.map(|key| (key_id, key.summary.name().to_owned())));
+    }
+    let page = AuditPage {
+        form,
+        rows,
+        key_names,
+        next: search.after.map(|cursor| form.link_with("audit", "after", &cursor.to_string())),
+        warnings: problems,
+        is_operator: visit.backend.operator.is_some(),
+        verification: visit
+            .site
+            .verification
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone(),
+    };
+    visit.show("Audit trail", &page)
+}
+
+/// Whether a record is only of somebody who opened a page. These would hide all others.
+fn is_look_of_console(record: &Value) -> bool {
+    let is_review = keystead_review_api::OPERATIONS.iter().any(|name| record["eventName"] == *name);
+    record["errorCode"].is_null()
+        && (record["eventSource"] == EVENT_SOURCE
+            || is_review
+            || record["eventName"] == SEARCH_OPERATION)
+}
+
+fn read_search(form: &Form) -> Result<Search, Problem> {
+    let given = |name| Some(form.trimmed(name)).filter(|text| !text.is_empty());
+    let filter = Filter {
+        key: given("key"),
+        principal: given("principal"),
+        operations: Vec::from_iter(given("operation").map(|name| name.operation().to_owned())),
+        result: given("result"),
+        ..Filter::default()
+    };
+    let invalid = |_| Problem::invalid("The address of this page is damaged.");
+    let hours = given("hours").map(|hours| hours.parse::<u32>()).transpose().map_err(invalid)?;
+    let since = hours.map(|hours| (now().0 / 1000).saturating_sub(u64::from(hours) * 3600));
+    let after = given("after").map(|cursor| cursor.parse()).transpose().map_err(invalid)?;
+    Ok(Search { filter, since, after, limit: SEARCH_RECORDS, ..Search::default() })
+}

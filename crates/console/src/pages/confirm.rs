@@ -1,0 +1,78 @@
+//! Shows a change with its command and its risk, and then makes it.
+
+use askama::Template;
+use keystead_aws_client::json_string_field;
+use keystead_review_api::{GetKeyDetails, KeyDetails};
+use keystead_types::AliasName;
+use serde_json::json;
+
+use super::key::access_and_usage;
+use super::visit::{Notice, Outcome, Part, Visit};
+use crate::change::{Change, new_alias};
+use crate::form::{Form, key_link};
+use crate::problem::Problem;
+use crate::text::{Name, Time};
+use crate::usage::Usage;
+
+#[derive(Template)]
+#[template(path = "confirm.html")]
+struct Confirmation<'a> {
+    change: &'a Change,
+    form: &'a Form,
+    back: String,
+    /// Set if the change stops the use of the key.
+    usage: Option<Part<Usage>>,
+    last_use: Option<u64>,
+}
+
+pub(super) async fn ask(visit: &Visit<'_>) -> Outcome {
+    let (change, key) = read_change(visit).await?;
+    let usage = match &key {
+        Some(key) if change.stops_use => Some(access_and_usage(visit, key).await.1),
+        _ => None,
+    };
+    let back = key.as_ref().map_or("keys".to_owned(), |key| key_link(&key.summary.arn));
+    let last_use = key.and_then(|key| key.summary.last_use?.time);
+    visit.show(
+        &change.title,
+        &Confirmation { change: &change, form: &visit.form, back, usage, last_use },
+    )
+}
+
+pub(super) async fn make(visit: &Visit<'_>) -> Outcome {
+    let (Change { title, operation, input, command, .. }, key) = read_change(visit).await?;
+    let answer = visit.backend.kms(operation, &input, None).await?;
+    let mut notice = Notice { text: format!("Done: {title}."), command };
+    if let Some(key) = key {
+        return Ok(visit.finish(notice, key_link(&key.summary.arn)));
+    }
+    let arn = json_string_field(&answer["KeyMetadata"], "Arn");
+    if let Some(alias) = new_alias(&visit.form)
+        && let Err(error) = visit
+            .backend
+            .kms("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": arn }), None)
+            .await
+    {
+        notice.text = format!("The key {arn} was created, but not its alias: {error:#}");
+    }
+    Ok(visit.finish(notice, key_link(arn)))
+}
+
+/// Returns the change, and its key unless it creates one.
+async fn read_change(visit: &Visit<'_>) -> Result<(Change, Option<KeyDetails>), Problem> {
+    if visit.form.get("action") != "create" {
+        let key = visit.key().await?;
+        return Ok((Change::of_key(&visit.form, &key.summary)?, Some(key)));
+    }
+    if let Some(alias) = new_alias(&visit.form) {
+        if alias.parse::<AliasName>().is_err() || alias.starts_with("alias/aws/") {
+            return Err(Problem::invalid(
+                "An alias has up to 250 letters, digits and characters of /_-, and does not begin with aws/.",
+            ));
+        }
+        if visit.backend.review(&GetKeyDetails { key_id: alias.clone() }).await?.key.is_some() {
+            return Err(Problem::invalid(format!("Another key has {alias}.")));
+        }
+    }
+    Ok((Change::new_key(&visit.form), None))
+}

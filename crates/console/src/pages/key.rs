@@ -1,0 +1,90 @@
+//! One key: who may use it and why, who did, and its settings.
+
+use askama::Template;
+use keystead_review_api::{
+    KeyAccess, KeyDetails, KeyMetadata, ListKeyAccess, PrincipalAccess, PrincipalKind, action,
+};
+
+use super::trial::TrialForm;
+use super::visit::{Allowed, Outcome, Part, Visit};
+use crate::form::link;
+use crate::text::{Actions, Described, KeyName, Kind, Name, Time, is_use};
+use crate::usage::{Usage, Use};
+
+#[derive(Template)]
+#[template(path = "key.html")]
+struct KeyPage<'a> {
+    key: &'a KeyDetails,
+    about: KeyMetadata,
+    access: Part<KeyAccess>,
+    usage: Part<Usage>,
+    trial: Option<TrialForm<'a>>,
+}
+
+impl KeyPage<'_> {
+    fn change(&self, action: &str, name: &str) -> String {
+        link("change", &[("id", &self.key.summary.arn), ("action", action), ("name", name)])
+    }
+
+    fn link_to(&self, page: &str, field: &str) -> String {
+        link(page, &[(field, &self.key.summary.arn)])
+    }
+
+    fn is_doomed(&self) -> bool {
+        self.about.state.ends_with("Deletion")
+    }
+
+    fn can_rotate(&self) -> bool {
+        self.about.spec == "SYMMETRIC_DEFAULT"
+            && self.about.origin == "AWS_KMS"
+            && self.about.state == "Enabled"
+    }
+
+    /// Is `Unknown` for those who may only read or manage the key.
+    fn use_by(&self, one: &PrincipalAccess) -> Use {
+        let usage = self.usage.as_ref().ok().filter(|_| may_use(one));
+        usage.map_or(Use::Unknown, |usage| usage.by(&one.principal, one.kind))
+    }
+
+    /// Those who may use the key and did not. Nobody should use it as the root.
+    fn idle(&self) -> Vec<&PrincipalAccess> {
+        let principals = self.access.iter().flat_map(|access| &access.principals);
+        principals
+            .filter(|one| one.kind != PrincipalKind::Root && self.use_by(one) == Use::Never)
+            .collect()
+    }
+}
+
+fn may_use(one: &PrincipalAccess) -> bool {
+    one.rights.iter().flat_map(|right| &right.actions).any(|action| is_use(action))
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Outcome {
+    let key = visit.key().await?;
+    let (access, usage) = access_and_usage(visit, &key).await;
+    let about = key.summary.metadata.clone().unwrap_or_default();
+    let trial = TrialForm::for_key(visit, &key);
+    visit.show(key.summary.name(), &KeyPage { key: &key, about, access, usage, trial })
+}
+
+pub(super) async fn access_and_usage(
+    visit: &Visit<'_>,
+    key: &KeyDetails,
+) -> (Part<KeyAccess>, Part<Usage>) {
+    let (arn, failed) = (&key.summary.arn, |error| format!("This cannot be shown now: {error:#}"));
+    let access = match key.allows(action::LIST_KEY_ACCESS) {
+        true => visit.backend.review(&ListKeyAccess { key_id: arn.clone() }).await.map_err(failed),
+        false => Err(format!(
+            "To see who may use this key, you need {} and kms:GetKeyPolicy on it.",
+            action::LIST_KEY_ACCESS
+        )),
+    };
+    let principals = access.iter().flat_map(|access| &access.principals);
+    let expected: Vec<_> =
+        principals.filter(|one| may_use(one)).map(|one| one.principal.as_str()).collect();
+    let usage = match visit.may("cloudtrail:LookupEvents") {
+        true => Usage::read(visit.backend, arn, &expected).await.map_err(failed),
+        false => Err("To see who used this key, you need cloudtrail:LookupEvents.".to_owned()),
+    };
+    (access, usage)
+}

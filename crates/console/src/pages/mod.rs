@@ -1,0 +1,74 @@
+//! The pages, and which request shows which.
+//!
+//! A page first asks what the user may do, and calls nothing else. So it adds no denials to the trail.
+
+mod audit;
+mod cluster;
+mod confirm;
+mod explain;
+mod key;
+mod keys;
+mod policy;
+mod principals;
+mod trial;
+mod verification;
+mod visit;
+
+use futures::future::BoxFuture;
+
+use crate::form::Form;
+use crate::problem::Problem;
+pub(crate) use visit::{Answer, Site};
+use visit::{Outcome, Visit};
+
+pub(crate) fn get<'a>(site: &'a Site, page: &'a str, form: Form) -> BoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let mut visit = Visit::new(site, page, form);
+        let outcome: Outcome = async {
+            // The page of the cluster is needed most when the cluster serves no requests.
+            if page == "cluster" {
+                return cluster::show(&mut visit).await;
+            }
+            visit.identify().await?;
+            match page {
+                "keys" => keys::list(&visit).await,
+                "new-key" => keys::new_key(&visit),
+                "key" => key::show(&visit).await,
+                "change" => confirm::ask(&visit).await,
+                "policy" => policy::edit(&visit).await,
+                "explain" => explain::show(&visit).await,
+                "audit" => audit::show(&visit).await,
+                "principals" => principals::list(&visit).await,
+                "principal" => principals::show(&visit).await,
+                _ => Err(no_such_page()),
+            }
+        }
+        .await;
+        outcome.unwrap_or_else(|problem| visit.show_problem(problem))
+    })
+}
+
+pub(crate) fn post<'a>(site: &'a Site, page: &'a str, form: Form) -> BoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let mut visit = Visit::new(site, page, form);
+        let outcome: Outcome = async {
+            visit.identify().await?;
+            match page {
+                "change" => confirm::make(&visit).await,
+                "policy" => policy::submit(&visit).await,
+                "try" => trial::run(&visit).await,
+                "verify" => verification::run(&visit).await,
+                _ => Err(no_such_page()),
+            }
+        }
+        .await;
+        outcome.unwrap_or_else(|problem| visit.show_problem(problem))
+    })
+}
+
+fn no_such_page() -> Problem {
+    Problem::not_found(
+        "There is no such page",
+        "The address may be from another version of the console.",
+    )
+}

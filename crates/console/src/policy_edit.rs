@@ -1,0 +1,67 @@
+//! Lays out the text of a key policy, and proposes changes to it.
+
+use serde_json::{Value, json};
+
+const ORDER: [&str; 9] =
+    ["Version", "Id", "Statement", "Sid", "Effect", "Principal", "Action", "Resource", "Condition"];
+const MAX_LINE: usize = 56;
+
+/// Adds a statement that allows an action to a principal. The rest keeps its layout if it can.
+pub(crate) fn with_allowance(policy: &str, principal: &str, action: &str) -> Option<String> {
+    let statement = json!({ "Effect": "Allow", "Principal": { "AWS": principal }, "Action": action, "Resource": "*" });
+    let text = indented(&statement, 2);
+    let mut wanted: Value = serde_json::from_str(policy).ok()?;
+    let statements = wanted.get_mut("Statement")?;
+    if !statements.is_array() {
+        *statements = json!([statements.take()]);
+    }
+    statements.as_array_mut()?.push(statement);
+    let in_place = policy
+        .rsplit_once(']')
+        .map(|(head, tail)| format!("{},\n    {text}\n  ]{tail}", head.trim_end()));
+    let is_right =
+        |text: &String| serde_json::from_str::<Value>(text).is_ok_and(|got| got == wanted);
+    in_place.filter(is_right).or_else(|| Some(to_text(&wanted)))
+}
+
+/// Spreads a policy over several lines if it has only one.
+pub(crate) fn readable(policy: &str) -> String {
+    let parsed =
+        serde_json::from_str::<Value>(policy).ok().filter(|_| policy.trim().lines().count() == 1);
+    parsed.map_or_else(|| policy.to_owned(), |value| to_text(&value))
+}
+
+/// Writes a policy with its elements in the usual order, and short values on one line.
+pub(crate) fn to_text(policy: &Value) -> String {
+    indented(policy, 0)
+}
+
+fn indented(value: &Value, depth: usize) -> String {
+    let (open, close, items): (_, _, Vec<_>) = match value {
+        Value::Array(items) => {
+            ('[', ']', items.iter().map(|item| indented(item, depth + 1)).collect())
+        }
+        Value::Object(members) => {
+            let mut members = Vec::from_iter(members);
+            members.sort_by_key(|(name, _)| {
+                ORDER.iter().position(|known| name.trim_start_matches("Not") == *known)
+            });
+            (
+                '{',
+                '}',
+                members
+                    .iter()
+                    .map(|(name, value)| format!("{}: {}", json!(name), indented(value, depth + 1)))
+                    .collect(),
+            )
+        }
+        _ => return value.to_string(),
+    };
+    let (line, indent) = (items.join(", "), "  ".repeat(depth));
+    match depth > 2 && line.len() <= MAX_LINE && !line.contains('\n') {
+        true => format!("{open} {line} {close}"),
+        false => {
+            format!("{open}\n{indent}  {}\n{indent}{close}", items.join(&format!(",\n{indent}  ")))
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! How the pages write times, names, actions and commands.
+
+use keystead_aws_client::now;
+use keystead_review_api::{KeyMetadata, KeySummary, PrincipalKind};
+use keystead_types::{CryptographicOperation, UnixMillis};
+
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+pub(crate) const DAY_MS: u64 = UnixMillis::DAY_MS;
+
+/// A time in milliseconds since the epoch.
+pub(crate) trait Time {
+    /// Such as `2026-05-04`.
+    fn day(&self) -> String;
+    /// Such as `2026-05-04 09:12:44 UTC`.
+    fn exact(&self) -> String;
+    /// Such as `3 days ago` or `in 2 hours`.
+    fn relative(&self) -> String;
+}
+
+impl Time for u64 {
+    fn day(&self) -> String {
+        UnixMillis(*self).to_string().chars().take(10).collect()
+    }
+
+    fn exact(&self) -> String {
+        format!("{:.19} UTC", UnixMillis(*self).to_string().replace('T', " "))
+    }
+
+    fn relative(&self) -> String {
+        let now = now().0;
+        match self.abs_diff(now) {
+            0..MINUTE_MS => "just now".to_owned(),
+            ms if *self < now => format!("{} ago", duration(ms)),
+            ms => format!("in {}", duration(ms)),
+        }
+    }
+}
+
+pub(crate) fn duration(ms: u64) -> String {
+    let units = [(DAY_MS, "day"), (HOUR_MS, "hour"), (MINUTE_MS, "minute")];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| ms >= *length).unwrap_or((1000, "second"));
+    counted((ms + length / 2) / length, unit)
+}
+
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+pub(crate) trait Name {
+    /// The last part of a principal's ARN.
+    fn short(&self) -> String;
+    /// An action without `kms:`.
+    fn operation(&self) -> &str;
+    /// The text with a capital letter.
+    fn capitalised(&self) -> String;
+    /// Compares in a template, where `==` would need equal types.
+    fn is(&self, other: &str) -> bool;
+}
+
+impl Name for str {
+    fn short(&self) -> String {
+        match self.splitn(6, ':').collect::<Vec<_>>()[..] {
+            ["*"] => "Anyone else".to_owned(),
+            [_, _, _, _, account, "root"] => format!("account {account}"),
+            [_, _, "sts", _, _, name] => {
+                name.split_once('/').map_or(name, |(_, rest)| rest).to_owned()
+            }
+            [_, _, _, _, _, name] => name.rsplit('/').next().unwrap_or(name).to_owned(),
+            _ => self.to_owned(),
+        }
+    }
+
+    fn operation(&self) -> &str {
+        self.strip_prefix("kms:").unwrap_or(self)
+    }
+
+    fn is(&self, other: &str) -> bool {
+        self == other
+    }
+
+    fn capitalised(&self) -> String {
+        let mut characters = self.chars();
+        characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+    }
+}
+
+pub(crate) trait Kind {
+    fn label(&self) -> &'static str;
+    /// Whether the console has a page for such a principal.
+    fn has_page(&self) -> bool;
+}
+
+impl Kind for PrincipalKind {
+    fn label(&self) -> &'static str {
+        match self {
+            Self::Root => "root",
+            Self::User => "user",
+            Self::Role => "role",
+            Self::Session => "session",
+            Self::Service => "service",
+            Self::Foreign => "other account",
+            Self::Anyone => "any account",
+        }
+    }
+
+    fn has_page(&self) -> bool {
+        matches!(self, Self::Root | Self::User | Self::Role)
+    }
+}
+
+pub(crate) trait KeyName {
+    /// The first alias, or else the id.
+    fn name(&self) -> &str;
+}
+
+impl KeyName for KeySummary {
+    fn name(&self) -> &str {
+        self.aliases.iter().flatten().next().unwrap_or(&self.id)
+    }
+}
+
+pub(crate) const STATES: [(&str, &str); 8] = [
+    ("Enabled", "Enabled"),
+    ("Disabled", "Disabled"),
+    ("PendingDeletion", "Pending deletion"),
+    ("PendingImport", "Pending import"),
+    ("PendingReplicaDeletion", "Pending replica deletion"),
+    ("Unavailable", "Unavailable"),
+    ("Creating", "Creating"),
+    ("Updating", "Updating"),
+];
+
+pub(crate) const USAGES: [(&str, &str); 5] = [
+    ("ENCRYPT_DECRYPT", "Encryption"),
+    ("SIGN_VERIFY", "Signatures"),
+    ("GENERATE_VERIFY_MAC", "MACs"),
+    ("KEY_AGREEMENT", "Key agreement"),
+    ("ENCAPSULATE_DECAPSULATE", "Encapsulation"),
+];
+
+pub(crate) trait Described {
+    fn state_label(&self) -> &str;
+    fn usage_label(&self) -> &str;
+    /// The CSS class of the state's badge.
+    fn tone(&self) -> &'static str;
+}
+
+fn label<'a>(labels: &[(&str, &'a str)], value: &'a str) -> &'a str {
+    labels.iter().find(|(known, _)| *known == value).map_or(value, |(_, label)| label)
+}
+
+impl Described for KeyMetadata {
+    fn state_label(&self) -> &str {
+        label(&STATES, &self.state)
+    }
+
+    fn usage_label(&self) -> &str {
+        label(&USAGES, &self.usage)
+    }
+
+    fn tone(&self) -> &'static str {
+        match self.state.as_str() {
+            "Enabled" => "good",
+            state if state.ends_with("Deletion") => "bad",
+            _ => "warn",
+        }
+    }
+}
+
+/// Whether an action uses the key material, and does not read or manage the key.
+pub(crate) fn is_use(action: &str) -> bool {
+    let name = action.operation();
+    name.starts_with("ReEncrypt") || name.parse::<CryptographicOperation>().is_ok()
+}
+
+/// A list of actions for a table: short ones in full, long ones behind a summary.
+pub(crate) struct Actions {
+    pub summary: Option<String>,
+    pub names: Vec<String>,
+}
+
+impl Actions {
+    const MAX_SHOWN: usize = 4;
+
+    pub fn new(actions: &[String]) -> Self {
+        let (mut names, others): (Vec<_>, Vec<_>) = actions
+            .iter()
+            .map(|action| action.operation().to_owned())
+            .partition(|name| is_use(name));
+        let is_reading =
+            |name: &&String| ["Describe", "Get", "List"].iter().any(|verb| name.starts_with(verb));
+        let reading = others.iter().filter(is_reading).count();
+        let counts = [
+            (names.len(), "to use it"),
+            (reading, "to read about it"),
+            (others.len() - reading, "to manage it"),
+        ];
+        let parts: Vec<_> = counts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, what)| format!("{count} {what}"))
+            .collect();
+        names.extend(others);
+        Self { summary: (names.len() > Self::MAX_SHOWN).then(|| parts.join(", ")), names }
+    }
+}
+
+/// Joins the words of a command, quoted for a shell.
+pub(crate) fn command(words: &[&str]) -> String {
+    let quote = |word: &&str| match !word.is_empty()
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_/:=.,@".contains(c))
+    {
+        true => (*word).to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    };
+    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+}

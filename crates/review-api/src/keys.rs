@@ -1,0 +1,92 @@
+//! Keys. A member is absent if the caller lacks the action of AWS's operation that returns it.
+
+crate::messages! {
+    pub struct SearchKeys {
+        /// A key id, a key ARN or the start of an alias. If it is none of these: a part of an alias,
+        /// a description or a tag.
+        pub text: String,
+        pub state: String,
+        pub usage: String,
+        pub marker: String,
+    }
+
+    pub struct KeyPage {
+        pub keys: Vec<KeySummary>,
+        /// A page that is not full may have one too.
+        pub next_marker: Option<String>,
+    }
+
+    pub struct KeySummary {
+        pub id: String,
+        pub arn: String,
+        pub aliases: Option<Vec<String>>,
+        pub metadata: Option<KeyMetadata>,
+        pub rotation: Option<Rotation>,
+        pub last_use: Option<LastUse>,
+    }
+
+    pub struct KeyMetadata {
+        pub description: String,
+        pub state: String,
+        pub spec: String,
+        pub usage: String,
+        pub origin: String,
+        pub manager: String,
+        pub created: u64,
+        pub deletion_date: Option<u64>,
+        /// Of a multi-Region key: the primary Region, and then those of the replicas.
+        pub regions: Vec<String>,
+    }
+
+    /// Both members are absent while automatic rotation is off.
+    pub struct Rotation {
+        pub period_days: Option<u32>,
+        pub next: Option<u64>,
+    }
+
+    /// The time is absent if no use is known.
+    pub struct LastUse {
+        pub time: Option<u64>,
+        pub operation: String,
+    }
+
+    pub struct GetKeyDetails {
+        /// An id, an ARN or an alias.
+        pub key_id: String,
+    }
+
+    pub struct FoundKey {
+        /// Absent if there is no such key, or the caller may not describe it.
+        pub key: Option<KeyDetails>,
+    }
+
+    pub struct KeyDetails {
+        pub summary: KeySummary,
+        pub policy: Option<KeyPolicy>,
+        pub tags: Option<Vec<(String, String)>>,
+        pub grants: Option<Grants>,
+        /// The times of the latest rotations, newest first.
+        pub rotations: Option<Vec<u64>>,
+        /// The caller's actions on the key, in requests without optional parameters.
+        pub allowed: Vec<String>,
+    }
+
+    pub struct KeyPolicy {
+        pub text: String,
+        pub version: String,
+    }
+
+    pub struct Grants {
+        pub count: usize,
+        pub first: Vec<Grant>,
+    }
+
+    pub struct Grant {
+        pub id: String,
+        pub name: String,
+        pub grantee: String,
+        pub operations: Vec<String>,
+        pub constraint: Option<String>,
+        pub created: u64,
+    }
+}

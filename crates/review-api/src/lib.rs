@@ -1,0 +1,71 @@
+//! The messages of the review API, which has what the console needs beyond AWS's API.
+//!
+//! They travel as JSON. Times are milliseconds since the epoch.
+#![forbid(unsafe_code)]
+
+mod access;
+mod health;
+mod keys;
+mod principals;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub use access::*;
+pub use health::*;
+pub use keys::*;
+pub use principals::*;
+
+/// The service's name in signatures and IAM actions.
+pub const SERVICE: &str = "keystead";
+pub const TARGET_PREFIX: &str = "Keystead.";
+pub const EVENT_SOURCE: &str = "review.keystead";
+/// With this header, PutKeyPolicy replaces only the policy that has this version.
+pub const IF_POLICY_HEADER: &str = "x-keystead-if-policy";
+
+/// The input of an operation.
+pub trait Operation: Serialize + DeserializeOwned {
+    const NAME: &'static str;
+    type Output: Serialize + DeserializeOwned;
+}
+
+macro_rules! operations {
+    ($($input:ident -> $output:ty,)*) => {
+        $(impl Operation for $input {
+            const NAME: &'static str = stringify!($input);
+            type Output = $output;
+        })*
+        pub const OPERATIONS: &[&str] = &[$(stringify!($input)),*];
+    };
+}
+
+operations! {
+    GetCaller -> Caller,
+    SearchKeys -> KeyPage,
+    GetKeyDetails -> FoundKey,
+    ListKeyAccess -> KeyAccess,
+    ExplainAccess -> Explanation,
+    PreviewKeyPolicy -> Preview,
+    ListPrincipals -> Principals,
+    ListReachableKeys -> ReachableKeys,
+    GetNodeHealth -> NodeHealth,
+}
+
+/// The IAM actions of the operations that reveal more than AWS's API.
+pub mod action {
+    pub const LIST_KEY_ACCESS: &str = "keystead:ListKeyAccess";
+    pub const EXPLAIN_ACCESS: &str = "keystead:ExplainAccess";
+    pub const PREVIEW_KEY_POLICY: &str = "keystead:PreviewKeyPolicy";
+    pub const LIST_PRINCIPALS: &str = "keystead:ListPrincipals";
+    pub const LIST_REACHABLE_KEYS: &str = "keystead:ListReachableKeys";
+}
+
+/// Defines structs whose members have AWS's spelling in JSON, and may be absent.
+macro_rules! messages {
+    ($($item:item)*) => {$(
+        #[derive(Debug, Clone, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+        #[serde(default, rename_all = "PascalCase")]
+        $item
+    )*};
+}
+pub(crate) use messages;

@@ -1,0 +1,56 @@
+//! The caller, and the users and roles of an account.
+
+use crate::access::{PrincipalKind, Right};
+use crate::keys::KeySummary;
+
+crate::messages! {
+    pub struct GetCaller {}
+
+    pub struct Caller {
+        /// Absent for an operator.
+        pub arn: Option<String>,
+        pub account: String,
+        pub region: String,
+        /// Of the actions on the whole account that the console uses: those that the caller has.
+        pub allowed: Vec<String>,
+    }
+
+    pub struct ListPrincipals {}
+
+    pub struct Principals {
+        pub principals: Vec<PrincipalSummary>,
+    }
+
+    pub struct PrincipalSummary {
+        pub arn: String,
+        pub kind: PrincipalKind,
+        pub groups: Vec<String>,
+        /// Of a role: when it was last used.
+        pub last_used: Option<u64>,
+        pub access_keys: Vec<AccessKey>,
+    }
+
+    pub struct AccessKey {
+        pub id: String,
+        pub is_active: bool,
+        pub created: u64,
+        pub last_used: Option<u64>,
+    }
+
+    pub struct ListReachableKeys {
+        pub principal: String,
+        pub marker: String,
+    }
+
+    pub struct ReachableKeys {
+        pub keys: Vec<ReachableKey>,
+        /// How many keys were left out because the caller may not read their policies.
+        pub hidden_count: usize,
+        pub next_marker: Option<String>,
+    }
+
+    pub struct ReachableKey {
+        pub key: KeySummary,
+        pub rights: Vec<Right>,
+    }
+}

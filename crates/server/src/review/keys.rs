@@ -1,0 +1,136 @@
+//! Describes keys. Each part needs the action of the operation that returns it in AWS's API.
+
+use std::sync::Arc;
+
+use keystead_access::json_service::Fault;
+use keystead_kms::actions;
+use keystead_region::policy_text::policy_with_current_arns;
+use keystead_review_api::{self as api, action};
+use keystead_state::{Grant, GrantConstraints, Key, Pairs};
+use keystead_types::lower_hex;
+
+use super::reviewer::Reviewer;
+
+/// How many grants and rotations the details have.
+const MAX_LISTED: usize = 50;
+const KEY_ACTIONS: [&str; 3] =
+    [action::LIST_KEY_ACCESS, action::EXPLAIN_ACCESS, action::PREVIEW_KEY_POLICY];
+
+pub(super) fn details(
+    reviewer: &mut Reviewer<'_>,
+    input: &api::GetKeyDetails,
+) -> Result<api::FoundKey, Fault> {
+    let Some(key) = reviewer.find_key(&input.key_id) else { return Ok(api::FoundKey::default()) };
+    let (view, may) = (reviewer.view, |action| reviewer.may(action, &key));
+    let summary = api::KeySummary { metadata: Some(metadata(&key)), ..summarise(reviewer, &key) };
+    let policy = may("kms:GetKeyPolicy").then(|| api::KeyPolicy {
+        text: policy_with_current_arns(view, &key.policy),
+        version: lower_hex(&key.policy.id),
+    });
+    let tags = key.tags.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let grants = may("kms:ListGrants").then(|| api::Grants {
+        count: view.grant_count(key.id),
+        first: view
+            .grants_on(key.id, None)
+            .take(MAX_LISTED)
+            .map(|grant| describe_grant(grant))
+            .collect(),
+    });
+    let rotations = key.materials.iter().rev().filter_map(|material| Some(material.rotation?.at.0));
+    // An operator reads everything, and changes nothing.
+    let of_kms = actions::all_actions()
+        .map(|action| action.name)
+        .filter(|name| !reviewer.is_operator() && may(name));
+    let can_review = |name: &&'static str| {
+        policy.is_some()
+            && key.account == reviewer.account
+            && reviewer.may_in_account(name, &summary.arn)
+    };
+    let allowed =
+        of_kms.chain(KEY_ACTIONS.into_iter().filter(can_review)).map(str::to_owned).collect();
+    let details = api::KeyDetails {
+        tags: may("kms:ListResourceTags").then(|| tags.collect()),
+        rotations: may("kms:ListKeyRotations").then(|| rotations.take(MAX_LISTED).collect()),
+        summary,
+        policy,
+        grants,
+        allowed,
+    };
+    Ok(api::FoundKey { key: Some(details) })
+}
+
+pub(super) fn summarise(reviewer: &Reviewer<'_>, key: &Arc<Key>) -> api::KeySummary {
+    let may = |action| reviewer.may(action, key);
+    let has_aliases =
+        key.account == reviewer.account && reviewer.may_in_account("kms:ListAliases", "*");
+    let aliases = reviewer.view.aliases_of_key(key.id).map(ToString::to_string);
+    let last_use = reviewer.region.last_use(reviewer.view, &key.id);
+    api::KeySummary {
+        id: key.id.to_string(),
+        arn: reviewer.arn_of(key),
+        aliases: has_aliases.then(|| aliases.collect()),
+        metadata: may("kms:DescribeKey").then(|| metadata(key)),
+        rotation: may("kms:GetKeyRotationStatus").then(|| api::Rotation {
+            period_days: key.rotation.as_ref().map(|schedule| schedule.period_days),
+            next: key.rotation.as_ref().map(|schedule| schedule.next_at.0),
+        }),
+        last_use: may("kms:GetKeyLastUsage").then(|| api::LastUse {
+            time: last_use.as_ref().map(|last| last.at.0),
+            operation: last_use.as_ref().map(|last| last.operation.to_string()).unwrap_or_default(),
+        }),
+    }
+}
+
+fn metadata(key: &Key) -> api::KeyMetadata {
+    let regions = key.multi_region.iter().flat_map(|related| {
+        std::iter::once(&related.primary)
+            .chain(related.replicas.iter().map(|replica| &replica.region))
+    });
+    api::KeyMetadata {
+        description: key.description.to_string(),
+        state: key.state.to_string(),
+        spec: key.spec.to_string(),
+        usage: key.usage.to_string(),
+        origin: key.origin.to_string(),
+        manager: key.manager.to_string(),
+        created: key.created.0,
+        deletion_date: key.deletion_at.map(|time| time.0),
+        regions: regions.map(ToString::to_string).collect(),
+    }
+}
+
+fn describe_grant(grant: &Grant) -> api::Grant {
+    api::Grant {
+        id: grant.id.to_string(),
+        name: grant.name.to_string(),
+        grantee: grant.grantee.name.to_string(),
+        operations: grant.operations.iter().map(ToString::to_string).collect(),
+        constraint: describe_constraints(&grant.constraints),
+        created: grant.created.0,
+    }
+}
+
+fn describe_constraints(constraints: &GrantConstraints) -> Option<String> {
+    let GrantConstraints { context_equals, context_subset, source_arn } = constraints;
+    let [equals, subset] = [context_equals, context_subset]
+        .map(|pairs| pairs.as_ref().map(|pairs| Vec::from_iter(Pairs::iter(pairs))));
+    constraint_text(equals.as_deref(), subset.as_deref(), source_arn.as_deref())
+}
+
+/// Returns the constraints of a grant as a condition.
+pub(super) fn constraint_text(
+    equals: Option<&[(&str, &str)]>,
+    subset: Option<&[(&str, &str)]>,
+    source_arn: Option<&str>,
+) -> Option<String> {
+    let list = |pairs: &[(&str, &str)]| {
+        Vec::from_iter(pairs.iter().map(|(name, value)| format!("{name}={value}"))).join(", ")
+    };
+    let parts = [
+        equals.map(|pairs| format!("the encryption context is {{{}}}", list(pairs))),
+        subset.map(|pairs| format!("the encryption context has {}", list(pairs))),
+        source_arn.map(|arn| format!("the source is {arn}")),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| format!("if {}", parts.join(" and ")))
+}

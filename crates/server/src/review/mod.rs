@@ -1,0 +1,167 @@
+//! Serves the review API: what the console shows about keys and about who may use them.
+
+mod access;
+mod candidates;
+mod explanation;
+mod health;
+mod keys;
+mod mistakes;
+mod preview;
+mod principals;
+mod reviewer;
+mod rights;
+mod search;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use keystead_access::authenticate::authenticate;
+use keystead_access::authorise::Authoriser;
+use keystead_access::caller::Caller;
+use keystead_access::conditions::{ConditionInputs, RequestSource};
+use keystead_access::context::RequestContext;
+use keystead_access::json_service::{self, Fault};
+use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_api::messages;
+use keystead_audit::{Event, Parameters};
+use keystead_region::throttle::Class;
+use keystead_review_api::{self as api, Operation};
+use keystead_state::View;
+use keystead_types::AccountId;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::task::block_in_place;
+
+use crate::explain::Explainer;
+use crate::served_region::ServedRegion;
+use reviewer::Reviewer;
+
+/// Enough for the largest key policy with every character escaped.
+const MAX_BODY_KIB: usize = 512;
+/// The members of an input that its audit record has, and how many of their bytes.
+const RECORDED: [(&str, &str); 3] =
+    [("keyId", "KeyId"), ("principal", "Principal"), ("action", "Action")];
+const MAX_RECORDED_BYTES: usize = 512;
+
+/// Operations that evaluate the policies of many principals or keys take turns.
+static LONG_WORK: Semaphore = Semaphore::const_new(1);
+const LONG_OPERATIONS: [&str; 3] =
+    [api::ListKeyAccess::NAME, api::PreviewKeyPolicy::NAME, api::ListReachableKeys::NAME];
+
+pub(crate) fn find_operation(name: &str) -> Option<&'static str> {
+    api::OPERATIONS.iter().copied().find(|known| *known == name)
+}
+
+impl ServedRegion {
+    /// Authenticates, throttles, authorises, executes and audits one call.
+    pub(crate) fn invoke_review<'a>(
+        &'a self,
+        request: &'a RequestContext,
+        operation: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Reply<Bytes, Fault>> {
+        Box::pin(async move {
+            let event = |name| request.audit_event(api::EVENT_SOURCE, name, self.server.name());
+            let Some(name) = find_operation(operation) else {
+                let fault = Fault::new("UnknownOperationException", "There is no such operation.");
+                return Err(pipeline::reject(&self.audit, request, event("Unknown"), fault).await)
+                    .into();
+            };
+            let handler = Handler { served: self, request, name, body };
+            pipeline::run(&handler, &self.server, &self.audit, request, event(name)).await
+        })
+    }
+}
+
+/// Answers an operator, who sees all that an account has.
+pub(crate) async fn answer_operator(
+    explainer: Explainer<'_>,
+    account: AccountId,
+    name: &str,
+    body: &[u8],
+) -> Result<Bytes, Fault> {
+    let _turn = if LONG_OPERATIONS.contains(&name) { LONG_WORK.acquire().await.ok() } else { None };
+    block_in_place(|| dispatch(&mut Reviewer::for_operator(explainer, account), name, body))
+}
+
+struct Handler<'a> {
+    served: &'a ServedRegion,
+    request: &'a RequestContext,
+    name: &'static str,
+    body: Bytes,
+}
+
+impl RequestHandler for Handler<'_> {
+    type Response = Bytes;
+    type Fault = Fault;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
+        Ok(Some(authenticate(self.request, &self.served.server, view, api::SERVICE)?))
+    }
+
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Failure<Fault>> {
+        Ok(self.respond(attempt, event).await?)
+    }
+}
+
+impl Handler<'_> {
+    async fn respond(&self, attempt: Attempt, event: &mut Event) -> Result<Bytes, Fault> {
+        let (region, Attempt { view, caller, .. }) = (&*self.served.server, attempt);
+        let caller = caller.ok_or_else(messages::internal)?;
+        let principal = &caller.principal;
+        region.throttle.charge_quota(principal.account(), Class::Lists)?;
+        let _admitted = region.throttle.admit(principal.account())?;
+        if caller.via_service().is_some() {
+            return Err(messages::access_denied_via_service(principal, "keystead:*").into());
+        }
+        event.set_parameters(recorded(&json_service::decode(&self.body, MAX_BODY_KIB)?));
+        let is_long = LONG_OPERATIONS.contains(&self.name);
+        let _turn = if is_long { LONG_WORK.acquire().await.ok() } else { None };
+        block_in_place(|| {
+            let inputs = ConditionInputs {
+                view: &view,
+                region: region.name(),
+                principal: Some(principal),
+                session: caller.session.as_ref(),
+                source: RequestSource::Request(self.request),
+            };
+            let (explainer, rights) =
+                (Explainer { region, view: &view }, Authoriser::new(principal, inputs));
+            dispatch(
+                &mut Reviewer::for_caller(explainer, principal, rights, event),
+                self.name,
+                &self.body,
+            )
+        })
+    }
+}
+
+fn recorded(input: &Value) -> Parameters {
+    RECORDED.into_iter().fold(Parameters::new(), |parameters, (name, member)| {
+        let text = input[member].as_str().unwrap_or_default();
+        parameters.text_if_any(name, &text[..text.floor_char_boundary(MAX_RECORDED_BYTES)])
+    })
+}
+
+fn dispatch(reviewer: &mut Reviewer<'_>, name: &str, body: &[u8]) -> Result<Bytes, Fault> {
+    match name {
+        api::GetCaller::NAME => run(reviewer, body, principals::caller),
+        api::SearchKeys::NAME => run(reviewer, body, search::search),
+        api::GetKeyDetails::NAME => run(reviewer, body, keys::details),
+        api::ListKeyAccess::NAME => run(reviewer, body, access::list),
+        api::ExplainAccess::NAME => run(reviewer, body, explanation::explain),
+        api::PreviewKeyPolicy::NAME => run(reviewer, body, preview::preview),
+        api::ListPrincipals::NAME => run(reviewer, body, principals::list),
+        api::ListReachableKeys::NAME => run(reviewer, body, access::reachable_keys),
+        api::GetNodeHealth::NAME if reviewer.is_operator() => run(reviewer, body, health::health),
+        _ => Err(Fault::new("AccessDeniedException", "Only operators can do this.")),
+    }
+}
+
+fn run<O: Operation>(
+    reviewer: &mut Reviewer<'_>,
+    body: &[u8],
+    operation: fn(&mut Reviewer<'_>, &O) -> Result<O::Output, Fault>,
+) -> Result<Bytes, Fault> {
+    let output = operation(reviewer, &json_service::decode(body, MAX_BODY_KIB)?)?;
+    Ok(serde_json::to_vec(&output).map_err(|_| messages::internal())?.into())
+}

@@ -1,0 +1,79 @@
+//! GetCaller and ListPrincipals.
+
+use keystead_access::json_service::Fault;
+use keystead_review_api::{self as api, PrincipalKind, action};
+use keystead_state::View;
+use keystead_types::{AccountId, Principal, UserId};
+
+use super::reviewer::Reviewer;
+
+const READING_ACTIONS: [&str; 4] = [
+    "kms:ListKeys",
+    "cloudtrail:LookupEvents",
+    action::LIST_PRINCIPALS,
+    action::LIST_REACHABLE_KEYS,
+];
+const CREATE_KEY: &str = "kms:CreateKey";
+
+pub(super) fn caller(
+    reviewer: &mut Reviewer<'_>,
+    _: &api::GetCaller,
+) -> Result<api::Caller, Fault> {
+    let actions =
+        READING_ACTIONS.into_iter().chain((!reviewer.is_operator()).then_some(CREATE_KEY));
+    Ok(api::Caller {
+        arn: reviewer.principal().map(ToString::to_string),
+        account: reviewer.account.to_string(),
+        region: reviewer.region.name().to_string(),
+        allowed: actions
+            .filter(|action| reviewer.may_in_account(action, "*"))
+            .map(str::to_owned)
+            .collect(),
+    })
+}
+
+pub(super) fn list(
+    reviewer: &mut Reviewer<'_>,
+    _: &api::ListPrincipals,
+) -> Result<api::Principals, Fault> {
+    reviewer.require(action::LIST_PRINCIPALS, "*")?;
+    let (view, account) = (reviewer.view, reviewer.account);
+    let root = api::PrincipalSummary {
+        arn: Principal::Root(account).to_string(),
+        kind: PrincipalKind::Root,
+        access_keys: access_keys(view, account, None),
+        ..Default::default()
+    };
+    let users = view.users_of(account, None).map(|user| api::PrincipalSummary {
+        arn: user.arn().to_string(),
+        kind: PrincipalKind::User,
+        groups: user
+            .groups
+            .iter()
+            .filter_map(|id| Some(view.group(id)?.name.to_string()))
+            .collect(),
+        last_used: None,
+        access_keys: access_keys(view, account, Some(&user.id)),
+    });
+    let roles = view.roles_of(account, None).map(|role| api::PrincipalSummary {
+        arn: role.arn().to_string(),
+        kind: PrincipalKind::Role,
+        last_used: last_used(view, &role.id.to_string()),
+        ..Default::default()
+    });
+    Ok(api::Principals { principals: std::iter::once(root).chain(users).chain(roles).collect() })
+}
+
+fn access_keys(view: &View, account: AccountId, user: Option<&UserId>) -> Vec<api::AccessKey> {
+    let keys = view.access_keys_of(account, user).map(|key| api::AccessKey {
+        id: key.id.to_string(),
+        is_active: key.active,
+        created: key.created.0,
+        last_used: last_used(view, key.id.as_str()),
+    });
+    keys.collect()
+}
+
+fn last_used(view: &View, id: &str) -> Option<u64> {
+    view.last_identity_use(id).map(|last| last.used_at.0)
+}

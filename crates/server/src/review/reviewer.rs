@@ -1,0 +1,177 @@
+//! [`Reviewer`]: who asks, and what they may see.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use keystead_access::authorise::Authoriser;
+use keystead_access::json_service::Fault;
+use keystead_access::resolve::{Resolver, Target};
+use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource, key_arn};
+use keystead_api::messages;
+use keystead_audit::Event;
+use keystead_kms::actions;
+use keystead_region::clock;
+use keystead_region::region::RegionServer;
+use keystead_state::{Key, View};
+use keystead_types::{AccountId, Principal};
+use serde::Serialize;
+
+use crate::explain::{ExplainError, Explainer};
+
+/// After this time, or with an answer of this size, an operation returns what it has.
+const TIME_LIMIT: Duration = Duration::from_secs(3);
+const SIZE_LIMIT: usize = 2 << 20;
+
+pub(super) struct Reviewer<'a> {
+    pub region: &'a RegionServer,
+    pub view: &'a View,
+    pub account: AccountId,
+    /// `None` for an operator.
+    caller: Option<AccountCaller<'a>>,
+    deadline: Instant,
+    answer_bytes: Cell<usize>,
+}
+
+struct AccountCaller<'a> {
+    principal: &'a Principal,
+    rights: Authoriser<'a>,
+    event: &'a mut Event,
+}
+
+impl<'a> Reviewer<'a> {
+    pub fn for_operator(Explainer { region, view }: Explainer<'a>, account: AccountId) -> Self {
+        let (deadline, answer_bytes) = (Instant::now() + TIME_LIMIT, Cell::new(0));
+        Self { region, view, account, caller: None, deadline, answer_bytes }
+    }
+
+    pub fn for_caller(
+        explainer: Explainer<'a>,
+        principal: &'a Principal,
+        rights: Authoriser<'a>,
+        event: &'a mut Event,
+    ) -> Self {
+        let caller = Some(AccountCaller { principal, rights, event });
+        Self { caller, ..Self::for_operator(explainer, principal.account()) }
+    }
+
+    pub fn explainer(&self) -> Explainer<'a> {
+        Explainer { region: self.region, view: self.view }
+    }
+
+    pub fn is_operator(&self) -> bool {
+        self.caller.is_none()
+    }
+
+    pub fn principal(&self) -> Option<&Principal> {
+        self.caller.as_ref().map(|caller| caller.principal)
+    }
+
+    /// Adds an item to the size of the answer.
+    pub fn count<T: Serialize>(&self, item: T) -> T {
+        self.answer_bytes
+            .update(|bytes| bytes + serde_json::to_vec(&item).map_or(0, |json| json.len()));
+        item
+    }
+
+    pub fn is_at_limit(&self) -> bool {
+        Instant::now() > self.deadline || self.answer_bytes.get() > SIZE_LIMIT
+    }
+
+    pub fn arn_of(&self, key: &Key) -> String {
+        key_arn(self.region.name(), key).to_string()
+    }
+
+    /// Whether the caller has an action of KMS on a key. A refusal is no denial in the trail.
+    pub fn may(&self, action: &'static str, key: &Arc<Key>) -> bool {
+        self.allows(&self.key_resource(action, key))
+    }
+
+    /// Whether an identity policy gives the caller an action on an ARN, or on `*`.
+    pub fn may_in_account(&self, action: &'static str, arn: &str) -> bool {
+        self.allows(&self.named_resource(action, arn))
+    }
+
+    pub fn require(&mut self, action: &'static str, arn: &str) -> Result<(), Fault> {
+        self.check(self.named_resource(action, arn))
+    }
+
+    /// Returns a key of the account on which the caller has `action`. The answer reveals the key's
+    /// policy, so the caller must also be allowed to read that.
+    pub fn require_key(&mut self, action: &'static str, name: &str) -> Result<Arc<Key>, Fault> {
+        let target = Target::key_id_or_arn(name, "kms:GetKeyPolicy");
+        let resource =
+            self.resolver().resolve(target.with_condition("kms:PolicyName", "default"))?;
+        let key = resource.key().filter(|key| key.account == self.account).cloned();
+        self.check(resource)?;
+        let key =
+            key.ok_or_else(|| Fault::new("NotFoundException", "The account has no such key."))?;
+        self.require(action, &self.arn_of(&key))?;
+        Ok(key)
+    }
+
+    /// Returns a key if it exists and the caller may describe it by this name.
+    pub fn find_key(&self, name: &str) -> Option<Arc<Key>> {
+        let resource =
+            self.resolver().resolve(Target::key_or_alias(name, "kms:DescribeKey")).ok()?;
+        resource.key().filter(|_| self.allows(&resource)).cloned()
+    }
+
+    /// Returns the resource of a request for a key that has no optional parameters.
+    pub fn key_resource(&self, action: &'static str, key: &Arc<Key>) -> Resource<'static> {
+        let defaults = actions::find_action(action).map(|known| known.default_conditions.clone());
+        Resource {
+            action,
+            condition_values: defaults.unwrap_or_default(),
+            authorising_grant: None,
+            requested_name: RequestedName::Arn(key_arn(self.region.name(), key).into()),
+            owner: Some(key.account),
+            resolved_target: ResolvedTarget::Key(key.clone()),
+            days_without_key_usage: None,
+        }
+    }
+
+    fn named_resource(&self, action: &'static str, arn: &str) -> Resource<'static> {
+        let entity = IamEntity { arn: arn.to_owned(), condition_values: Vec::new() };
+        Resource {
+            requested_name: RequestedName::IamEntity(arn.to_owned()),
+            resolved_target: ResolvedTarget::IamEntity(entity),
+            ..Resource::whole_account(action, self.account)
+        }
+    }
+
+    fn resolver(&self) -> Resolver<'a> {
+        let Self { view, region, account, .. } = *self;
+        Resolver { view, region, account, via_service: false, now: clock::now().max(view.clock()) }
+    }
+
+    fn allows(&self, resource: &Resource<'_>) -> bool {
+        self.caller.as_ref().is_none_or(|caller| caller.rights.allows(resource))
+    }
+
+    fn check(&mut self, resource: Resource<'_>) -> Result<(), Fault> {
+        let Some(AccountCaller { rights, event, .. }) = &mut self.caller else { return Ok(()) };
+        Ok(rights.check(&mut [resource], event)?)
+    }
+
+    /// Resolves the ARN of the account's root, or of one of its users, roles or sessions.
+    pub fn own_principal(&self, arn: &str) -> Result<Principal, Fault> {
+        if arn.split(':').nth(4) != Some(&self.account.to_string()) {
+            let text = format!("The principal must be an ARN of account {}.", self.account);
+            return Err(Fault::new("ValidationException", text));
+        }
+        self.explainer().resolve_principal(arn).map_err(to_fault)
+    }
+}
+
+pub(super) fn to_fault(error: ExplainError) -> Fault {
+    match error {
+        ExplainError::Invalid(text) => Fault::new("ValidationException", text),
+        ExplainError::NotFound(text) => Fault::new("NotFoundException", text),
+    }
+}
+
+pub(super) fn parse_marker<T: std::str::FromStr>(marker: &str) -> Result<Option<T>, Fault> {
+    let parsed = (!marker.is_empty()).then(|| marker.parse()).transpose();
+    Ok(parsed.map_err(|_| messages::invalid_marker())?)
+}

@@ -1,0 +1,76 @@
+"""Three nodes, and a browser in which a user of their first account has opened the console."""
+
+import contextlib
+import shutil
+import uuid
+
+import pytest
+from browsing import Console, Tab
+from cluster import running
+from people import new_user
+from playwright.sync_api import sync_playwright
+
+EVERYTHING = {"Effect": "Allow", "Action": "*", "Resource": "*"}
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    backup = {"folder": str(tmp_path_factory.mktemp("backups")), "every": "1h"}
+    with running({"backup": backup}) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def node(cluster):
+    return cluster.nodes[0]
+
+
+@pytest.fixture(scope="session")
+def kms(node):
+    return node.client(retries={"total_max_attempts": 5})
+
+
+@pytest.fixture(scope="session")
+def browser():
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=shutil.which("chromium"))
+
+
+@pytest.fixture
+def open_console(browser, node):
+    """Gives a tab with a new console: of a user, of an operator by its arguments, or of both."""
+    with contextlib.ExitStack() as stack:
+
+        def open_console(user=None, *arguments):
+            access_key = user.access_key if user else ("", "")
+            names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
+            console = Console(node.shell(**dict(zip(names, access_key, strict=True))), *arguments)
+            stack.callback(console.stop)
+            tab = Tab(browser, console.link)
+            stack.callback(tab.close)
+            return tab
+
+        yield open_console
+
+
+@pytest.fixture(scope="session")
+def admin(node):
+    return new_user(node, EVERYTHING)
+
+
+@pytest.fixture
+def tab(open_console, admin):
+    return open_console(admin)
+
+
+@pytest.fixture
+def alias(kms):
+    """Of a new key with the default policy."""
+    name = f"alias/{uuid.uuid4().hex[:12]}"
+    kms.create_alias(AliasName=name, TargetKeyId=kms.create_key()["KeyMetadata"]["KeyId"])
+    return name
+
+
+@pytest.fixture
+def arn(kms, alias):
+    return kms.describe_key(KeyId=alias)["KeyMetadata"]["Arn"]

@@ -1,0 +1,77 @@
+"""What operators see, also when nodes are down."""
+
+from node import eventually
+
+PATIENCE_SECONDS = 90
+
+
+def await_text(tab, page, words):
+    eventually(lambda: tab.open(page) and words in tab.text, PATIENCE_SECONDS, lambda: tab.text)
+
+
+def test_an_operator_reads_and_changes_nothing(open_console, cluster, node, kms, alias, tmp_path):
+    issued = cluster.operators.issue(dns=["operator.example"])
+    certificate, key = issued.write(tmp_path / "own.pem", tmp_path / "own.key")
+    address = f"localhost:{node.ports['operators']}"
+    how = "--address", address, "--ca", node.authority, "--cert", certificate, "--key", key
+    tab = open_console(None, *how)
+    kms.encrypt(KeyId=alias, Plaintext=b"x")
+    tab.open("key", id=alias)
+    assert "statement 1 (Enable IAM User Permissions)" in tab.text
+    assert "Encrypt" in tab.section("Who used it").inner_text()
+    assert tab.page.locator("main form").count() == 0
+    tab.open("change", id=alias, action="disable")
+    tab.press("Confirm")
+    assert "an operator only reads" in tab.text
+    assert kms.describe_key(KeyId=alias)["KeyMetadata"]["Enabled"]
+
+
+def test_the_cluster_and_the_verification(open_console, cluster, admin, node):
+    node.lead()
+    tab = open_console(admin, "--config", node.configuration)
+    await_text(tab, "cluster", "Requests per second")
+    assert "Leader" in tab.row(node.name).inner_text()
+    assert all("Answers" in tab.row(one.name).inner_text() for one in cluster.nodes)
+    for words in (
+        "GB free",
+        "ends in",
+        "opens by itself",
+        "Restored on trial",
+        "Errors per second",
+    ):
+        assert words in tab.text
+    tab.check()
+    tab.follow("Audit")
+    assert "has not verified them yet" in tab.text
+    tab.press("Verify now")
+    assert tab.text.count("as they were written") == 3
+    tab.check()
+
+
+def test_nodes_that_are_down(open_console, cluster, admin, node, kms, alias):
+    node.lead()
+    tab, gone = open_console(admin, "--config", node.configuration), cluster.others(node)
+    try:
+        gone[0].kill()
+        await_text(tab, "cluster", "Does not answer")
+        for page in ("keys", "principals", "policy", "explain"):
+            assert tab.open(page, id=alias).status == 200
+        for page in ("audit", "key"):
+            tab.open(page, id=alias)
+            assert f"Records may be missing: member {gone[0].name}" in tab.text
+        # Without that member's records, nobody is said not to have used the key.
+        assert "and did not" not in tab.text
+        tab.check()
+        tab.follow("Disable")
+        tab.press("Confirm")
+        assert not kms.describe_key(KeyId=alias)["KeyMetadata"]["Enabled"]
+
+        gone[1].kill()
+        await_text(tab, "cluster", "This node serves no requests")
+        tab.check()
+        node.kill()
+        assert tab.open("keys").status == 502 and "The cluster gave no answer" in tab.text
+        tab.check()
+    finally:
+        cluster.start()
+    await_text(tab, "cluster", "Serving")

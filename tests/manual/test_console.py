@@ -1,0 +1,17 @@
+"""docs/console.md; tests/console has the tests in a browser."""
+
+import re
+
+import pytest
+from machine import eventually
+
+PAGE = "docs/console.md"
+
+
+@pytest.mark.runs(PAGE, "Try it")
+def test_the_demo(machines, text):
+    [machine] = machines("laptop")
+    machine.follow(*text(PAGE, "Try it"))
+    eventually(lambda: "# Ready." in machine.read("/tmp/served"))
+    [link] = re.findall(r"# Console: (\S+)", machine.read("/tmp/served"))
+    assert "alias/payroll" in machine.run(f"curl --silent --location --cookie-jar jar '{link}'")
