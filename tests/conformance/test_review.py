@@ -1,14 +1,17 @@
 """The review API: its permissions, what it hides, and `keystead key put-policy --plan`."""
 
 import json
+import re
 
 import pytest
+import urllib3
 from audit_trail import development_node
 from commands import Shell
-from node import OTHER_ACCOUNT
-from people import new_user
+from node import ACCOUNT, OTHER_ACCOUNT
+from people import delete_user, new_user
 from policies import FOREIGN_ROOT, ROOT, allow, policy, statement
 from reviewing import conditions_of, review, reviewed
+from sessions import assume, keys_of, new_role, trust
 
 ON_A_KEY = ["ListKeyAccess", "ExplainAccess", "PreviewKeyPolicy"]
 
@@ -120,9 +123,57 @@ def test_the_command_shows_the_preview(own, tmp_path):
     user.client().encrypt(KeyId=arn, Plaintext=b"x")
     command, text = ("key", "put-policy", arn, "-", "--plan"), json.dumps(policy(), indent=2)
     table = shell.output(*command, stdin=text.encode()).decode()
-    assert table.splitlines()[1].split()[::2] == [user.arn, "loses"]
+    assert re.search(f"{user.arn} .*Z +loses +Encrypt", table)
     [change] = json.loads(shell.output(*command, "--output=json", stdin=text.encode()))["Changes"]
     assert change["LastUsed"] and (change["Actions"], change["After"]) == (["kms:Encrypt"], None)
     assert "line 5" in shell.error(*command, stdin=text.replace("Allow", "Permit").encode())
     assert "lock you out" in shell.error(*command, stdin=text.replace("kms:*", "kms:Get*").encode())
     assert user.client().encrypt(KeyId=arn, Plaintext=b"x")
+
+
+def planned(node, folder, arn):
+    """Whether each principal that loses by the default policy is marked as a recent caller."""
+    command = "key", "put-policy", arn, "-", "--plan", "--output=json"
+    printed = Shell(node, folder).output(*command, stdin=json.dumps(policy()).encode())
+    return {one["Principal"]: bool(one["LastUsed"]) for one in json.loads(printed)["Changes"]}
+
+
+def test_recent_callers_by_a_wildcard_and_as_a_session(own, tmp_path):
+    user = new_user(own)
+    role = new_role(own, document=trust(user.arn))
+    busy, idle = (assume(user.client("sts"), role, name) for name in ("busy", "idle"))
+    names = [one["AssumedRoleUser"]["Arn"] for one in (busy, idle)]
+    foreign = {"StringNotEquals": {"aws:PrincipalAccount": ACCOUNT}}
+    public = statement(Principal="*", Action="kms:Encrypt", Condition=foreign)
+    arn = create(own, statement(Principal={"AWS": names}, Action="kms:Encrypt"), public)
+    own.client(credentials=keys_of(busy)).encrypt(KeyId=arn, Plaintext=b"x")
+    assert planned(own, tmp_path, arn) == {names[0]: True, names[1]: False, "*": False}
+    own.client(account=OTHER_ACCOUNT).encrypt(KeyId=arn, Plaintext=b"x")
+    assert planned(own, tmp_path, arn)["*"]
+
+
+def test_earlier_callers_of_a_busy_key(own, tmp_path):
+    early, idle = new_user(own), new_user(own)
+    named = {"AWS": [FOREIGN_ROOT, early.arn, idle.arn]}
+    arn = create(own, statement(Principal=named, Action="kms:Encrypt"))
+    for client in (own.client(account=OTHER_ACCOUNT), early.client()):
+        client.encrypt(KeyId=arn, Plaintext=b"x")
+    body = {"KeyId": arn, "Plaintext": "eA=="}
+    request = own.sign("TrentService.Encrypt", json.dumps(body).encode())
+    with urllib3.PoolManager() as pool:
+        for _ in range(5100):
+            pool.request("POST", request.url, body=request.body, headers=dict(request.headers))
+    assert planned(own, tmp_path, arn) == {FOREIGN_ROOT: True, early.arn: True, idle.arn: False}
+
+
+def test_a_misspelt_action_and_a_deleted_user(own):
+    user = new_user(own)
+    arn = create(own, statement(Principal={"AWS": user.arn}, Action="kms:Decrpyt"))
+
+    def preview():
+        stored = own.client().get_key_policy(KeyId=arn)["Policy"]
+        return reviewed(own, "PreviewKeyPolicy", KeyId=arn, Policy=stored)
+
+    assert preview()["UnknownActions"] == ["kms:Decrpyt"]
+    delete_user(own.client("iam"), user.name)
+    assert "was deleted" in preview()["Mistake"]["Message"]

@@ -60,17 +60,22 @@ def test_nodes_that_are_down(open_console, cluster, admin, node, kms, alias):
             tab.open(page, id=alias)
             assert f"Records may be missing: member {gone[0].name}" in tab.text
         # Without that member's records, nobody is said not to have used the key.
-        assert "and did not" not in tab.text
+        assert "has not used it" not in tab.text
         tab.check()
         tab.follow("Disable")
         tab.press("Confirm")
         assert not kms.describe_key(KeyId=alias)["KeyMetadata"]["Enabled"]
 
+        tab.open("policy", id=alias)
+        editor = tab.page.content()
         gone[1].kill()
         await_text(tab, "cluster", "This node serves no requests")
         tab.check()
+        tab.page.set_content(editor)
         node.kill()
-        assert tab.open("keys").status == 502 and "The cluster gave no answer" in tab.text
+        tab.press("Preview the change")
+        assert "The cluster gave no answer" in tab.text
+        assert "key-default-1" in tab.page.locator("textarea").input_value()
         tab.check()
     finally:
         cluster.start()

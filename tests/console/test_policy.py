@@ -113,3 +113,34 @@ def test_from_a_denial_to_its_remedy(tab, node, kms, alias):
     assert f"{role['RoleName']} role gains Decrypt" in tab.text
     tab.press(SAVE)
     assert session.decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
+
+
+def test_a_denial_is_explained_with_the_values_of_its_request(tab, node, kms, alias, arn):
+    user = new_user(node)
+    denials = [
+        {"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}},
+        {"StringEquals": {"kms:RequestAlias": alias}},
+    ]
+    denied = (allows(user, "kms:Encrypt") | {"Effect": "Deny", "Condition": c} for c in denials)
+    document = policy(statement(), allows(user, "kms:Encrypt"), *denied)
+    kms.put_key_policy(KeyId=arn, Policy=json.dumps(document))
+    user.client().encrypt(KeyId=arn, Plaintext=b"x")
+    tab.open("explain", id=alias, principal=user.name, action="Encrypt")
+    assert "may call Encrypt under conditions" in tab.text and "must change" not in tab.text
+    with pytest.raises(ClientError):
+        user.client().encrypt(KeyId=alias, Plaintext=b"x")
+    tab.open("key", id=alias)
+    tab.follow(f"Why was {user.name} denied?")
+    assert "Denied by key policy, statement 4" in tab.text
+    tab.check()
+
+
+def test_a_remedy_for_one_encryption_context(tab, node, alias):
+    user, context = new_user(node), {"app": "${x}"}
+    question = {"principal": user.arn, "action": "kms:Encrypt"}
+    tab.open("explain", id=alias, **question, context="kms:EncryptionContext:app=${x}")
+    tab.follow("Allow it only with this encryption context")
+    tab.press(SAVE)
+    assert user.client().encrypt(KeyId=alias, Plaintext=b"x", EncryptionContext=context)
+    with pytest.raises(ClientError):
+        user.client().encrypt(KeyId=alias, Plaintext=b"x")

@@ -83,3 +83,13 @@ def test_the_demo_of_a_development_node(browser):
         tab.close()
     finally:
         assert node.stop() == 0
+
+
+def test_a_confirmation_counts_once(tab, kms, alias, arn):
+    tab.open("change", id=alias, action="rotate")
+    confirmation = tab.page.content()
+    tab.press("Confirm")
+    tab.page.set_content(confirmation)
+    tab.press("Confirm")
+    assert "confirmed before" in tab.text
+    assert len(kms.list_key_rotations(KeyId=arn)["Rotations"]) == 1

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::ListAccountsRequest;
@@ -59,6 +59,11 @@ pub async fn run(arguments: ConsoleArguments) -> Result<()> {
     };
     let mut operator = None;
     if let Some(mut admin) = admin {
+        let region = choose_region(
+            &mut admin,
+            client.as_ref().map_or(region.as_str(), |(client, _)| client.region()),
+        )
+        .await?;
         let (account, node) = (choose_account(&mut admin, &region, account).await?, Arc::new(node));
         let connect = move || {
             let node = node.clone();
@@ -90,6 +95,21 @@ async fn find_client(endpoint: Option<&str>, region: &str) -> Result<(Client, St
     let backend = Backend { account: Some(AccountAccess::fixed(client.clone())), operator: None };
     let caller = backend.review(&GetCaller {}).await?;
     Ok((client, caller.arn.context("the cluster does not name the caller")?))
+}
+
+/// Returns an empty name for a node that is not started, such as a sealed one.
+async fn choose_region(admin: &mut AdminClient, wanted: &str) -> Result<String> {
+    let names: Vec<_> =
+        admin.status().await?.regions.into_iter().map(|region| region.name).collect();
+    match &names[..] {
+        [] => Ok(String::new()),
+        [only] if wanted.is_empty() => Ok(only.clone()),
+        _ if names.iter().any(|name| name == wanted) => Ok(wanted.to_owned()),
+        _ => bail!(
+            "the operator's node serves {}; choose the Region with --region",
+            names.join(" and ")
+        ),
+    }
 }
 
 async fn choose_account(

@@ -83,29 +83,29 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
         print_shell_exports(account, region, local(address), operations)?;
         let root = root_client(account, region, local(address))?;
         // A node for other machines is in a container, as a rule, where no browser could open the link.
-        if address.ip().is_loopback() {
-            let link = console::start_for_development(
+        let start = || {
+            console::start_for_development(
                 root.clone(),
                 &account.account.to_string(),
                 data_dir.as_deref(),
-            )?;
-            // A script may have closed the pipe when it had the exports.
-            let _ = print_line(&format!("# Console: {link}"));
-        }
-        tokio::spawn(finish_start(has_demo.then_some(root)));
+            )
+        };
+        let link = address.ip().is_loopback().then(start).transpose()?;
+        tokio::spawn(finish_start(has_demo.then_some(root), link));
         Ok(())
     };
     dev::run(config, address, signals, &announce).await
 }
 
-async fn finish_start(demo: Option<Client>) {
+async fn finish_start(demo: Option<Client>, link: Option<String>) {
     if let Some(root) = demo
         && let Err(error) = keystead_console::demo::fill(&root).await
     {
         eprint_line(&format!("the example is not complete: {error:#}"));
     }
-    // Testcontainers waits for this line. Ignore errors: a script may already have closed the pipe.
-    let _ = print_line("# Ready.");
+    // Testcontainers waits for the last line. Ignore errors: a script may already have closed the pipe.
+    let console = link.map(|link| format!("# Console: {link}\n")).unwrap_or_default();
+    let _ = print_line(&format!("{console}# Ready."));
 }
 
 /// Containers listen on 0.0.0.0, which some systems cannot connect to. Returns 127.0.0.1 instead.

@@ -47,6 +47,13 @@ impl Change {
                 none,
                 &own("enable"),
             ),
+            "disable" if key.has_relatives() => change(
+                format!("Disable {name} in this Region"),
+                "Nobody can use the key here until you enable it again. Its related keys in other Regions stay usable, and decrypt the same data.",
+                "DisableKey",
+                none,
+                &own("disable"),
+            ),
             "disable" => change(
                 format!("Disable {name}"),
                 "Nobody can use the key until you enable it again. This takes effect at once, on every node.",
@@ -55,8 +62,18 @@ impl Change {
                 &own("disable"),
             ),
             "schedule-deletion" => change(
-                format!("Delete {name} in {} days", days()?),
-                "Nobody can use the key from now on. After the waiting period, nothing that it encrypted can ever be decrypted.",
+                match key.has_relatives() && !key.is_replica() {
+                    true => format!("Delete {name} {} days after its last replica", days()?),
+                    false => format!("Delete {name} in {} days", days()?),
+                },
+                match key.has_relatives() {
+                    true => {
+                        "Nobody can use the key in this Region from now on. Its related keys in other Regions stay usable until you delete them too."
+                    }
+                    false => {
+                        "Nobody can use the key from now on. After the waiting period it is gone for ever, and with it all data that only it can decrypt."
+                    }
+                },
                 "ScheduleKeyDeletion",
                 json!({ "PendingWindowInDays": days()? }),
                 &[

@@ -6,9 +6,19 @@ const ORDER: [&str; 9] =
     ["Version", "Id", "Statement", "Sid", "Effect", "Principal", "Action", "Resource", "Condition"];
 const MAX_LINE: usize = 56;
 
-/// Adds a statement that allows an action to a principal. The rest keeps its layout if it can.
-pub(crate) fn with_allowance(policy: &str, principal: &str, action: &str) -> Option<String> {
-    let statement = json!({ "Effect": "Allow", "Principal": { "AWS": principal }, "Action": action, "Resource": "*" });
+/// Adds a statement that allows an action to a principal, if these condition keys have
+/// these values. The rest keeps its layout if it can.
+pub(crate) fn with_allowance(
+    policy: &str,
+    principal: &str,
+    action: &str,
+    required: &[(String, String)],
+) -> Option<String> {
+    let mut statement = json!({ "Effect": "Allow", "Principal": { "AWS": principal }, "Action": action, "Resource": "*" });
+    for (key, value) in required {
+        // In a policy, `${` would begin a variable.
+        statement["Condition"]["StringEquals"][key] = value.replace("${", "${$}{").into();
+    }
     let text = indented(&statement, 2);
     let mut wanted: Value = serde_json::from_str(policy).ok()?;
     let statements = wanted.get_mut("Statement")?;

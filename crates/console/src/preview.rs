@@ -4,13 +4,13 @@ use anyhow::Result;
 use keystead_review_api::{self as api, AccessChange};
 
 use crate::backend::Backend;
-use crate::text::is_use;
-use crate::usage::{Usage, Use};
+use crate::text::{Actions, is_use};
+use crate::usage::{Usage, Use, Who};
 
 pub struct Preview {
     pub mistake: Option<api::Mistake>,
     pub locks_out: bool,
-    /// Those of recent callers who lose something come first.
+    /// The riskiest come first.
     pub rows: Vec<Row>,
     /// What the preview may lack.
     pub warnings: Vec<String>,
@@ -27,8 +27,8 @@ impl Row {
         match (&self.change.before, &self.change.after) {
             (None, _) => "gains",
             (_, None) => "loses",
-            (_, Some(after)) if after.is_empty() => "needs no conditions for",
-            _ => "needs new conditions for",
+            (_, Some(after)) if after.is_empty() => "gains, without conditions,",
+            _ => "keeps, under other conditions,",
         }
     }
 
@@ -45,10 +45,24 @@ impl Row {
             && self.change.actions.iter().any(|action| is_use(action))
     }
 
-    /// The conditions after the change.
-    pub fn conditions(&self) -> &[String] {
-        self.change.after.as_deref().unwrap_or_default()
+    pub fn opens_to_all(&self) -> bool {
+        self.change.kind == api::PrincipalKind::Anyone && !self.is_loss()
     }
+
+    /// The conditions after the change, or those of what is lost.
+    pub fn conditions(&self) -> &[String] {
+        self.change.after.as_deref().or(self.change.before.as_deref()).unwrap_or_default()
+    }
+
+    /// The actions, or how many they are if they are many.
+    pub fn short_actions(&self) -> String {
+        let Actions { summary, names } = Actions::new(&self.change.actions);
+        summary.unwrap_or_else(|| names.join(", "))
+    }
+}
+
+fn who(change: &AccessChange) -> Who<'_> {
+    Who { name: &change.principal, kind: change.kind, created: change.created }
 }
 
 impl Preview {
@@ -59,9 +73,12 @@ impl Preview {
         policy: &str,
     ) -> Result<Self> {
         let input = api::PreviewKeyPolicy { key_id: key_arn.to_owned(), policy: policy.to_owned() };
-        let api::Preview { mistake, locks_out, changes, is_complete } =
+        let api::Preview { mistake, locks_out, unknown_actions, changes, is_complete } =
             backend.review(&input).await?;
-        let (mut warnings, mut usage) = (Vec::new(), None);
+        let unknown = unknown_actions
+            .iter()
+            .map(|action| format!("There is no action {action}. Is it misspelt?"));
+        let (mut warnings, mut usage) = (Vec::from_iter(unknown), None);
         if mistake.is_none() && !is_complete {
             warnings.push(
                 "The account has too many principals: the changes for some are missing.".to_owned(),
@@ -72,8 +89,7 @@ impl Preview {
                 "Recent callers are not marked: that needs cloudtrail:LookupEvents.".to_owned(),
             );
         } else if !changes.is_empty() {
-            let mut principals: Vec<_> =
-                changes.iter().map(|change| change.principal.as_str()).collect();
+            let mut principals: Vec<_> = changes.iter().map(who).collect();
             principals.dedup();
             let read = Usage::read(backend, key_arn, &principals).await;
             let reasons = read.as_ref().map_or_else(
@@ -87,15 +103,12 @@ impl Preview {
             );
             usage = read.ok();
         }
-        let row = |change: AccessChange| match usage
-            .as_ref()
-            .map(|usage| usage.by(&change.principal, change.kind))
-        {
+        let row = |change: AccessChange| match usage.as_ref().map(|usage| usage.by(who(&change))) {
             Some(Use::At(time)) => Row { change, last_use: Some(time) },
             _ => Row { change, last_use: None },
         };
         let mut rows: Vec<_> = changes.into_iter().map(row).collect();
-        rows.sort_by_key(|row| (!row.may_break(), !row.is_loss()));
+        rows.sort_by_key(|row| (!row.opens_to_all(), !row.may_break(), !row.is_loss()));
         Ok(Self { mistake, locks_out, rows, warnings })
     }
 }

@@ -1,6 +1,5 @@
 //! The console's HTTP server.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
+use tokio::task::JoinError;
 
 use crate::backend::Backend;
 use crate::form::Form;
@@ -64,9 +64,12 @@ impl Console {
                 let console = console.clone();
                 tokio::spawn(async move {
                     let service = service_fn(|request| async {
-                        let mut response = console.respond(request).await;
+                        // A change of two calls must not stop between them when the browser gives up.
+                        let console = console.clone();
+                        let mut response =
+                            tokio::spawn(async move { console.respond(request).await }).await?;
                         add_security_headers(response.headers_mut());
-                        Ok::<_, Infallible>(response)
+                        Ok::<_, JoinError>(response)
                     });
                     let mut builder = http1::Builder::new();
                     // The browser shows a failed connection.

@@ -62,7 +62,7 @@ pub(crate) trait Name {
 impl Name for str {
     fn short(&self) -> String {
         match self.splitn(6, ':').collect::<Vec<_>>()[..] {
-            ["*"] => "Anyone else".to_owned(),
+            ["*"] => "Every other account".to_owned(),
             [_, _, _, _, account, "root"] => format!("account {account}"),
             [_, _, "sts", _, _, name] => {
                 name.split_once('/').map_or(name, |(_, rest)| rest).to_owned()
@@ -101,7 +101,7 @@ impl Kind for PrincipalKind {
             Self::Session => "session",
             Self::Service => "service",
             Self::Foreign => "other account",
-            Self::Anyone => "any account",
+            Self::Anyone => "public",
         }
     }
 
@@ -113,11 +113,23 @@ impl Kind for PrincipalKind {
 pub(crate) trait KeyName {
     /// The first alias, or else the id.
     fn name(&self) -> &str;
+    /// Whether it is a multi-Region key with a related key in another Region.
+    fn has_relatives(&self) -> bool;
+    fn is_replica(&self) -> bool;
 }
 
 impl KeyName for KeySummary {
     fn name(&self) -> &str {
         self.aliases.iter().flatten().next().unwrap_or(&self.id)
+    }
+
+    fn has_relatives(&self) -> bool {
+        self.metadata.as_ref().is_some_and(|about| about.regions.len() > 1)
+    }
+
+    fn is_replica(&self) -> bool {
+        let primary = self.metadata.as_ref().and_then(|about| about.regions.first());
+        primary.is_some_and(|primary| self.arn.split(':').nth(3) != Some(primary))
     }
 }
 

@@ -24,6 +24,10 @@ const MAX_PROBES: usize = 25;
 #[derive(Default)]
 pub(crate) struct Usage {
     callers: BTreeMap<String, CallerUse>,
+    /// The last use by each session, by its ARN.
+    sessions: BTreeMap<String, u64>,
+    /// The last use by an account that does not own the key.
+    foreign_use: Option<u64>,
     /// The uses and the failures of each day, by days since the epoch.
     days: BTreeMap<u64, (u32, u32)>,
     /// If older records were not read: the time of the oldest that was.
@@ -41,6 +45,7 @@ pub(crate) struct CallerUse {
     pub failures: u64,
     pub last_use: Option<u64>,
     pub operations: BTreeSet<String>,
+    pub last_error: Option<String>,
     /// A link to the explanation of the latest denial.
     pub denial: Option<String>,
 }
@@ -52,9 +57,33 @@ pub(crate) enum Use {
     Unknown,
 }
 
+/// A principal that may use a key.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Who<'a> {
+    pub name: &'a str,
+    pub kind: PrincipalKind,
+    pub created: u64,
+}
+
+impl Who<'_> {
+    /// Returns its name among the callers, and the text by which a search finds it. Of a foreign
+    /// caller, the trail has only the account.
+    fn in_trail(self) -> (String, String) {
+        let account = account_of(self.name);
+        match self.kind {
+            PrincipalKind::Foreign => (format!("arn:aws:iam::{account}:root"), account.to_owned()),
+            _ => (self.name.to_owned(), self.name.to_owned()),
+        }
+    }
+}
+
+fn account_of(arn: &str) -> &str {
+    arn.split(':').nth(4).unwrap_or_default()
+}
+
 impl Usage {
     /// `expected` are the principals of which the caller wants to know whether they used the key.
-    pub async fn read(backend: &Backend, key_arn: &str, expected: &[&str]) -> Result<Self> {
+    pub async fn read(backend: &Backend, key_arn: &str, expected: &[Who<'_>]) -> Result<Self> {
         let operations = CryptographicOperation::ALL.iter().map(ToString::to_string).collect();
         let filter = Filter { key: Some(key_arn.to_owned()), operations, ..Filter::default() };
         let since = Some(now().0.saturating_sub(DAYS * DAY_MS) / 1000);
@@ -73,19 +102,27 @@ impl Usage {
             }
         }
         usage.counted_since = search.after.map(|_| oldest);
-        let unseen =
-            expected.iter().filter(|name| search.after.is_some() && usage.last_use(name).is_none());
-        for principal in unseen.take(MAX_PROBES).copied().collect::<Vec<_>>() {
-            (search.filter.principal, search.filter.result, search.limit) =
-                (Some(principal.to_owned()), Some("Success".to_owned()), 1);
-            let page = backend.search(search.clone()).await?.page;
-            match page
+        let is_unseen =
+            |who: &&Who<'_>| who.kind != PrincipalKind::Anyone && usage.last_use(**who).is_none();
+        let unseen: Vec<_> = expected.iter().filter(is_unseen).take(MAX_PROBES).collect();
+        for (name, text) in
+            unseen.into_iter().filter(|_| search.after.is_some()).map(|who| who.in_trail())
+        {
+            let filter = Filter {
+                principal: Some(text),
+                result: Some("Success".to_owned()),
+                ..search.filter.clone()
+            };
+            let searched = backend.search(Search { filter, limit: 1, ..search.clone() }).await?;
+            usage.warnings.extend(warnings(&searched));
+            match searched
+                .page
                 .records
                 .first()
-                .and_then(|found| serde_json::from_str::<Value>(&found.line).ok())
+                .and_then(|found| serde_json::from_str(&found.line).ok())
             {
-                Some(record) => usage.caller(principal.to_owned()).last_use = time_of(&record),
-                None if page.next.is_none() => drop(usage.probed.insert(principal.to_owned())),
+                Some(record) => _ = usage.note_use(&record, key_arn),
+                None if searched.page.next.is_none() => _ = usage.probed.insert(name),
                 None => {}
             }
         }
@@ -101,17 +138,34 @@ impl Usage {
         }
         let day = self.days.entry(time / DAY_MS).or_default();
         *(if error.is_none() { &mut day.0 } else { &mut day.1 }) += 1;
-        let caller = self.caller(principal_of(&record));
-        if error.is_none() {
-            caller.uses += 1;
-            caller.last_use.get_or_insert(time);
-            caller.operations.extend(record["eventName"].as_str().map(str::to_owned));
-        } else {
+        if let Some(error) = error {
+            let caller = self.caller(principal_of(&record));
             caller.failures += 1;
+            caller.last_error.get_or_insert_with(|| error.to_owned());
             caller.denial =
                 caller.denial.take().or_else(|| explanation_link(&record, Some(key_arn)));
+        } else {
+            self.note_use(&record, key_arn).uses += 1;
         }
         Some(time)
+    }
+
+    fn note_use(&mut self, record: &Value, key_arn: &str) -> &mut CallerUse {
+        let (principal, time) = (principal_of(record), time_of(record));
+        if let Some((arn, time)) = record["userIdentity"]["arn"]
+            .as_str()
+            .filter(|arn| arn.starts_with("arn:aws:sts:"))
+            .zip(time)
+        {
+            self.sessions.entry(arn.to_owned()).or_insert(time);
+        }
+        if ![account_of(key_arn), ""].contains(&account_of(&principal)) {
+            self.foreign_use = self.foreign_use.max(time);
+        }
+        let caller = self.caller(principal);
+        caller.last_use = caller.last_use.max(time);
+        caller.operations.extend(record["eventName"].as_str().map(str::to_owned));
+        caller
     }
 
     fn caller(&mut self, principal: String) -> &mut CallerUse {
@@ -120,27 +174,26 @@ impl Usage {
             .or_insert(CallerUse { principal, ..CallerUse::default() })
     }
 
-    fn last_use(&self, principal: &str) -> Option<u64> {
-        self.callers.get(principal)?.last_use
+    fn last_use(&self, who: Who<'_>) -> Option<u64> {
+        let time = match who.kind {
+            PrincipalKind::Anyone => self.foreign_use,
+            PrincipalKind::Session => self.sessions.get(who.name).copied(),
+            _ => self.callers.get(&who.in_trail().0)?.last_use,
+        };
+        // Records have whole seconds.
+        time.filter(|time| time / 1000 >= who.created / 1000)
     }
 
-    pub fn by(&self, principal: &str, kind: PrincipalKind) -> Use {
-        // The trail names only the account of a foreign caller, and sessions count for their role.
-        let is_exact = matches!(
-            kind,
-            PrincipalKind::Root
-                | PrincipalKind::User
-                | PrincipalKind::Role
-                | PrincipalKind::Service
-        );
-        let account =
-            format!("arn:aws:iam::{}:root", principal.split(':').nth(4).unwrap_or_default());
-        let name = if kind == PrincipalKind::Foreign { &account } else { principal };
-        let is_complete = self.warnings.is_empty()
-            && (self.counted_since.is_none() || self.probed.contains(name));
-        match self.last_use(name) {
+    pub fn by(&self, who: Who<'_>) -> Use {
+        let is_searched = self.counted_since.is_none() || self.probed.contains(&who.in_trail().0);
+        match self.last_use(who) {
             Some(time) => Use::At(time),
-            None if is_complete && (is_exact || kind == PrincipalKind::Foreign) => Use::Never,
+            None if is_searched
+                && self.warnings.is_empty()
+                && who.kind != PrincipalKind::Anyone =>
+            {
+                Use::Never
+            }
             None => Use::Unknown,
         }
     }
@@ -223,6 +276,29 @@ pub(crate) fn explanation_link(record: &Value, key: Option<&str>) -> Option<Stri
     let address =
         record["sourceIPAddress"].as_str().filter(|text| text.parse::<std::net::IpAddr>().is_ok());
     context.extend(address.map(|address| format!("aws:SourceIp={address}")));
+    let (identity, requested) =
+        (&record["userIdentity"], record["requestParameters"]["keyId"].as_str());
+    let others = [
+        ("kms:RequestAlias", requested.and_then(|name| name.get(name.find("alias/")?..))),
+        (
+            "kms:EncryptionAlgorithm",
+            record["requestParameters"]["encryptionAlgorithm"]
+                .as_str()
+                .filter(|name| *name != "SYMMETRIC_DEFAULT"),
+        ),
+        ("kms:SigningAlgorithm", record["requestParameters"]["signingAlgorithm"].as_str()),
+        (
+            "aws:userid",
+            identity["principalId"].as_str().filter(|_| identity["type"] == "AssumedRole"),
+        ),
+        ("aws:SourceIdentity", identity["sessionContext"]["sourceIdentity"].as_str()),
+        (
+            "aws:SecureTransport",
+            Some(if record["tlsDetails"].is_null() { "false" } else { "true" }),
+        ),
+    ];
+    context
+        .extend(others.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))));
     let fields = [
         ("id", key.or(key_of(record))?),
         ("principal", &principal_of(record)),

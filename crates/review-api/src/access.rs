@@ -1,6 +1,6 @@
 //! Who may use a key, and why.
 //!
-//! A list of conditions has sentences that begin with "if" or "unless". They are about what only a
+//! A list of conditions has sentences that begin with "if" or "denied if". They are about what only a
 //! request can tell, such as its encryption context. An empty list means "always".
 
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,8 @@ crate::messages! {
     pub struct PrincipalAccess {
         pub principal: String,
         pub kind: PrincipalKind,
+        /// When a user or a role was created. Earlier records of its ARN are of another.
+        pub created: u64,
         /// Of a role: the account's users and roles that may assume it, and whom else it trusts.
         pub assumed_by: Vec<String>,
         pub rights: Vec<Right>,
@@ -60,6 +62,8 @@ crate::messages! {
         pub reason: String,
         /// Whether a statement denies the action, and if so, whether it is in the key policy.
         pub denied_by_key_policy: Option<bool>,
+        /// Not empty if other values of the request could change the answer.
+        pub conditions: Vec<String>,
         pub others: Vec<OtherStatement>,
         pub notes: Vec<String>,
     }
@@ -82,6 +86,8 @@ crate::messages! {
         pub mistake: Option<Mistake>,
         /// Whether the caller could not change the policy again.
         pub locks_out: bool,
+        /// The actions in the policy that do not exist.
+        pub unknown_actions: Vec<String>,
         pub changes: Vec<AccessChange>,
         pub is_complete: bool,
     }
@@ -95,6 +101,8 @@ crate::messages! {
     pub struct AccessChange {
         pub principal: String,
         pub kind: PrincipalKind,
+        /// When a user or a role was created. Earlier records of its ARN are of another.
+        pub created: u64,
         pub actions: Vec<String>,
         /// The conditions under which the actions are allowed; absent if they never are.
         pub before: Option<Vec<String>>,

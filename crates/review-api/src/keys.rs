@@ -85,6 +85,7 @@ crate::messages! {
         pub id: String,
         pub name: String,
         pub grantee: String,
+        pub is_grantee_deleted: bool,
         pub operations: Vec<String>,
         pub constraint: Option<String>,
         pub created: u64,

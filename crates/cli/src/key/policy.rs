@@ -73,6 +73,7 @@ fn describe(row: &Row, json: bool) -> Value {
     if json {
         (described["Before"], described["After"]) = (json!(change.before), json!(change.after));
     } else {
+        described["Actions"] = row.short_actions().into();
         described["Conditions"] = row.conditions().join("; ").into();
     }
     described

@@ -1,9 +1,12 @@
 //! Shows a change with its command and its risk, and then makes it.
 
+use std::sync::PoisonError;
+
 use askama::Template;
 use keystead_aws_client::json_string_field;
+use keystead_crypto::random;
 use keystead_review_api::{GetKeyDetails, KeyDetails};
-use keystead_types::AliasName;
+use keystead_types::{AliasName, lower_hex};
 use serde_json::json;
 
 use super::key::access_and_usage;
@@ -20,6 +23,8 @@ struct Confirmation<'a> {
     change: &'a Change,
     form: &'a Form,
     back: String,
+    /// Tells this confirmation from all others.
+    once: String,
     /// Set if the change stops the use of the key.
     usage: Option<Part<Usage>>,
     last_use: Option<u64>,
@@ -32,14 +37,20 @@ pub(super) async fn ask(visit: &Visit<'_>) -> Outcome {
         _ => None,
     };
     let back = key.as_ref().map_or("keys".to_owned(), |key| key_link(&key.summary.arn));
+    let once = lower_hex(&random::bytes::<8>().map_err(anyhow::Error::from)?);
     let last_use = key.and_then(|key| key.summary.last_use?.time);
     visit.show(
         &change.title,
-        &Confirmation { change: &change, form: &visit.form, back, usage, last_use },
+        &Confirmation { change: &change, form: &visit.form, back, once, usage, last_use },
     )
 }
 
 pub(super) async fn make(visit: &Visit<'_>) -> Outcome {
+    let (once, confirmed) = (visit.form.trimmed("once"), &visit.site.confirmed);
+    if !once.is_empty() && !confirmed.lock().unwrap_or_else(PoisonError::into_inner).insert(once) {
+        let advice = "It was not sent again. Look whether the change took effect.";
+        return Err(Problem { title: "This was confirmed before", advice, ..Problem::invalid("") });
+    }
     let (Change { title, operation, input, command, .. }, key) = read_change(visit).await?;
     let answer = visit.backend.kms(operation, &input, None).await?;
     let mut notice = Notice { text: format!("Done: {title}."), command };

@@ -32,13 +32,36 @@ struct ExplainPage<'a> {
 }
 
 impl ExplainPage<'_> {
-    fn editor_link(&self, adds_statement: bool) -> String {
-        let fields = [
-            ("id", self.key.summary.arn.as_str()),
-            ("allow", &self.principal),
-            ("action", &self.action),
-        ];
-        link("policy", &fields[..if adds_statement { 3 } else { 1 }])
+    /// The lines of the question that are about the encryption context.
+    fn encryption_context(&self) -> String {
+        Vec::from_iter(
+            self.form
+                .get("context")
+                .lines()
+                .filter(|line| line.starts_with("kms:EncryptionContext:")),
+        )
+        .join(
+            "
+",
+        )
+    }
+
+    /// A link to the editor with a statement that allows the action under these conditions.
+    fn remedy_link(&self, conditions: &str) -> String {
+        link(
+            "policy",
+            &[
+                ("id", &self.key.summary.arn),
+                ("allow", &self.principal),
+                ("action", &self.action),
+                ("if", conditions),
+            ],
+        )
+    }
+
+    /// Whether the answer rests on values of a request that the question does not give.
+    fn is_open(&self, explanation: &Explanation) -> bool {
+        !explanation.conditions.is_empty() && self.form.get("context").trim().is_empty()
     }
 }
 

@@ -9,7 +9,7 @@ use super::trial::TrialForm;
 use super::visit::{Allowed, Outcome, Part, Visit};
 use crate::form::link;
 use crate::text::{Actions, Described, KeyName, Kind, Name, Time, is_use};
-use crate::usage::{Usage, Use};
+use crate::usage::{Usage, Use, Who};
 
 #[derive(Template)]
 #[template(path = "key.html")]
@@ -35,7 +35,8 @@ impl KeyPage<'_> {
     }
 
     fn can_rotate(&self) -> bool {
-        self.about.spec == "SYMMETRIC_DEFAULT"
+        !self.key.summary.is_replica()
+            && self.about.spec == "SYMMETRIC_DEFAULT"
             && self.about.origin == "AWS_KMS"
             && self.about.state == "Enabled"
     }
@@ -43,7 +44,7 @@ impl KeyPage<'_> {
     /// Is `Unknown` for those who may only read or manage the key.
     fn use_by(&self, one: &PrincipalAccess) -> Use {
         let usage = self.usage.as_ref().ok().filter(|_| may_use(one));
-        usage.map_or(Use::Unknown, |usage| usage.by(&one.principal, one.kind))
+        usage.map_or(Use::Unknown, |usage| usage.by(who(one)))
     }
 
     /// Those who may use the key and did not. Nobody should use it as the root.
@@ -53,6 +54,10 @@ impl KeyPage<'_> {
             .filter(|one| one.kind != PrincipalKind::Root && self.use_by(one) == Use::Never)
             .collect()
     }
+}
+
+fn who(one: &PrincipalAccess) -> Who<'_> {
+    Who { name: &one.principal, kind: one.kind, created: one.created }
 }
 
 fn may_use(one: &PrincipalAccess) -> bool {
@@ -80,8 +85,7 @@ pub(super) async fn access_and_usage(
         )),
     };
     let principals = access.iter().flat_map(|access| &access.principals);
-    let expected: Vec<_> =
-        principals.filter(|one| may_use(one)).map(|one| one.principal.as_str()).collect();
+    let expected: Vec<_> = principals.filter(|one| may_use(one)).map(who).collect();
     let usage = match visit.may("cloudtrail:LookupEvents") {
         true => Usage::read(visit.backend, arn, &expected).await.map_err(failed),
         false => Err("To see who used this key, you need cloudtrail:LookupEvents.".to_owned()),

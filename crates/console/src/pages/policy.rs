@@ -94,7 +94,10 @@ pub(super) async fn edit(visit: &Visit<'_>) -> Outcome {
     let key = visit.key().await?;
     let editor = Editor::new(&key)?;
     let (principal, action) = (visit.form.get("allow"), visit.form.get("action"));
-    match with_allowance(&editor.text, principal, action).filter(|_| !principal.is_empty()) {
+    let required = visit.form.pairs("if").map_err(Problem::invalid)?;
+    match with_allowance(&editor.text, principal, action, &required)
+        .filter(|_| !principal.is_empty())
+    {
         Some(text) => Editor { text, ..editor }.show_preview(visit).await,
         None => editor.show(visit),
     }

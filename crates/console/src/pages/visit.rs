@@ -1,5 +1,6 @@
 //! What all pages share: the user, the frame around a page, and the notice after a change.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use askama::Template;
@@ -15,13 +16,20 @@ pub(crate) struct Site {
     backend: Backend,
     /// The next page shows it.
     notice: Mutex<Option<Notice>>,
+    /// The confirmations that were sent, so that a double click makes one change.
+    pub(super) confirmed: Mutex<BTreeSet<String>>,
     /// The result of the last verification of the audit trail.
     pub(super) verification: Mutex<Option<Verification>>,
 }
 
 impl Site {
     pub fn new(backend: Backend) -> Self {
-        Self { backend, notice: Mutex::default(), verification: Mutex::default() }
+        Self {
+            backend,
+            notice: Mutex::default(),
+            confirmed: Mutex::default(),
+            verification: Mutex::default(),
+        }
     }
 }
 
@@ -71,6 +79,8 @@ struct Frame<'a> {
 #[template(path = "problem.html")]
 struct ProblemPage<'a> {
     problem: &'a Problem,
+    /// A policy in it must not get lost.
+    form: &'a Form,
 }
 
 impl<'a> Visit<'a> {
@@ -106,7 +116,7 @@ impl<'a> Visit<'a> {
     }
 
     pub fn show_problem(&self, problem: Problem) -> Answer {
-        let html = self.framed(problem.title, &ProblemPage { problem: &problem });
+        let html = self.framed(problem.title, &ProblemPage { problem: &problem, form: &self.form });
         Answer::Page(problem.status, html.unwrap_or_default())
     }
 

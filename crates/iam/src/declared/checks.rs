@@ -2,6 +2,7 @@
 //! do not exist.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use keystead_admin_api::proto::{DeclaredAccount, DeclaredState};
 use keystead_policy::{Caller, Context, Policies, Query, RulesVersion, decide, matches_action};
@@ -70,20 +71,24 @@ pub(super) fn count_entities(view: &View, account: AccountId) -> usize {
 /// Returns a warning for each KMS, IAM or STS action that a declared policy names but that does not
 /// exist. Like AWS, Keystead still accepts such policies.
 pub(super) fn unknown_action_warnings(desired: &DeclaredState) -> Vec<String> {
-    let known = known_actions();
     let mut warnings = Vec::new();
     for account in &desired.accounts {
         for (place, text) in policy_documents(account) {
-            let Ok(document) = serde_json::from_str(text) else { continue };
-            let mut named = BTreeSet::new();
-            collect_actions(&document, &mut named);
-            let unknown = named.into_iter().filter(|pattern| is_unknown_action(pattern, &known));
-            warnings.extend(unknown.map(|pattern| {
+            warnings.extend(unknown_actions(text).into_iter().map(|pattern| {
                 format!("account {}, {place}: there is no action {pattern}", account.id)
             }));
         }
     }
     warnings
+}
+
+/// Returns the KMS, IAM and STS actions in a policy that do not exist.
+pub fn unknown_actions(policy: &str) -> BTreeSet<String> {
+    static KNOWN: LazyLock<Vec<String>> = LazyLock::new(known_actions);
+    let mut named = BTreeSet::new();
+    collect_actions(&serde_json::from_str(policy).unwrap_or_default(), &mut named);
+    named.retain(|pattern| is_unknown_action(pattern, &KNOWN));
+    named
 }
 
 fn known_actions() -> Vec<String> {

@@ -27,10 +27,11 @@ pub(super) fn list(
         }
         let rights = reviewer.count(group(permissions(reviewer, &candidate, &key)));
         if !rights.is_empty() {
-            let Candidate { name: principal, kind, .. } = candidate;
+            let Candidate { name: principal, kind, created, .. } = candidate;
             access.principals.push(api::PrincipalAccess {
                 principal,
                 kind,
+                created,
                 assumed_by: Vec::new(),
                 rights,
             });

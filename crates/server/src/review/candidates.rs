@@ -39,6 +39,8 @@ pub(super) struct Candidate {
     pub name: String,
     pub kind: PrincipalKind,
     pub identity: Identity,
+    /// Of a user or a role of the account; otherwise 0.
+    pub created: u64,
 }
 
 pub(super) enum Identity {
@@ -55,7 +57,7 @@ impl Candidate {
             _ if name.starts_with("arn:aws:iam:") => PrincipalKind::Role,
             _ => PrincipalKind::Session,
         };
-        Self { name, kind, identity: Identity::Own(principal) }
+        Self { name, kind, identity: Identity::Own(principal), created: 0 }
     }
 
     fn foreign(name: String, caller: Caller, account: AccountId) -> Self {
@@ -67,7 +69,12 @@ impl Candidate {
         known.extend(
             (!caller.is_root()).then(|| ("aws:PrincipalArn", caller.principal_arn().to_owned())),
         );
-        Self { name, kind: PrincipalKind::Foreign, identity: Identity::Outside(caller, known) }
+        Self {
+            name,
+            kind: PrincipalKind::Foreign,
+            identity: Identity::Outside(caller, known),
+            created: 0,
+        }
     }
 
     fn service(name: &str) -> Self {
@@ -79,6 +86,7 @@ impl Candidate {
             name: name.to_owned(),
             kind: PrincipalKind::Service,
             identity: Identity::Outside(Caller::service(name), known),
+            created: 0,
         }
     }
 
@@ -87,6 +95,7 @@ impl Candidate {
             name: "*".to_owned(),
             kind: PrincipalKind::Anyone,
             identity: Identity::Outside(Caller::root(unused), Vec::new()),
+            created: 0,
         }
     }
 
@@ -109,16 +118,20 @@ impl Candidate {
 /// Returns the root, the users and the roles of the account.
 pub(super) fn of_account<'a>(reviewer: &Reviewer<'a>) -> impl Iterator<Item = Candidate> + use<'a> {
     let (view, account) = (reviewer.view, reviewer.account);
-    let users = view.users_of(account, None).map(move |user| Principal::User {
-        account,
-        name: user.arn().path_and_name().into(),
-        id: user.id.to_string().into(),
+    let root = Principal::Root(account);
+    let users = view.users_of(account, None).map(move |user| {
+        let principal = Principal::User {
+            account,
+            name: user.arn().path_and_name().into(),
+            id: user.id.to_string().into(),
+        };
+        Candidate { created: user.created.0, ..Candidate::own(principal.to_string(), principal) }
     });
-    let people = std::iter::once(Principal::Root(account)).chain(users);
-    let roles = view
-        .roles_of(account, None)
-        .map(|role| Candidate::own(role.arn().to_string(), simulated_session(role)));
-    people.map(|principal| Candidate::own(principal.to_string(), principal)).chain(roles)
+    let roles = view.roles_of(account, None).map(|role| Candidate {
+        created: role.created.0,
+        ..Candidate::own(role.arn().to_string(), simulated_session(role))
+    });
+    std::iter::once(Candidate::own(root.to_string(), root)).chain(users).chain(roles)
 }
 
 /// Returns the candidates for a key, of which there may be several versions.

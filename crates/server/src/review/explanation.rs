@@ -5,7 +5,9 @@ use keystead_admin_api::proto;
 use keystead_policy::PolicySource;
 use keystead_review_api::{ExplainAccess, Explanation, OtherStatement, action};
 
+use super::candidates::Candidate;
 use super::reviewer::{Reviewer, to_fault};
+use super::rights::permissions;
 
 const MAX_OTHERS: usize = 200;
 
@@ -14,7 +16,10 @@ pub(super) fn explain(
     input: &ExplainAccess,
 ) -> Result<Explanation, Fault> {
     let key = reviewer.require_key(action::EXPLAIN_ACCESS, &input.key_id)?;
-    reviewer.own_principal(&input.principal)?;
+    let candidate =
+        Candidate::own(input.principal.clone(), reviewer.own_principal(&input.principal)?);
+    let mut allowed = permissions(reviewer, &candidate, &key).into_iter();
+    let permission = allowed.find(|(action, _)| action.eq_ignore_ascii_case(&input.action));
     let context =
         input.context.iter().cloned().map(|(key, value)| proto::ConditionValue { key, value });
     let asked = proto::Supposition {
@@ -35,6 +40,7 @@ pub(super) fn explain(
         is_allowed: decision.allowed,
         denied_by_key_policy: denial.map(|source| source.kind == PolicySource::Key.to_string()),
         reason: decision.reason,
+        conditions: permission.map(|(_, permission)| permission.conditions).unwrap_or_default(),
         others: others.collect(),
         notes: answer.notes,
     })

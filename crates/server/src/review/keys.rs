@@ -6,7 +6,7 @@ use keystead_access::json_service::Fault;
 use keystead_kms::actions;
 use keystead_region::policy_text::policy_with_current_arns;
 use keystead_review_api::{self as api, action};
-use keystead_state::{Grant, GrantConstraints, Key, Pairs};
+use keystead_state::{Grant, GrantConstraints, Key, Pairs, View};
 use keystead_types::lower_hex;
 
 use super::reviewer::Reviewer;
@@ -33,7 +33,7 @@ pub(super) fn details(
         first: view
             .grants_on(key.id, None)
             .take(MAX_LISTED)
-            .map(|grant| describe_grant(grant))
+            .map(|grant| describe_grant(view, grant))
             .collect(),
     });
     let rotations = key.materials.iter().rev().filter_map(|material| Some(material.rotation?.at.0));
@@ -99,11 +99,12 @@ fn metadata(key: &Key) -> api::KeyMetadata {
     }
 }
 
-fn describe_grant(grant: &Grant) -> api::Grant {
+fn describe_grant(view: &View, grant: &Grant) -> api::Grant {
     api::Grant {
         id: grant.id.to_string(),
         name: grant.name.to_string(),
         grantee: grant.grantee.name.to_string(),
+        is_grantee_deleted: !view.has_principal(&grant.grantee.resolved),
         operations: grant.operations.iter().map(ToString::to_string).collect(),
         constraint: describe_constraints(&grant.constraints),
         created: grant.created.0,

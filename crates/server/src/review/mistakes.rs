@@ -29,10 +29,13 @@ pub(super) fn parse_key_policy(reviewer: &Reviewer<'_>, text: &str) -> Result<Po
         let line = text.lines().position(|line| {
             line.contains(&format!("{name}\"")) || line.contains(&format!(":{name}:"))
         });
-        return Err(Mistake {
-            message: format!("the principal {name} does not exist"),
-            line: line.map(|index| index + 1),
-        });
+        let message = match unknown {
+            NamedPrincipal::UniqueId(_) => format!(
+                "{name} is the id of a user or role that was deleted; remove it from the policy"
+            ),
+            _ => format!("the principal {name} does not exist"),
+        };
+        return Err(Mistake { message, line: line.map(|index| index + 1) });
     }
     Ok(Policy::from_other_region(reviewer.view, text))
 }

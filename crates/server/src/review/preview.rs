@@ -24,7 +24,9 @@ pub(super) fn preview(
     };
     let locks_out =
         reviewer.may("kms:PutKeyPolicy", &old) && !reviewer.may("kms:PutKeyPolicy", &new);
-    let mut preview = Preview { locks_out, is_complete: true, ..Preview::default() };
+    let unknown_actions = Vec::from_iter(keystead_iam::declared::unknown_actions(&input.policy));
+    let mut preview =
+        Preview { locks_out, unknown_actions, is_complete: true, ..Preview::default() };
     for candidate in candidates::for_key(reviewer, &[&old, &new]) {
         if reviewer.is_at_limit() || preview.changes.len() >= MAX_PRINCIPALS {
             preview.is_complete = false;
@@ -51,6 +53,7 @@ fn differences(
     let changes = groups.into_iter().map(|((before, after), actions)| AccessChange {
         principal: candidate.name.clone(),
         kind: candidate.kind,
+        created: candidate.created,
         actions,
         before: before.cloned(),
         after: after.cloned(),

@@ -255,7 +255,7 @@ impl Evaluation<'_> {
             PolicySource::Boundary => self.boundary.as_ref()?,
             _ => self.identity.iter().find(|policy| policy.name == statement.policy_name)?,
         };
-        let word = if step.effect == Effect::Allow { "if" } else { "unless" };
+        let word = if step.effect == Effect::Allow { "if" } else { "denied if" };
         Some(format!("{word} {}", policy.conditions(statement.index, self.is_open)?))
     }
 }
