@@ -6,6 +6,7 @@ Prints one line of figures for each row of docs/performance.md, and fails if an 
 import argparse
 import base64
 import http.cookiejar
+import itertools
 import statistics
 import subprocess
 import sys
@@ -34,7 +35,8 @@ def console(program: str, keys: int) -> Iterator[Callable[[str], str]]:
         quiet = subprocess.DEVNULL
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=quiet, text=True) as node:
             try:
-                link = next(line.split()[-1] for line in node.stdout or [] if "Console:" in line)
+                printed = itertools.takewhile(lambda line: line != "# Ready.\n", node.stdout or [])
+                [link] = [line.split()[-1] for line in printed if "Console:" in line]
                 cookies = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
                 opener = urllib.request.build_opener(cookies, urllib.request.ProxyHandler({}))
                 opener.open(link).close()
