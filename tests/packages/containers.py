@@ -125,7 +125,7 @@ def first_encryption(machine, form):
 
 def first_encryption_by_image():
     """The same with the image and the `aws` command. `stop_image` ends the container."""
-    _, _, use = blocks("README.md")["Quick start"]
+    *_, use = blocks("README.md")["Quick start"]
     printed = bash(quick_start(install_command("oci.tar"), use), cwd=PACKAGES)
     assert '"CiphertextBlob"' in printed
 
