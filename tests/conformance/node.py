@@ -70,6 +70,12 @@ def features():
     return set(re.findall(r"\+([\w-]+)", said.stdout))
 
 
+def fips_module(program=None):
+    """The FIPS module that a program says it has; None for the ordinary build."""
+    said = subprocess.check_output([program or binary(), "--version"], text=True)
+    return said.partition(" with ")[2].strip() or None
+
+
 def new_client(service, **about):
     """A boto3 client, as one of a session of its own would be."""
     with MAKING:

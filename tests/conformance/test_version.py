@@ -13,8 +13,8 @@ VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package
 
 def test_the_flag_status_and_the_metric_agree(tmp_path):
     said = subprocess.check_output([binary(), "--version"], text=True)
-    form = rf"keystead {re.escape(VERSION)}(?:\+test-clock)? \(commit ([0-9a-f]{{12}}|unknown)\)\n"
-    found = re.fullmatch(form, said)
+    form = rf"keystead {re.escape(VERSION)}(?:\+test-clock)? \(commit ([0-9a-f]{{12}}|unknown)\)"
+    found = re.fullmatch(rf"{form}(?: with AWS-LC FIPS [\d.]+)?\n", said)
     assert found, said
     commit = found[1]
     assert commit != "unknown" or not (ROOT / ".git").exists()

@@ -7,6 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use keystead_api::{Error, messages};
 use keystead_audit::{AsText, Event, Parameters, SourceAddress, TlsDetails, event_id};
+use keystead_crypto::fips::{self, Watch};
 use keystead_crypto::{digest, random};
 use keystead_region::clock;
 use keystead_region::throttle::Connection;
@@ -147,6 +148,7 @@ impl RequestContext {
             read_only: Some(true),
             resources: Some(Vec::new()),
             tls_details: self.client.tls.clone(),
+            fips_watch: fips::IS_BUILD.then(Watch::default),
             ..Event::new(source, operation, self.event_id, self.arrived_at, address)
         })
     }

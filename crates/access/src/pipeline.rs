@@ -10,15 +10,18 @@
 //! command as stale, the request passes the read barrier again and is authorised again.
 
 use std::borrow::Cow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_api::query::{Fault, FaultCode};
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_audit::{AuditTrail, Commit, Event};
+use keystead_crypto::fips::{self, NotApproved};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use keystead_region::security::UnsafeUse;
+use keystead_region::watched::watched;
 use keystead_state::{IdentityUse, View};
 use keystead_types::{Principal, RequestId};
 
@@ -146,7 +149,10 @@ pub async fn run<H: RequestHandler>(
 ) -> Reply<H::Response, H::Fault> {
     // A node that cannot record must not change anything.
     let result = match audit.check_after_failure().await {
-        Ok(()) => run_attempts(handler, region, request, &mut event).await,
+        Ok(()) => {
+            let watch = event.fips_watch.clone();
+            watched(watch, pin!(run_attempts(handler, region, request, &mut event))).await
+        }
         Err(_) => Err(H::Fault::audit_write_error()),
     };
     let index = event.additional_event_data.as_ref().and_then(|data| data.keystead_index);
@@ -221,7 +227,25 @@ async fn run_attempt<H: RequestHandler>(
             record_unsafe_use(UnsafeUse::TokenWithoutProof, event);
         }
     }
-    handler.execute(Attempt { view, caller, is_first }, event).await
+    // The indicator can also depend on an input, such as the size of an OIDC issuer's key.
+    refuse_unapproved(event).map_err(H::Fault::from)?;
+    let response = handler.execute(Attempt { view, caller, is_first }, event).await?;
+    if event.commit == Commit::None && event.read_only == Some(true) {
+        refuse_unapproved(event).map_err(H::Fault::from)?;
+    }
+    Ok(response)
+}
+
+/// Applies `fips.refuse_unapproved` to the services that the request's watch has so far.
+pub fn refuse_unapproved(event: &Event) -> Result<(), Error> {
+    let watch = event.fips_watch.as_ref().filter(|_| fips::refuses_unapproved());
+    match watch.and_then(|watch| watch.unapproved().next()) {
+        Some(service) => Err(Error::new(
+            ErrorCode::UnsupportedOperationException,
+            format!("{}.", NotApproved(service)),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Counts a request that passed only because a `[security]` check is off. Adds an audit warning,

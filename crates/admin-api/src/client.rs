@@ -116,7 +116,7 @@ impl RemoteNode {
             .with_root_certificates(read_ca_certificates(&self.ca_file)?)
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(config)
+        Ok(tls::checked(config, ClientConfig::fips))
     }
 }
 

@@ -31,6 +31,8 @@ pub enum Field {
     /// The ARN, id or name of a resource.
     Resource = 12,
     ResourceType = 13,
+    /// A service that the FIPS module does not approve.
+    FipsUnapproved = 14,
 }
 
 /// A value that a field must have.
@@ -132,6 +134,7 @@ struct NamedResources<'a> {
 struct AdditionalData<'a> {
     #[serde(borrow)]
     keystead_change: Text<'a>,
+    keystead_fips_unapproved: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -188,6 +191,19 @@ impl<'a> Record<'a> {
         self.request_parameters.as_ref().map_or("", |named| &named.key_id)
     }
 
+    /// Whether this is the copy of a record for the owner of a key that another account used.
+    pub fn is_copy_for_owner(&self) -> bool {
+        let caller = &self.user_identity.account_id;
+        !caller.is_empty()
+            && !self.recipient_account_id.is_empty()
+            && *caller != self.recipient_account_id
+    }
+
+    /// Returns the services of the request that the FIPS module does not approve.
+    pub fn fips_unapproved(&self) -> &[String] {
+        &self.additional_event_data.keystead_fips_unapproved
+    }
+
     /// Calls `visit` with each value of each field.
     pub(crate) fn visit_terms(&self, mut visit: impl FnMut(Field, &str)) {
         let mut add = |field, value: &str| {
@@ -204,6 +220,7 @@ impl<'a> Record<'a> {
         add(Field::ReadOnly, if self.read_only == Some(true) { "true" } else { "false" });
         add(Field::Result, if self.error_code.is_empty() { "Success" } else { "Error" });
         add(Field::Result, &self.error_code);
+        self.fips_unapproved().iter().for_each(|service| add(Field::FipsUnapproved, service));
         let identity = &self.user_identity;
         let issuer = &identity.session_context.session_issuer;
         add(Field::AccessKeyId, &identity.access_key_id);

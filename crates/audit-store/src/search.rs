@@ -17,6 +17,9 @@ use crate::record::{Field, Record, Term, event_id_of, split_lines, time_of};
 use crate::segment::{Blocks, Segment};
 use crate::store::Store;
 
+/// Few records have this field, but many contain the names of its values, such as `RSA`.
+const FIPS_FIELD: &str = "keysteadFipsUnapproved";
+
 enum Work<'a> {
     Segment(&'a Log, Arc<Segment>),
     Block(LogName, Rc<Blocks>, Block),
@@ -160,6 +163,7 @@ fn needles(conditions: &[Vec<Term>]) -> Vec<Finder<'_>> {
             value.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"\\".contains(&byte));
         match field {
             Field::ReadOnly | Field::Result | Field::ResourceType => None,
+            Field::FipsUnapproved => Some(FIPS_FIELD.len()),
             Field::Account | Field::Region | Field::EventSource => is_plain.then_some(0),
             _ => is_plain.then_some(value.len()),
         }
@@ -167,5 +171,8 @@ fn needles(conditions: &[Vec<Term>]) -> Vec<Finder<'_>> {
     let rated =
         conditions.iter().filter_map(|terms| Some((terms.iter().map(rarity).min()??, terms)));
     let rarest = rated.max_by_key(|(rarity, _)| *rarity);
-    rarest.into_iter().flat_map(|(_, terms)| terms).map(|term| Finder::new(&term.1)).collect()
+    match rarest.map(|(_, terms)| terms.as_slice()).unwrap_or_default() {
+        [Term(Field::FipsUnapproved, _), ..] => vec![Finder::new(FIPS_FIELD)],
+        terms => terms.iter().map(|term| Finder::new(&term.1)).collect(),
+    }
 }

@@ -6,6 +6,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use keystead_crypto::fips::{self, Service, Watch};
 use keystead_types::{AccountId, KeyArn, Region, RequestId, UnixMillis};
 use serde::Serialize;
 
@@ -83,6 +84,10 @@ pub struct Event {
     pub is_authorised: bool,
     #[serde(skip)]
     pub commit: Commit,
+    /// What the request has used that the FIPS module does not approve. The line has what this holds
+    /// when the line is made.
+    #[serde(skip)]
+    pub fips_watch: Option<Watch>,
 }
 
 /// What became of the change that a request asked for.
@@ -150,6 +155,15 @@ pub struct AdditionalData {
     pub keystead_certificate_uri: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keystead_warning: Option<String>,
+    /// The name and version of the FIPS module, in the FIPS build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keystead_fips_module: Option<&'static str>,
+    /// Whether the request used only approved services, in the FIPS build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keystead_fips_approved: Option<bool>,
+    /// The services that the request used or asked for, and that the FIPS module does not approve.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keystead_fips_unapproved: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub custom_key_store_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -221,6 +235,7 @@ impl Event {
             tls_details: None,
             is_authorised: false,
             commit: Commit::None,
+            fips_watch: None,
         }
     }
 
@@ -338,6 +353,7 @@ impl Event {
             texts.for_each(|text| truncate(text, MAX_STRANGER_TEXT_BYTES));
             self.limit_parameters(|all| all.truncate_to(MAX_STRANGER_PARAMETER_BYTES));
         }
+        self.add_fips_fields();
         let copies = self.owner_copies();
         push_line(&mut lines, self);
         if lines.len() > MAX_PARAMETER_BYTES {
@@ -364,6 +380,17 @@ impl Event {
         self.additional_data_mut();
         self.response_elements.get_or_insert_default();
         self.finish_lines().split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
+    }
+
+    fn add_fips_fields(&mut self) {
+        let Some(watch) = &self.fips_watch else { return };
+        let unapproved: Vec<_> = watch.unapproved().map(Service::name).collect();
+        if fips::IS_BUILD || !unapproved.is_empty() {
+            let data = self.additional_data_mut();
+            data.keystead_fips_module = fips::module();
+            data.keystead_fips_approved = fips::IS_BUILD.then_some(unapproved.is_empty());
+            data.keystead_fips_unapproved = unapproved;
+        }
     }
 
     fn limit_parameters(&mut self, limit: impl FnOnce(Parameters) -> Parameters) {

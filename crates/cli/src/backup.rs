@@ -27,10 +27,9 @@ use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::explain::{
-    REINTERPRETED_COLUMNS, REINTERPRETED_HEADING, print_section, reinterpreted_row,
-};
+use crate::output::print_section;
 use crate::output::{self, OutputFormat, print_line};
+use crate::report::{REINTERPRETED_COLUMNS, REINTERPRETED_HEADING, reinterpreted_row};
 use crate::secret::{SecretArguments, confirm, eprint_line};
 use crate::server::ConfigArguments;
 

@@ -25,6 +25,7 @@ pub enum ConfigCommand {
 
 pub fn run(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
     let config = Config::load(arguments.path())?;
+    config.fips.enforce()?;
     switch_to_service_user(&config);
     // Check only seal files. Checking a PKCS#11 or KMS seal needs a cluster's wrapped root key.
     let missing = |path: &&Path| !path.exists();

@@ -1,10 +1,10 @@
-//! `keystead explain`, `keystead who-can` and `keystead report`: analysis of access to keys.
+//! `keystead explain` and `keystead who-can`: analysis of access to keys.
 
 use anyhow::{Context, Result};
 use clap::Args;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_types::{AccountId, UnixMillis};
+use keystead_types::AccountId;
 use serde_json::{Value, json};
 
 use crate::arguments::NodeArguments;
@@ -12,10 +12,10 @@ use crate::output::{self, OutputFormat};
 
 /// Of which Region, and how the answer is printed.
 #[derive(Args)]
-struct OutputArguments {
+pub(crate) struct OutputArguments {
     /// Region to use, if the node serves several.
     #[arg(long, value_name = "REGION", default_value = "", hide_default_value = true)]
-    region: String,
+    pub region: String,
     /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -63,18 +63,6 @@ pub struct WhoCanArguments {
     node: NodeArguments,
     #[command(flatten)]
     request: RequestArguments,
-    #[command(flatten)]
-    output: OutputArguments,
-}
-
-/// Arguments of `keystead report`.
-#[derive(Args)]
-pub struct ReportArguments {
-    #[command(flatten)]
-    node: NodeArguments,
-    /// Minimum age of an old access key, in days, such as 90d.
-    #[arg(long, value_name = "AGE", default_value = "90d", value_parser = parse_days_as_ms)]
-    older_than: u64,
     #[command(flatten)]
     output: OutputArguments,
 }
@@ -158,81 +146,8 @@ fn principal_row(able: &proto::Able) -> Value {
     })
 }
 
-pub async fn report(arguments: ReportArguments) -> Result<()> {
-    let region = arguments.output.region.clone();
-    let request = proto::ReportRequest { region, older_than_ms: arguments.older_than };
-    let response = arguments.node.connect().await?.api().report(request).await.into_message()?;
-    let open: Vec<Value> = response
-        .open_keys
-        .iter()
-        .map(|open| json!({ "KeyArn": open.key, "Statement": open.statement, "Sid": open.sid }))
-        .collect();
-    let old: Vec<Value> = response.old_access_keys.iter().map(access_key_row).collect();
-    let root: Vec<Value> = response.root_access_keys.iter().map(access_key_row).collect();
-    let corrected: Vec<Value> = response.corrected.iter().map(reinterpreted_row).collect();
-    let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
-    let settings: Vec<Value> = response
-        .unsafe_settings
-        .iter()
-        .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
-        .collect();
-    if arguments.output.is_json() {
-        let answer = json!({
-            "OpenKeys": open,
-            "OldAccessKeys": old,
-            "RootAccessKeys": root,
-            "CorrectedStatements": corrected,
-            "PublishedKeys": published,
-            "UnsafeSettings": settings,
-            "EvaluatedAtIndex": response.index,
-        });
-        return output::print_object(true, &answer);
-    }
-    let days = arguments.older_than / DAY_MS;
-    let access_keys = ["AccessKeyId", "Owner", "AgeDays", "Status"];
-    print_section("Keys that are open to everybody", &["KeyArn", "Statement", "Sid"], &open)?;
-    output::print_escaped("")?;
-    print_section(&format!("Access keys older than {days} days"), &access_keys, &old)?;
-    output::print_escaped("")?;
-    print_section("Access keys of roots", &access_keys, &root)?;
-    output::print_escaped("")?;
-    print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &corrected)?;
-    // Omit these sections if empty. Older nodes never fill them, so printing "none" could be wrong.
-    for (title, columns, rows) in [
-        ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
-        ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
-    ] {
-        if !rows.is_empty() {
-            output::print_escaped("")?;
-            print_section(title, columns, rows)?;
-        }
-    }
-    Ok(())
-}
-
-fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
-    let since = UnixMillis(alias.updated_ms).to_string();
-    json!({ "KeyArn": alias.key, "AliasName": alias.name, "Since": since })
-}
-
-/// The heading for policy statements that the first Keystead release evaluated differently.
-pub(crate) const REINTERPRETED_HEADING: &str = "Statements that the first release read otherwise";
-
-pub(crate) const REINTERPRETED_COLUMNS: [&str; 5] =
-    ["Policy", "Statement", "Sid", "Change", "Principals"];
-
-pub(crate) fn reinterpreted_row(found: &proto::CorrectedStatement) -> Value {
-    json!({
-        "Policy": found.policy,
-        "Statement": found.statement,
-        "Sid": found.sid,
-        "Change": found.change,
-        "Principals": found.principals,
-    })
-}
-
 impl OutputArguments {
-    fn is_json(&self) -> bool {
+    pub fn is_json(&self) -> bool {
         self.json || self.output == OutputFormat::Json
     }
 }
@@ -247,14 +162,6 @@ impl RequestArguments {
             context: context.map(|(key, value)| proto::ConditionValue { key, value }).collect(),
         }
     }
-}
-
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-
-fn parse_days_as_ms(text: &str) -> Result<u64> {
-    let number = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok());
-    let millis = number.and_then(|days| days.checked_mul(DAY_MS));
-    millis.context("expected a number of days, such as 90d")
 }
 
 fn parse_condition(text: &str) -> Result<(String, String)> {
@@ -303,25 +210,6 @@ fn non_deciding_statement_row(step: &proto::Step) -> Value {
     json!({ "Effect": effect(step), "Of": of, "Why it did not decide": why })
 }
 
-fn access_key_row(key: &proto::AccessKey) -> Value {
-    json!({
-        "AccessKeyId": key.id,
-        "Owner": key.owner,
-        "Created": UnixMillis(key.created_ms).to_string(),
-        "AgeDays": key.age_ms / DAY_MS,
-        "Status": if key.active { "Active" } else { "Inactive" },
-        "Root": key.root,
-    })
-}
-
-pub(crate) fn print_section(title: &str, columns: &[&str], rows: &[Value]) -> Result<()> {
-    if rows.is_empty() {
-        return output::print_escaped(&format!("{title}: none."));
-    }
-    output::print_escaped(&format!("{title}:"))?;
-    output::print_table(columns, rows)
-}
-
 fn print_notes(notes: &[String]) -> Result<()> {
     for note in notes {
         output::print_escaped("")?;
@@ -338,14 +226,6 @@ fn capitalise(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn age_must_be_a_whole_number_of_days() {
-        assert_eq!(parse_days_as_ms("90d").unwrap(), 90 * DAY_MS);
-        for text in ["", "d", "90", "-1d", "1.5d", "90 d", "18446744073709551615d"] {
-            assert!(parse_days_as_ms(text).is_err(), "{text}");
-        }
-    }
 
     #[test]
     fn condition_value_may_contain_an_equals_sign() {

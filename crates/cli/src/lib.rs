@@ -30,6 +30,7 @@ mod output;
 mod output_file;
 mod region;
 mod repair;
+mod report;
 mod root_key;
 mod seal;
 mod secret;
@@ -47,7 +48,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_aws_client::ServiceError;
-use keystead_config::{outbound_proxy_from_env, redact};
+use keystead_config::{FipsSettings, outbound_proxy_from_env, redact};
+use keystead_crypto::fips;
 use keystead_net::outbound::OutboundProxy;
 use keystead_server::build_info;
 use rustix::fs::Mode;
@@ -119,7 +121,7 @@ enum Command {
     /// List all principals that may perform an action on a key.
     WhoCan(explain::WhoCanArguments),
     /// List publicly accessible and published keys, old and root access keys, and unsafe settings.
-    Report(explain::ReportArguments),
+    Report(report::ReportArguments),
     /// Search, export and verify the audit trail.
     #[command(subcommand)]
     Audit(Box<audit::AuditCommand>),
@@ -166,6 +168,9 @@ const EVENT_INTERVAL: u32 = 8;
 pub fn run(commit: &'static str) -> ExitCode {
     // Make all new files private to the user, including those that libraries create.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    if let Err(error) = fips::self_test() {
+        return report_error(&error.into(), exit::FAILED);
+    }
     // Handle the HSM worker's command outside clap to hide it: only nodes run it, never users.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
         secret::harden_process();
@@ -186,6 +191,7 @@ pub fn run(commit: &'static str) -> ExitCode {
     let result = runtime.block_on(async {
         // `diagnose` must work with invalid settings, and calls no other service.
         if !matches!(arguments.command, Command::Diagnose(_)) {
+            FipsSettings::from_env()?.enforce()?;
             OutboundProxy::set_current(outbound_proxy_from_env()?);
         }
         match arguments.command {
@@ -210,7 +216,7 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Apply(arguments) => apply::run(arguments).await,
             Command::Status(arguments) => status::run(arguments).await,
             Command::WhoCan(arguments) => explain::who_can(arguments).await,
-            Command::Report(arguments) => explain::report(arguments).await,
+            Command::Report(arguments) => Box::pin(report::run(arguments)).await,
             Command::Audit(command) => Box::pin(audit::run(*command)).await,
             Command::Console(arguments) => Box::pin(console::run(arguments)).await,
             Command::Encrypt(arguments) => Box::pin(files::encrypt(arguments)).await,
@@ -249,7 +255,8 @@ fn exit_with_clap_error(error: &clap::Error) -> ! {
 
 /// Parses the command line, or exits with the help, the version or an error.
 fn parse_arguments(commit: &str) -> Arguments {
-    let version: &str = format!("{VERSION} (commit {commit})").leak();
+    let module = fips::module().map(|module| format!(" with {module}")).unwrap_or_default();
+    let version: &str = format!("{VERSION} (commit {commit}){module}").leak();
     let matches = help::group_commands(Arguments::command().version(version)).try_get_matches();
     let arguments = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     arguments.unwrap_or_else(|error| exit_with_clap_error(&error))

@@ -70,6 +70,14 @@ pub fn print_table(columns: &[&str], rows: &[Value]) -> Result<()> {
     Ok(())
 }
 
+pub fn print_section(title: &str, columns: &[&str], rows: &[Value]) -> Result<()> {
+    if rows.is_empty() {
+        return print_escaped(&format!("{title}: none."));
+    }
+    print_escaped(&format!("{title}:"))?;
+    print_table(columns, rows)
+}
+
 /// Parses a timestamp of the AWS API: seconds since the epoch.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
 pub fn parse_time(value: &Value) -> Option<UnixMillis> {

@@ -33,11 +33,12 @@ impl ConfigArguments {
     pub fn harden_and_load(&self) -> Result<Config> {
         logging::install(false);
         harden_process();
-        self.load_and_set_proxy()
+        self.load_and_apply()
     }
 
-    fn load_and_set_proxy(&self) -> Result<Config> {
+    fn load_and_apply(&self) -> Result<Config> {
         let config = Config::load(self.path())?;
+        config.fips.enforce()?;
         OutboundProxy::set_current(config.outbound_proxy.clone());
         Ok(config)
     }
@@ -50,7 +51,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     let (signals, mut late, hangups) =
         (ShutdownSignals::watch()?, ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();
-    let config = arguments.load_and_set_proxy()?;
+    let config = arguments.load_and_apply()?;
     let sealed =
         keystead_node::production::run(&config, arguments.path(), signals, hangups).await?;
     let signalled = late.recv().now_or_never().is_some();

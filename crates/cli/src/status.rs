@@ -38,6 +38,8 @@ fn as_json(status: &StatusResponse) -> Value {
     json!({
         "Version": status.version,
         "Commit": build_commit(status),
+        "FipsModule": status.fips_module,
+        "FipsRefusesUnapproved": status.fips_refuses_unapproved,
         "Sealed": status.sealed,
         "NotReady": not_ready,
         "Regions": regions,
@@ -69,9 +71,13 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
             rows[at][&region.name] = value;
         }
     }
-    for (label, value) in
-        [("Software", json!(status.version)), ("Commit", json!(build_commit(status)))]
-    {
+    let mut of_node =
+        vec![("Software", json!(status.version)), ("Commit", json!(build_commit(status)))];
+    if status.fips_module.is_some() || status.fips_refuses_unapproved {
+        of_node.push(("FIPS module", json!(status.fips_module.as_deref().unwrap_or("none"))));
+        of_node.push(("Refuses unapproved", json!(status.fips_refuses_unapproved)));
+    }
+    for (label, value) in of_node {
         let mut row = json!({ "Region": label });
         for region in &status.regions {
             row[&region.name] = value.clone();

@@ -1,6 +1,7 @@
 //! What people search for, and how that becomes the conditions of a query.
 
 use keystead_audit_store::{Field, Term};
+use keystead_crypto::fips::Service;
 use keystead_state::View;
 use keystead_types::{AccountId, AliasArn, AliasName};
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,8 @@ pub struct Filter {
     pub access_key_id: Option<String>,
     /// An event id or a request id.
     pub id: Option<String>,
+    /// Only requests with a service that the FIPS module does not approve.
+    pub fips_unapproved: bool,
 }
 
 impl Filter {
@@ -31,7 +34,9 @@ impl Filter {
         let mut keys = Vec::from_iter(self.key.clone());
         keys.extend(view.map(|view| self.targets_of_alias(view)).unwrap_or_default());
         let ids = [Field::EventId, Field::RequestId].map(|field| terms(field, self.id.as_slice()));
+        let services = Service::ALL.into_iter().filter(|_| self.fips_unapproved);
         let mut conditions = vec![
+            services.map(|one| Term(Field::FipsUnapproved, one.name().to_owned())).collect(),
             terms(Field::Resource, &keys),
             ids.concat(),
             terms(Field::AccessKeyId, self.access_key_id.as_slice()),

@@ -8,6 +8,7 @@ mod audit;
 mod client_ca;
 pub mod declared;
 mod external;
+mod fips;
 mod listen;
 mod oidc;
 mod otlp;
@@ -44,6 +45,7 @@ use settings::{SETTINGS, TABLE_ARRAY_SETTINGS};
 
 pub use audit::AuditConfig;
 pub use external::ExternalConfig;
+pub use fips::FipsSettings;
 pub use listen::parse_address;
 pub use outbound::outbound_proxy_from_env;
 pub use read::{is_plausible_path, parse_duration};
@@ -107,6 +109,7 @@ pub struct Config {
     pub jwks_account: Option<AccountId>,
     /// Security checks that are off by default, because earlier releases did not have them.
     pub security: SecuritySettings,
+    pub fips: FipsSettings,
     /// The OpenTelemetry collector to which the node sends metrics and traces.
     pub otlp: OtlpSettings,
     /// The HTTP proxy through which the node reaches other services.
@@ -186,6 +189,7 @@ impl Config {
                 .extend(keystead_net::tls::certificate_warnings(certificate).into_iter().flatten());
         }
         warnings.extend(self.otlp.warnings());
+        warnings.extend(self.fips.warning());
         let unsafe_settings = self.security.unsafe_settings();
         warnings
             .extend(unsafe_settings.map(|off| format!("set {} = true: {}", off.setting, off.risk)));
@@ -245,6 +249,7 @@ impl Config {
                 require_token_proof: read.flag("security", "require_token_proof")?,
                 require_publish_permission: read.flag("security", "require_publish_permission")?,
             },
+            fips: FipsSettings::read(&read)?,
             otlp: otlp::read_otlp(&read)?,
             outbound_proxy: outbound::read_proxy(&read)?,
             external: ExternalConfig::read(&read)?,

@@ -57,6 +57,12 @@ pub const SETTINGS: &[Setting] = &[
         "require_publish_permission",
         "require kms:PublishKey for aliases that publish a key; default: false",
     ),
+    ("fips", "require_module", "the ordinary build refuses to start; default: false"),
+    (
+        "fips",
+        "refuse_unapproved",
+        "refuse requests and seals that the FIPS module does not approve; default: false",
+    ),
     ("admin", "listen", "address for operators on other machines; default: none"),
     ("admin", "client_ca", "PEM file with the CA of the operators' certificates"),
     (

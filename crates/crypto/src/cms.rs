@@ -9,6 +9,7 @@ use zeroize::Zeroizing;
 
 use crate::digest::sha256;
 use crate::error::{CryptoError, OperationError};
+use crate::fips::{self, Service};
 use crate::public_key::PublicKey;
 use crate::random;
 
@@ -69,7 +70,7 @@ fn encrypted_content_info(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoEr
     let mut text = Zeroizing::new(secret.to_vec());
     let context = UnboundCipherKey::new(&AES_256, key)
         .and_then(PaddedBlockEncryptingKey::cbc_pkcs7)
-        .and_then(|key| key.encrypt(&mut *text))
+        .and_then(|key| fips::call(Service::AesCbc, || key.encrypt(&mut *text)))
         .or(Err(CryptoError::Library))?;
     let iv: &[u8] = (&context).try_into().or(Err(CryptoError::Library))?;
     let algorithm =

@@ -10,6 +10,7 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, DecryptError};
+use crate::fips::{self, Service};
 use crate::{constant_time_eq, digest, kbkdf, random};
 
 /// The number of bytes that encryption adds to the header and the plaintext.
@@ -38,10 +39,10 @@ pub(crate) fn encrypt(
     let iv_at = sealed.len();
     sealed.extend_from_slice(&[0; IV_LEN]);
     sealed.extend_from_slice(plaintext);
-    let (iv, tag) = message
-        .cipher()?
-        .seal_in_place_separate_tag(Aad::from(&aad), &mut sealed[iv_at + IV_LEN..])
-        .map_err(|_| CryptoError::Library)?;
+    let (cipher, text) = (message.cipher()?, &mut sealed[iv_at + IV_LEN..]);
+    let (iv, tag) =
+        fips::call(Service::AesGcm, || cipher.seal_in_place_separate_tag(Aad::from(&aad), text))
+            .map_err(|_| CryptoError::Library)?;
     sealed[iv_at..iv_at + IV_LEN].copy_from_slice(iv.as_ref());
     sealed.extend_from_slice(tag.as_ref());
     Ok(sealed)
@@ -69,11 +70,9 @@ pub(crate) fn decrypt(
 
     // Both checks always run, so that timing does not reveal which one failed.
     let committed = constant_time_eq(message.commitment(), commitment);
-    let opened = message
-        .cipher()
-        .map_err(|_| DecryptError)?
-        .open_in_place(iv, Aad::from(&aad), &mut plaintext)
-        .is_ok();
+    let cipher = message.cipher().map_err(|_| DecryptError)?;
+    let open = || cipher.open_in_place(iv, Aad::from(&aad), &mut plaintext).map(drop);
+    let opened = fips::call(Service::AesGcm, open).is_ok();
     if !(committed & opened) {
         return Err(DecryptError);
     }

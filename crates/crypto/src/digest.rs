@@ -2,17 +2,28 @@
 
 use aws_lc_rs::{digest, hmac};
 
+use crate::fips::{self, Service};
+
 pub fn sha256(data: &[u8]) -> [u8; 32] {
-    to_array(digest::digest(&digest::SHA256, data).as_ref())
+    to_array(hash(&digest::SHA256, data).as_ref())
 }
 
 pub fn sha384(data: &[u8]) -> [u8; 48] {
-    to_array(digest::digest(&digest::SHA384, data).as_ref())
+    to_array(hash(&digest::SHA384, data).as_ref())
 }
 
 /// HMAC-SHA-256 of `data` under `key`, which may have any length.
 pub fn hmac_sha256(key: &[u8], data: &[u8]) -> [u8; 32] {
-    to_array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), data).as_ref())
+    let key = hmac::Key::new(hmac::HMAC_SHA256, key);
+    to_array(fips::compute(Service::Hmac, || hmac::sign(&key, data)).as_ref())
+}
+
+pub(crate) fn sha512(data: &[u8]) -> [u8; 64] {
+    to_array(hash(&digest::SHA512, data).as_ref())
+}
+
+fn hash(algorithm: &'static digest::Algorithm, data: &[u8]) -> digest::Digest {
+    fips::compute(Service::Sha2, || digest::digest(algorithm, data))
 }
 
 fn to_array<const N: usize>(digest: &[u8]) -> [u8; N] {

@@ -1,11 +1,16 @@
 //! Bindings to AWS-LC functions that `aws-lc-rs` does not offer: Ed25519ph, ML-DSA signatures over
-//! a precomputed message representative (mu), SHAKE256, and ML-KEM keys from a seed.
+//! a precomputed message representative (mu), SHAKE256, ML-KEM keys from a seed, and the service
+//! indicator of the FIPS module.
 #![allow(unsafe_code)]
 
 use std::fmt;
 use std::ptr::{self, NonNull};
 
-use aws_lc_sys::{
+#[cfg(feature = "fips")]
+use aws_lc_fips_sys as sys;
+#[cfg(not(feature = "fips"))]
+use aws_lc_sys as sys;
+use sys::{
     CBS, CBS_init, ED25519ph_sign_digest, ED25519ph_verify_digest, EVP_DigestFinalXOF,
     EVP_DigestInit_ex, EVP_DigestUpdate, EVP_MD_CTX, EVP_MD_CTX_free, EVP_MD_CTX_new, EVP_PKEY,
     EVP_PKEY_CTX, EVP_PKEY_CTX_free, EVP_PKEY_CTX_new, EVP_PKEY_free, EVP_PKEY_get_raw_private_key,
@@ -15,6 +20,7 @@ use aws_lc_sys::{
 use zeroize::Zeroizing;
 
 use crate::error::CryptoError;
+use crate::ml_kem::{Parameters, SEED_LEN};
 
 pub(crate) const ED25519_SIGNATURE_LEN: usize = 64;
 
@@ -39,6 +45,43 @@ impl Pkey {
         let mut input = cbs(der);
         // SAFETY: as in `from_pkcs8`.
         Self::from_owned_ptr(unsafe { EVP_parse_public_key(&raw mut input) })
+    }
+
+    /// Derives an ML-KEM key from its seed.
+    #[cfg(not(feature = "fips"))]
+    pub(crate) fn from_ml_kem_seed(
+        parameters: Parameters,
+        seed: &[u8; SEED_LEN],
+    ) -> Result<Self, CryptoError> {
+        Self::from_pkcs8(&parameters.pkcs8(seed))
+    }
+
+    /// Derives an ML-KEM key from its seed. The FIPS module cannot parse PKCS#8 with a seed.
+    #[cfg(feature = "fips")]
+    pub(crate) fn from_ml_kem_seed(
+        parameters: Parameters,
+        seed: &[u8; SEED_LEN],
+    ) -> Result<Self, CryptoError> {
+        use aws_lc_rs::kem::AlgorithmIdentifier as _;
+
+        // SAFETY: the engine may be null.
+        let context = unsafe { sys::EVP_PKEY_CTX_new_id(sys::EVP_PKEY_KEM, ptr::null_mut()) };
+        let context = NonNull::new(context).map(Context).ok_or(CryptoError::Library)?;
+        let (context, nid) = (context.0.as_ptr(), parameters.algorithm.id().nid());
+        let (mut key, mut len) = (ptr::null_mut(), SEED_LEN);
+        // SAFETY: the context lives to the end of this function, and `seed` has `len` bytes. After a
+        // failure, `key` is null.
+        let is_derived = unsafe {
+            sys::EVP_PKEY_CTX_kem_set_params(context, nid) == 1
+                && sys::EVP_PKEY_keygen_init(context) == 1
+                && sys::EVP_PKEY_keygen_deterministic(
+                    context,
+                    &raw mut key,
+                    seed.as_ptr(),
+                    &raw mut len,
+                ) == 1
+        };
+        if is_derived { Self::from_owned_ptr(key) } else { Err(CryptoError::Library) }
     }
 
     /// The raw private key, which must have `len` bytes.
@@ -135,7 +178,7 @@ impl Context {
 
 impl Drop for Context {
     fn drop(&mut self) {
-        // SAFETY: `new` allocated the context, and only this call frees it.
+        // SAFETY: `self` owns the context, and only this call frees it.
         unsafe { EVP_PKEY_CTX_free(self.0.as_ptr()) }
     }
 }
@@ -209,6 +252,21 @@ impl Drop for Shake256 {
         // SAFETY: `new` allocated the context, and only this call frees it.
         unsafe { EVP_MD_CTX_free(self.0.as_ptr()) }
     }
+}
+
+/// Runs `work`, and returns whether the FIPS module has indicated an approved service meanwhile.
+#[inline]
+pub(crate) fn with_service_indicator<T>(work: impl FnOnce() -> T) -> (T, bool) {
+    #[cfg(feature = "fips")]
+    {
+        // SAFETY: the function has no preconditions.
+        let before = unsafe { sys::FIPS_service_indicator_before_call() };
+        let output = work();
+        // SAFETY: as above.
+        (output, unsafe { sys::FIPS_service_indicator_after_call() } != before)
+    }
+    #[cfg(not(feature = "fips"))]
+    (work(), false)
 }
 
 /// Wraps a slice for AWS-LC. The result is valid only as long as the slice.

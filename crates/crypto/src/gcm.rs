@@ -1,9 +1,9 @@
 //! Plain AES-256-GCM without key commitment, for protocols that prescribe it.
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 
 use crate::error::{CryptoError, DecryptError};
-use crate::random;
+use crate::fips::{self, Service};
 
 /// The length of an authentication tag, in bytes.
 pub const TAG_LEN: usize = 16;
@@ -13,10 +13,11 @@ pub const TAG_LEN: usize = 16;
 /// # Errors
 /// If the key is not 32 bytes long, or if the cryptographic library fails.
 pub fn encrypt(key: &[u8], aad: &[u8], text: &mut [u8]) -> Result<(Vec<u8>, Vec<u8>), CryptoError> {
-    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(CryptoError::Library))?);
-    let iv = random::bytes::<NONCE_LEN>()?;
-    let tag = key.seal_in_place_separate_tag(Nonce::from(&iv), Aad::from(aad), text);
-    Ok((iv.to_vec(), tag.or(Err(CryptoError::Library))?.as_ref().to_vec()))
+    let key = RandomizedNonceKey::new(&AES_256_GCM, key).or(Err(CryptoError::Library))?;
+    let sealed =
+        fips::call(Service::AesGcm, || key.seal_in_place_separate_tag(Aad::from(aad), text));
+    let (iv, tag) = sealed.or(Err(CryptoError::Library))?;
+    Ok((iv.as_ref().to_vec(), tag.as_ref().to_vec()))
 }
 
 pub fn decrypt(
@@ -26,10 +27,11 @@ pub fn decrypt(
     ciphertext: &[u8],
     tag: &[u8; TAG_LEN],
 ) -> Result<Vec<u8>, DecryptError> {
-    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(DecryptError))?);
+    let key = RandomizedNonceKey::new(&AES_256_GCM, key).or(Err(DecryptError))?;
     let iv = Nonce::try_assume_unique_for_key(iv).or(Err(DecryptError))?;
     let mut text = [ciphertext, tag].concat();
-    key.open_in_place(iv, Aad::from(aad), &mut text).or(Err(DecryptError))?;
+    fips::call(Service::AesGcm, || key.open_in_place(iv, Aad::from(aad), &mut text).map(drop))
+        .or(Err(DecryptError))?;
     text.truncate(ciphertext.len());
     Ok(text)
 }

@@ -7,6 +7,8 @@ use aws_lc_rs::signature::{
     self, EcdsaVerificationAlgorithm, ParsedPublicKey, RsaParameters, RsaPublicKeyComponents,
 };
 
+use crate::fips::{self, Service};
+
 /// The accepted modulus lengths, in bytes. aws-lc-rs supports moduli of 2048 to 8192 bits.
 const MODULUS_LEN: std::ops::RangeInclusive<usize> = 256..=1024;
 /// The maximum length of a public exponent, in bytes. A larger one would only slow verification.
@@ -108,11 +110,14 @@ impl JwsKey {
             Kind::Rsa { modulus, exponent } => {
                 algorithm.rsa_parameters().is_some_and(|parameters| {
                     let key = RsaPublicKeyComponents { n: modulus, e: exponent };
-                    key.verify(parameters, message, signature).is_ok()
+                    fips::verify(Service::Rsa, || {
+                        key.verify(parameters, message, signature).is_ok()
+                    })
                 })
             }
             Kind::Ec { algorithm: own, key } => {
-                *own == algorithm && key.verify_sig(message, signature).is_ok()
+                *own == algorithm
+                    && fips::verify(Service::Ecdsa, || key.verify_sig(message, signature).is_ok())
             }
         }
     }

@@ -9,6 +9,7 @@ use aws_lc_rs::kdf::{
 };
 
 use crate::error::CryptoError;
+use crate::fips::{self, Service};
 
 /// Derives `output` from `key`, `label` and the concatenated parts of `context`.
 ///
@@ -31,7 +32,8 @@ pub fn derive(
         info.extend_from_slice(part);
     }
     info.extend_from_slice(&bits.to_be_bytes());
-    derive_from_info(algorithm, key, &info, output).map_err(|_| CryptoError::Library)
+    fips::call(Service::Kbkdf, || derive_from_info(algorithm, key, &info, output))
+        .map_err(|_| CryptoError::Library)
 }
 
 #[cfg(test)]

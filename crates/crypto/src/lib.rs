@@ -19,6 +19,7 @@ pub mod envelope;
 mod error;
 pub mod esdk;
 mod ffi;
+pub mod fips;
 pub mod gcm;
 pub mod import;
 pub mod jose;

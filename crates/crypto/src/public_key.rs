@@ -14,8 +14,10 @@ use keystead_types::{
 };
 use zeroize::Zeroizing;
 
+use crate::digest::sha512;
 use crate::error::{CryptoError, OperationError};
 use crate::ffi::{self, Pkey};
+use crate::fips::{self, Service};
 use crate::{ml_kem, spec};
 
 pub struct PublicKey {
@@ -74,22 +76,29 @@ impl PublicKey {
         signature: &[u8],
     ) -> Result<(), OperationError> {
         spec::lookup(self.spec).check_signing_input(algorithm, message_type, message.len())?;
+        let service = self.signature_service(message_type)?;
         let valid = match (&self.parsed, message_type) {
             (ParsedKey::Rsa(_), _) => {
                 self.verify_rsa(algorithm, message_type, message, signature)?
             }
             (ParsedKey::Signing(_), MessageType::ExternalMu) => {
-                Pkey::from_spki(&self.der)?.verify(message, signature)?
+                let key = Pkey::from_spki(&self.der)?;
+                let verify = || match key.verify(message, signature)? {
+                    true => Ok(()),
+                    false => Err(OperationError::InvalidSignature),
+                };
+                return fips::call(service, verify);
             }
             (ParsedKey::Signing(key), _) if algorithm == SigningAlgorithm::Ed25519PhSha512 => {
-                verify_ed25519ph(key, &ed25519ph_digest(message_type, message)?, signature)
+                let digest = ed25519ph_digest(message_type, message)?;
+                fips::verify(service, || verify_ed25519ph(key, &digest, signature))
             }
             (ParsedKey::Signing(key), MessageType::Raw) => {
-                key.verify_sig(message, signature).is_ok()
+                fips::verify(service, || key.verify_sig(message, signature).is_ok())
             }
             (ParsedKey::Signing(key), MessageType::Digest) => {
                 let digest = import_digest(algorithm, message)?;
-                key.verify_digest_sig(&digest, signature).is_ok()
+                fips::verify(service, || key.verify_digest_sig(&digest, signature).is_ok())
             }
             (ParsedKey::MlKem(_), _) | (_, MessageType::PreHash) => {
                 return Err(OperationError::Unsupported);
@@ -117,7 +126,10 @@ impl PublicKey {
             return Err(OperationError::Unsupported);
         };
         let mut ciphertext = vec![0; key.ciphertext_size()];
-        key.encrypt(oaep, plaintext, &mut ciphertext, None).map_err(|_| CryptoError::Library)?;
+        fips::call(Service::RsaOaep, || {
+            key.encrypt(oaep, plaintext, &mut ciphertext, None).map(drop)
+        })
+        .map_err(|_| CryptoError::Library)?;
         Ok(ciphertext)
     }
 
@@ -132,12 +144,19 @@ impl PublicKey {
     ) -> Result<EncapsulatedSecret, OperationError> {
         spec::lookup(self.spec).encapsulation(algorithm).ok_or(OperationError::Unsupported)?;
         let ParsedKey::MlKem(key) = &self.parsed else { return Err(OperationError::Unsupported) };
-        let (ciphertext, shared_secret) =
-            key.encapsulate().map_err(|_| OperationError::InvalidPublicKey)?;
+        let (ciphertext, shared_secret) = fips::call(Service::MlKem, || key.encapsulate())
+            .map_err(|_| OperationError::InvalidPublicKey)?;
         Ok(EncapsulatedSecret {
             ciphertext: ciphertext.as_ref().to_vec(),
             shared_secret: Zeroizing::new(shared_secret.as_ref().to_vec()),
         })
+    }
+
+    pub(crate) fn signature_service(
+        &self,
+        message_type: MessageType,
+    ) -> Result<Service, OperationError> {
+        Service::of_signature(self.spec, message_type).ok_or(OperationError::Unsupported)
     }
 
     fn verify_rsa(
@@ -151,9 +170,10 @@ impl PublicKey {
         let key = UnparsedPublicKey::new(parameters, &self.der);
         Ok(match message_type {
             MessageType::Digest => {
-                key.verify_digest(&import_digest(algorithm, message)?, signature).is_ok()
+                let digest = import_digest(algorithm, message)?;
+                fips::verify(Service::RsaDigest, || key.verify_digest(&digest, signature).is_ok())
             }
-            _ => key.verify(message, signature).is_ok(),
+            _ => fips::verify(Service::Rsa, || key.verify(message, signature).is_ok()),
         })
     }
 }
@@ -250,11 +270,10 @@ pub(crate) fn ed25519ph_digest(
     message_type: MessageType,
     message: &[u8],
 ) -> Result<[u8; 64], OperationError> {
-    let digest = match message_type {
-        MessageType::PreHash => message.try_into(),
-        _ => digest::digest(&digest::SHA512, message).as_ref().try_into(),
-    };
-    digest.map_err(|_| OperationError::InvalidLength)
+    match message_type {
+        MessageType::PreHash => message.try_into().map_err(|_| OperationError::InvalidLength),
+        _ => Ok(sha512(message)),
+    }
 }
 
 fn verify_ed25519ph(key: &ParsedPublicKey, digest: &[u8; 64], signature: &[u8]) -> bool {

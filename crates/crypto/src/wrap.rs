@@ -4,6 +4,7 @@ use aws_lc_rs::key_wrap::{AES_256, AesKek, KeyWrapPadded as _};
 use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, DecryptError};
+use crate::fips::{self, Service};
 
 /// The maximum length of a wrapped key in bytes, which is AWS's limit for `EncryptedKeyMaterial`.
 const MAX_WRAPPED_LEN: usize = 6144;
@@ -22,7 +23,10 @@ pub fn unwrap_padded(
     }
     let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| DecryptError)?;
     let mut key = Zeroizing::new(vec![0; wrapped.len()]);
-    let len = kek.unwrap_with_padding(wrapped, &mut key).map_err(|_| DecryptError)?.len();
+    let len = fips::call(Service::AesKwp, || {
+        kek.unwrap_with_padding(wrapped, &mut key).map(|key| key.len())
+    })
+    .map_err(|_| DecryptError)?;
     key.truncate(len);
     Ok(key)
 }
@@ -32,7 +36,10 @@ pub(crate) fn wrap_padded(wrapping_key: &[u8; 32], key: &[u8]) -> Result<Vec<u8>
     let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| CryptoError::Library)?;
     // The output is the key, padded to whole blocks, plus one block.
     let mut wrapped = vec![0; key.len() + 16];
-    let len = kek.wrap_with_padding(key, &mut wrapped).map_err(|_| CryptoError::Library)?.len();
+    let len = fips::call(Service::AesKwp, || {
+        kek.wrap_with_padding(key, &mut wrapped).map(|all| all.len())
+    })
+    .map_err(|_| CryptoError::Library)?;
     wrapped.truncate(len);
     Ok(wrapped)
 }

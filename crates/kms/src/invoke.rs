@@ -86,7 +86,7 @@ impl Kms {
 ///
 /// ```text
 /// validate, parse ─ resolve ─ throttle ─ verify recipient ─ authorise ─ semantic checks
-///   ─ key state, usage, algorithm ─ dry run? ─ execute
+///   ─ key state, usage, algorithm ─ approved? ─ dry run? ─ execute
 /// ```
 struct KmsHandler<'a, O: Operation, F> {
     kms: &'a Kms,
@@ -140,6 +140,7 @@ where
                 operation.check(&call, input)?;
                 request_steps::check_keys(&call, &O::RULES).await?;
                 operation.check_key_supports(&call, input)?;
+                request_steps::check_fips(&call, operation.fips_service(&call), event)?;
                 request_steps::stop_if_dry_run(dry_run && !executes_in_dry_run)?;
                 if !O::READ_ONLY {
                     request_steps::prepare_change_record(&mut call, unsafe_use, event);

@@ -11,6 +11,7 @@ use keystead_access::resolve::Resolver;
 use keystead_access::resource::{RequestedName, ResolvedTarget};
 use keystead_api::{Error, messages};
 use keystead_audit::Event;
+use keystead_crypto::fips::{self, Service};
 use keystead_nitro::Attestation;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::security::UnsafeUse;
@@ -206,6 +207,23 @@ async fn wait_for_peer_sync(call: &Call<'_>, rules: &Rules) -> Result<(), Failur
         }
     }
     Ok(())
+}
+
+/// Refuses a request for an unapproved service before it runs, if the node has that setting. The
+/// ordinary build has no indicator, so it notes the service here for `keystead report`.
+pub(crate) fn check_fips(
+    call: &Call<'_>,
+    service: Option<Service>,
+    event: &mut Event,
+) -> Result<(), Error> {
+    if fips::IS_BUILD && !fips::refuses_unapproved() {
+        return Ok(());
+    }
+    let services = service.into_iter().chain(call.recipient.map(|_| Service::RsaOaep));
+    for service in services.filter(|service| !service.is_approved()) {
+        event.fips_watch.get_or_insert_default().add_unapproved(service);
+    }
+    pipeline::refuse_unapproved(event)
 }
 
 /// If `ends_here`, fails with `DryRunOperationException`, which means the request would succeed.

@@ -87,7 +87,8 @@ impl TlsIdentity {
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
-        Ok(Self { config: Arc::new(config), files: Some(files), metadata_at_load: loaded_from })
+        let config = Arc::new(checked(config, ServerConfig::fips));
+        Ok(Self { config, files: Some(files), metadata_at_load: loaded_from })
     }
 
     /// Creates an identity that is never reloaded.
@@ -229,15 +230,23 @@ impl Watcher {
 
 /// Returns the aws-lc-rs provider, with the post-quantum hybrid as the preferred key exchange.
 pub fn provider() -> CryptoProvider {
-    CryptoProvider {
-        kx_groups: vec![
-            kx_group::X25519MLKEM768,
-            kx_group::X25519,
-            kx_group::SECP256R1,
-            kx_group::SECP384R1,
-        ],
-        ..aws_lc_rs::default_provider()
-    }
+    let mut kx_groups =
+        vec![kx_group::X25519MLKEM768, kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    kx_groups.retain(|group| !cfg!(feature = "fips") || group.fips());
+    CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() }
+}
+
+/// Returns a configuration, after `is_approved` has confirmed it in the FIPS build.
+///
+/// # Panics
+/// If the configuration has an algorithm that is not approved. No input can cause that.
+pub fn checked<C>(config: C, is_approved: fn(&C) -> bool) -> C {
+    let is_fips_build = cfg!(feature = "fips");
+    assert!(
+        !is_fips_build || is_approved(&config),
+        "invariant: the FIPS build has only approved TLS"
+    );
+    config
 }
 
 pub fn load_certified_key(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::client_certificate::read_ca_certificates;
-use crate::tls::provider;
+use crate::tls::{checked, provider};
 
 pub fn from_system() -> RootCertStore {
     let mut roots = RootCertStore::empty();
@@ -21,8 +21,9 @@ pub fn from_file(path: &Path) -> Option<RootCertStore> {
 
 /// Returns a TLS client configuration that trusts `roots` and has no client certificate.
 pub fn client_config(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
-    Ok(ClientConfig::builder_with_provider(Arc::new(provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
-        .with_no_client_auth())
+        .with_no_client_auth();
+    Ok(checked(config, ClientConfig::fips))
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use keystead_audit::AuditTrail;
 use keystead_config::Config;
+use keystead_crypto::fips;
 use keystead_lifecycle::cluster;
 use keystead_lifecycle::seals::UnsealGate;
 use keystead_net::listener::Listener;
@@ -34,6 +35,15 @@ pub async fn run(
 ) -> Result<bool> {
     for doubt in config.warnings() {
         tracing::warn!(%doubt, "the configuration may have a mistake");
+    }
+    if let Some(module) = fips::module() {
+        let (entropy, refuses_unapproved) = (fips::entropy_source(), fips::refuses_unapproved());
+        tracing::info!(
+            module,
+            entropy,
+            refuses_unapproved,
+            "the FIPS module passed its self-tests"
+        );
     }
     let gate =
         Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &config.cluster.seeds));

@@ -25,3 +25,4 @@ mod signing_keys;
 pub mod slow_work;
 pub mod throttle;
 pub mod uses;
+pub mod watched;

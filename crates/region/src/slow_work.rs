@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, available_parallelism};
 
 use keystead_api::{Error, messages};
+use keystead_crypto::fips;
 use keystead_types::AccountId;
 use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
@@ -63,6 +64,7 @@ impl SlowWorkPool {
             crate::metrics::count_throttled("slow_work", "none");
             messages::throttled()
         })?;
+        let work = fips::carry(work);
         let (done, result) = oneshot::channel();
         let job = Box::new(move || {
             let output = work();

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use keystead_crypto::fips;
 use keystead_net::budget;
 use keystead_raft::{Role, Verdict};
 use metrics::{counter, gauge};
@@ -13,6 +14,9 @@ use crate::served_region::ServedRegion;
 /// Sets the gauges to their current values. May block while it reads the free disk space.
 pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
+    let (module, version) = (fips::MODULE_NAME, fips::module_version());
+    gauge!("keystead_fips_module", "module" => module, "version" => version)
+        .set(u8::from(fips::IS_BUILD));
     let is_sealed = matches!(readiness.not_started_reason(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
     gauge!("keystead_request_memory_bytes").set(budget::CLIENT_BUDGET.used_bytes() as f64);

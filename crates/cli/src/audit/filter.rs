@@ -32,11 +32,23 @@ pub struct FilterArguments {
     /// Event id or request id.
     #[arg(long)]
     id: Option<String>,
+    /// Only requests with an algorithm that the FIPS module does not approve.
+    #[arg(long)]
+    fips_unapproved: bool,
 }
 
 impl FilterArguments {
     pub fn into_filter(self) -> Filter {
-        let Self { key_id: key, principal, operations, result, account, access_key_id, id } = self;
+        let Self {
+            key_id: key,
+            principal,
+            operations,
+            result,
+            account,
+            access_key_id,
+            id,
+            fips_unapproved,
+        } = self;
         let result = result.map(|result| match &*result.to_ascii_lowercase() {
             "success" | "ok" => "Success".to_owned(),
             "error" | "failure" => "Error".to_owned(),
@@ -46,7 +58,7 @@ impl FilterArguments {
         let without_service = |name: String| name.rsplit(':').next().unwrap_or_default().to_owned();
         let operations = operations.into_iter().map(without_service).collect();
         let account = account.map(|account| account.to_string());
-        Filter { account, key, principal, operations, result, access_key_id, id }
+        Filter { account, key, principal, operations, result, access_key_id, id, fips_unapproved }
     }
 }
 

@@ -3,7 +3,7 @@
 mod filter;
 mod format;
 mod search;
-mod source;
+pub mod source;
 pub mod usage;
 mod verify;
 

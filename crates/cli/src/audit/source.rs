@@ -187,7 +187,7 @@ impl Source {
 pub struct SearchEnd {
     pub has_more: bool,
     /// Why records may be missing.
-    problems: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 impl SearchEnd {

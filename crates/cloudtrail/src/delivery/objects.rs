@@ -135,9 +135,9 @@ impl Layout {
         .to_string();
         let (hash, bucket) = (lower_hex(&sha256(text.as_bytes())), self.bucket.clone());
         let chained = previous.map_or("null", |link| &link.signature);
-        let signed = sha256(format!("{end}\n{bucket}/{object}\n{hash}\n{chained}").as_bytes());
+        let signed = format!("{end}\n{bucket}/{object}\n{hash}\n{chained}");
         let signature =
-            key.sign(SigningAlgorithm::RsassaPkcs1V15Sha256, MessageType::Digest, &signed);
+            key.sign(SigningAlgorithm::RsassaPkcs1V15Sha256, MessageType::Raw, signed.as_bytes());
         let signature = lower_hex(&signature.map_err(io::Error::other)?);
         let link = Link { bucket, object, hash, signature, end_ms: self.time.0 };
         Ok((Object { name, gzipped: gzip(text.as_bytes())? }, link))

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use super::get_or_try_init;
 use crate::der;
 use crate::error::{CryptoError, MaterialError, OperationError};
+use crate::fips::{self, Service};
 use crate::memory::LockedBytes;
 use crate::public_key::{PublicKey, import_digest};
 
@@ -35,7 +36,9 @@ struct Curve {
 impl EcKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let curve = curve_for(spec).ok_or(MaterialError::Unsupported(spec))?;
-        let pair = EcdsaKeyPair::generate(curve.signing).map_err(|_| CryptoError::Library)?;
+        let pair =
+            fips::call(Service::of_generation(spec), || EcdsaKeyPair::generate(curve.signing))
+                .map_err(|_| CryptoError::Library)?;
         Self::from_key_pair(spec, curve, pair)
     }
 
@@ -96,10 +99,12 @@ impl EcKey {
         message_type: MessageType,
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
+        let (key, service) = (&self.signing_key, self.public.signature_service(message_type)?);
         let signature = match message_type {
-            MessageType::Raw => self.signing_key.sign(&SystemRandom::new(), message),
+            MessageType::Raw => fips::call(service, || key.sign(&SystemRandom::new(), message)),
             MessageType::Digest => {
-                self.signing_key.sign_digest(&import_digest(algorithm, message)?)
+                let digest = import_digest(algorithm, message)?;
+                fips::call(service, || key.sign_digest(&digest))
             }
             MessageType::ExternalMu | MessageType::PreHash => {
                 return Err(OperationError::Unsupported);
@@ -123,8 +128,9 @@ impl EcKey {
             return Err(OperationError::InvalidPublicKey);
         }
         let peer = UnparsedPublicKey::new(algorithm, peer);
-        agreement::agree(key, peer, OperationError::InvalidPublicKey, |secret| {
-            Ok(Zeroizing::new(secret.to_vec()))
+        let copy = |secret: &[u8]| Ok(Zeroizing::new(secret.to_vec()));
+        fips::call(Service::Ecdh, || {
+            agreement::agree(key, peer, OperationError::InvalidPublicKey, copy)
         })
     }
 }

@@ -1,12 +1,13 @@
 //! Ed25519 and Ed25519ph (RFC 8032).
 
-use aws_lc_rs::encoding::{AsDer, Pkcs8V1Der};
+use aws_lc_rs::encoding::{AsBigEndian, AsDer, Curve25519SeedBin, Pkcs8V1Der};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use keystead_types::{KeySpec, MessageType, SigningAlgorithm};
 use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi;
+use crate::fips::{self, Service};
 use crate::public_key::{PublicKey, ed25519ph_digest};
 use crate::secret::Key32;
 
@@ -19,7 +20,13 @@ pub struct Ed25519Key {
 
 impl Ed25519Key {
     pub(crate) fn generate() -> Result<Self, MaterialError> {
-        Self::from_seed(Key32::generate()?)
+        let pair = fips::call(Service::Ed25519, Ed25519KeyPair::generate);
+        let seed =
+            pair.and_then(|pair| AsBigEndian::<Curve25519SeedBin>::as_be_bytes(&pair.seed()?));
+        let seed = seed.map_err(|_| CryptoError::Library)?;
+        Self::from_seed(Key32::from_bytes(
+            seed.as_ref().first_chunk().ok_or(CryptoError::Library)?,
+        )?)
     }
 
     /// Derives the key from its seed, which RFC 8032 calls the private key.
@@ -54,14 +61,16 @@ impl Ed25519Key {
     ) -> Result<Vec<u8>, OperationError> {
         match algorithm {
             SigningAlgorithm::Ed25519Sha512 => {
-                let signature = self.pair.try_sign(message).map_err(|_| CryptoError::Library)?;
+                let signature = fips::call(Service::Ed25519, || self.pair.try_sign(message))
+                    .map_err(|_| CryptoError::Library)?;
                 Ok(signature.as_ref().to_vec())
             }
             SigningAlgorithm::Ed25519PhSha512 => {
                 let mut key = Zeroizing::new([0; 64]);
                 key[..32].copy_from_slice(self.seed.expose());
                 key[32..].copy_from_slice(self.pair.public_key().as_ref());
-                Ok(ffi::ed25519ph_sign(&key, &ed25519ph_digest(message_type, message)?)?.to_vec())
+                let digest = ed25519ph_digest(message_type, message)?;
+                Ok(fips::call(Service::Ed25519, || ffi::ed25519ph_sign(&key, &digest))?.to_vec())
             }
             _ => Err(OperationError::Unsupported),
         }

@@ -4,6 +4,7 @@ use aws_lc_rs::hmac;
 use keystead_types::{KeySpec, MacAlgorithm};
 
 use crate::error::{MaterialError, OperationError};
+use crate::fips::{self, Service};
 use crate::memory::LockedBytes;
 use crate::random;
 use crate::spec::{self, MAX_HMAC_KEY_LEN, UsageAlgorithms};
@@ -41,7 +42,8 @@ impl HmacKey {
     }
 
     pub(crate) fn mac(&self, algorithm: MacAlgorithm, message: &[u8]) -> Vec<u8> {
-        hmac::sign(&self.hmac_key(algorithm), message).as_ref().to_vec()
+        let key = self.hmac_key(algorithm);
+        fips::compute(Service::Hmac, || hmac::sign(&key, message)).as_ref().to_vec()
     }
 
     /// Verifies a MAC in constant time. A MAC of the wrong length is always invalid.
@@ -51,7 +53,8 @@ impl HmacKey {
         message: &[u8],
         mac: &[u8],
     ) -> Result<(), OperationError> {
-        hmac::verify(&self.hmac_key(algorithm), message, mac)
+        let key = self.hmac_key(algorithm);
+        fips::call(Service::Hmac, || hmac::verify(&key, message, mac))
             .map_err(|_| OperationError::InvalidMac)
     }
 

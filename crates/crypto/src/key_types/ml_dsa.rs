@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 use super::get_or_try_init;
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi::Pkey;
+use crate::fips::{self, Service};
 use crate::public_key::PublicKey;
 use crate::secret::Key32;
 
@@ -24,7 +25,12 @@ pub struct MlDsaKey {
 
 impl MlDsaKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
-        Self::from_seed(spec, Key32::generate()?)
+        let algorithm = algorithm(spec).ok_or(MaterialError::Unsupported(spec))?;
+        let pair = fips::call(Service::MlDsa, || PqdsaKeyPair::generate(algorithm));
+        let pair = pair.map_err(|_| CryptoError::Library)?;
+        // The PKCS#8 ends with the seed.
+        let pkcs8 = encode_pkcs8(&pair)?;
+        Self::from_seed(spec, Key32::from_bytes(pkcs8.last_chunk().ok_or(CryptoError::Library)?)?)
     }
 
     /// Derives the key from its seed (FIPS 204, algorithm 6).
@@ -54,12 +60,13 @@ impl MlDsaKey {
         match message_type {
             MessageType::Raw => {
                 let mut signature = vec![0; len];
-                self.pair.sign(message, &mut signature).map_err(|_| CryptoError::Library)?;
+                fips::call(Service::MlDsa, || self.pair.sign(message, &mut signature))
+                    .map_err(|_| CryptoError::Library)?;
                 Ok(signature)
             }
             MessageType::ExternalMu => {
                 let key = get_or_try_init(&self.external_mu_key, || self.parse_external_mu_key())?;
-                Ok(key.sign(message, len)?)
+                Ok(fips::call(Service::MlDsa, || key.sign(message, len))?)
             }
             MessageType::Digest | MessageType::PreHash => Err(OperationError::Unsupported),
         }
@@ -67,14 +74,17 @@ impl MlDsaKey {
 
     /// Encodes the key as PKCS#8, in the seed form of RFC 9881.
     pub(crate) fn pkcs8(&self) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
-        let der = AsDer::<Pkcs8V1Der>::as_der(&self.pair.private_key())
-            .map_err(|_| CryptoError::Library)?;
-        Ok(Zeroizing::new(der.as_ref().to_vec()))
+        encode_pkcs8(&self.pair)
     }
 
     fn parse_external_mu_key(&self) -> Result<Pkey, CryptoError> {
         Pkey::from_pkcs8(&self.pkcs8()?)
     }
+}
+
+fn encode_pkcs8(pair: &PqdsaKeyPair) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
+    let der = AsDer::<Pkcs8V1Der>::as_der(&pair.private_key()).map_err(|_| CryptoError::Library)?;
+    Ok(Zeroizing::new(der.as_ref().to_vec()))
 }
 
 fn algorithm(spec: KeySpec) -> Option<&'static PqdsaSigningAlgorithm> {

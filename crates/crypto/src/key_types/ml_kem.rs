@@ -6,6 +6,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, MaterialError, OperationError};
 use crate::ffi::Pkey;
+use crate::fips::{self, Service};
 use crate::memory::LockedBytes;
 use crate::ml_kem::{Parameters, parameters};
 use crate::public_key::PublicKey;
@@ -25,7 +26,7 @@ impl MlKemKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let mut seed = LockedBytes::zeroed(SEED_LEN)?;
         random::fill(seed.expose_mut())?;
-        Self::from_seed(spec, seed)
+        fips::call(Service::MlKemGeneration, || Self::from_seed(spec, seed))
     }
 
     /// Derives the key from a seed of [`SEED_LEN`] bytes (FIPS 203, algorithm 16).
@@ -33,7 +34,7 @@ impl MlKemKey {
         let parameters = parameters(spec).ok_or(MaterialError::Unsupported(spec))?;
         let seed_bytes = seed.expose().try_into().map_err(|_| MaterialError::Malformed)?;
         let algorithm = parameters.algorithm;
-        let expanded = Pkey::from_pkcs8(&parameters.pkcs8(seed_bytes))?;
+        let expanded = Pkey::from_ml_kem_seed(parameters, seed_bytes)?;
         let private = expanded.raw_private(parameters.decapsulation_key_len)?;
         let public = expanded.raw_public(parameters.encapsulation_key_len)?;
         let private_key =
@@ -67,10 +68,32 @@ impl MlKemKey {
         if ciphertext.len() != len {
             return Err(OperationError::InvalidCiphertext);
         }
-        let secret = self
-            .private_key
-            .decapsulate(Ciphertext::from(ciphertext))
-            .map_err(|_| CryptoError::Library)?;
-        Ok(Zeroizing::new(secret.as_ref().to_vec()))
+        Ok(decapsulate(&self.private_key, ciphertext)?)
     }
+}
+
+/// An ML-KEM private key that is never stored. It needs no seed, so the FIPS module can generate it.
+pub(crate) struct EphemeralMlKemKey(DecapsulationKey);
+
+impl EphemeralMlKemKey {
+    /// Returns a new key and its SubjectPublicKeyInfo.
+    pub(crate) fn generate(spec: KeySpec) -> Result<(Self, Vec<u8>), CryptoError> {
+        let parameters = parameters(spec).ok_or(CryptoError::Library)?;
+        let key = fips::call(Service::MlKem, || DecapsulationKey::generate(parameters.algorithm));
+        let key = key.map_err(|_| CryptoError::Library)?;
+        let public = key.encapsulation_key().and_then(|public| public.key_bytes());
+        Ok((Self(key), parameters.spki(public.map_err(|_| CryptoError::Library)?.as_ref())))
+    }
+
+    pub(crate) fn decapsulate(&self, ciphertext: &[u8]) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
+        decapsulate(&self.0, ciphertext)
+    }
+}
+
+fn decapsulate(
+    key: &DecapsulationKey,
+    ciphertext: &[u8],
+) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
+    let secret = fips::call(Service::MlKem, || key.decapsulate(Ciphertext::from(ciphertext)));
+    Ok(Zeroizing::new(secret.map_err(|_| CryptoError::Library)?.as_ref().to_vec()))
 }

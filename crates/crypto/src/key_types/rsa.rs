@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use super::get_or_try_init;
 use crate::der;
 use crate::error::{CryptoError, MaterialError, OperationError};
+use crate::fips::{self, Service};
 use crate::memory::LockedBytes;
 use crate::public_key::{PublicKey, import_digest, oaep_algorithm};
 
@@ -27,7 +28,8 @@ impl RsaKey {
     /// Generates a key with public exponent 65537. Takes from tenths of a second to seconds.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let size = key_size(spec).ok_or(MaterialError::Unsupported(spec))?;
-        let pair = KeyPair::generate(size).map_err(|_| CryptoError::Library)?;
+        let pair = fips::call(Service::Rsa, || KeyPair::generate(size))
+            .map_err(|_| CryptoError::Library)?;
         Self::from_key_pair(spec, pair)
     }
 
@@ -90,12 +92,14 @@ impl RsaKey {
         let encoding = signature_encoding(algorithm).ok_or(OperationError::Unsupported)?;
         let mut signature = vec![0; self.key_pair.public_modulus_len()];
         let signed = match message_type {
-            MessageType::Raw => {
+            MessageType::Raw => fips::call(Service::Rsa, || {
                 self.key_pair.sign(encoding, &SystemRandom::new(), message, &mut signature)
-            }
+            }),
             MessageType::Digest => {
                 let digest = import_digest(algorithm, message)?;
-                self.key_pair.sign_digest(encoding, &digest, &mut signature)
+                fips::call(Service::RsaDigest, || {
+                    self.key_pair.sign_digest(encoding, &digest, &mut signature)
+                })
             }
             MessageType::ExternalMu | MessageType::PreHash => {
                 return Err(OperationError::Unsupported);
@@ -122,10 +126,9 @@ impl RsaKey {
             return Err(OperationError::InvalidCiphertext);
         }
         let mut plaintext = Zeroizing::new(vec![0; key.min_output_size()]);
-        let len = key
-            .decrypt(oaep, ciphertext, &mut plaintext, None)
-            .map_err(|_| OperationError::InvalidCiphertext)?
-            .len();
+        let decrypt = || key.decrypt(oaep, ciphertext, &mut plaintext, None).map(|text| text.len());
+        let len =
+            fips::call(Service::RsaOaep, decrypt).map_err(|_| OperationError::InvalidCiphertext)?;
         plaintext.truncate(len);
         Ok(plaintext)
     }

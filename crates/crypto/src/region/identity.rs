@@ -71,9 +71,10 @@ impl RegionIdentity {
     /// ML-DSA signature`. Both sign the SHA-384 of
     /// `"keystead.v1.region." ‖ label ‖ 0x00 ‖ statement`.
     pub fn sign(&self, label: &str, statement: &[u8]) -> Result<Vec<u8>, OperationError> {
-        let digest = digest::sha384(&signing_input(label, statement));
+        let input = signing_input(label, statement);
+        let digest = digest::sha384(&input);
         let classical =
-            self.classical.sign(SigningAlgorithm::EcdsaSha384, MessageType::Digest, &digest)?;
+            self.classical.sign(SigningAlgorithm::EcdsaSha384, MessageType::Raw, &input)?;
         let post_quantum =
             self.post_quantum.sign(SigningAlgorithm::MlDsaShake256, MessageType::Raw, &digest)?;
         join_prefixed(&classical, &post_quantum).ok_or(OperationError::InvalidLength)
@@ -102,11 +103,10 @@ impl RegionPublicKeys {
     ) -> Result<(), OperationError> {
         let invalid = OperationError::InvalidSignature;
         let (classical, post_quantum) = split_prefixed(signature).ok_or(invalid)?;
-        let digest = digest::sha384(&signing_input(label, statement));
+        let input = signing_input(label, statement);
+        let digest = digest::sha384(&input);
         let ecdsa = SigningAlgorithm::EcdsaSha384;
-        self.classical
-            .verify(ecdsa, MessageType::Digest, &digest, classical)
-            .map_err(|_| invalid)?;
+        self.classical.verify(ecdsa, MessageType::Raw, &input, classical).map_err(|_| invalid)?;
         let ml_dsa = SigningAlgorithm::MlDsaShake256;
         self.post_quantum
             .verify(ml_dsa, MessageType::Raw, &digest, post_quantum)

@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 
 use super::{generate_key_material, join_prefixed, public_key_der, split_prefixed};
 use crate::error::{CryptoError, DecryptError, OperationError};
+use crate::key_types::ml_kem::EphemeralMlKemKey;
 use crate::material::KeyMaterial;
 use crate::public_key::PublicKey;
 use crate::secret::Key32;
@@ -36,16 +37,17 @@ const AEAD_LABEL: &str = "keystead.v1.letter";
 
 /// The single-use keys for receiving one encrypted message.
 pub struct ReceiverKeys {
-    kem: KeyMaterial,
+    kem: EphemeralMlKemKey,
     ecdh: KeyMaterial,
     public_keys: Vec<u8>,
 }
 
 impl ReceiverKeys {
     pub fn generate() -> Result<Self, CryptoError> {
-        let (kem, curve) = (generate_key_material(KEM)?, generate_key_material(ECDH_CURVE)?);
-        let public = join_prefixed(public_key_der(&kem)?, public_key_der(&curve)?)
-            .ok_or(CryptoError::Library)?;
+        let (kem, kem_public) = EphemeralMlKemKey::generate(KEM)?;
+        let curve = generate_key_material(ECDH_CURVE)?;
+        let public =
+            join_prefixed(&kem_public, public_key_der(&curve)?).ok_or(CryptoError::Library)?;
         Ok(Self { kem, ecdh: curve, public_keys: public })
     }
 
@@ -63,7 +65,7 @@ impl ReceiverKeys {
         let (ciphertext, rest) =
             message.split_at_checked(KEM_CIPHERTEXT_LEN).ok_or(DecryptError)?;
         let (sender, sealed) = rest.split_at_checked(ECDH_PUBLIC_KEY_LEN).ok_or(DecryptError)?;
-        let kem = self.kem.decapsulate(KEM_ALGORITHM, ciphertext).map_err(|_| DecryptError)?;
+        let kem = self.kem.decapsulate(ciphertext).map_err(|_| DecryptError)?;
         let agreed = self
             .ecdh
             .derive_shared_secret(KeyAgreementAlgorithm::Ecdh, sender)

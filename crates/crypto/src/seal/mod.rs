@@ -15,6 +15,7 @@ use keystead_types::ClusterId;
 
 use crate::envelope::{self, Label};
 use crate::error::{CryptoError, DecryptError};
+use crate::fips::{NotApproved, Service};
 use crate::root_key::RootKey;
 use crate::secret::Key32;
 use crate::{constant_time_eq, kbkdf};
@@ -88,6 +89,17 @@ impl WrappedRootKey {
     pub fn epoch(&self) -> Result<u32, DecryptError> {
         envelope::epoch(&self.ciphertext)
     }
+
+    /// Returns the algorithm outside the FIPS module that opens this seal, if there is one.
+    pub fn unapproved_service(&self) -> Option<Service> {
+        match SealKind::from_seal_id(&self.seal_id)? {
+            SealKind::Shares => Some(Service::Shamir),
+            SealKind::Passphrase if !passphrase::uses_pbkdf2(&self.seal_id, &self.parameters) => {
+                Some(Service::Argon2id)
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Returns the highest root key epoch in `sealed`, or 0 if there is none.
@@ -128,8 +140,10 @@ pub enum SealError {
     External(String),
     #[error("wrong passphrase for seal {0}")]
     WrongPassphrase(String),
-    #[error("a passphrase must have at least {} characters", passphrase::MIN_PASSPHRASE_CHARS)]
-    WeakPassphrase,
+    #[error("a passphrase must have at least {0} characters")]
+    WeakPassphrase(usize),
+    #[error("{0}. A new passphrase seal is approved; an old seal opens while the setting is false")]
+    NotApproved(#[from] NotApproved),
     #[error(transparent)]
     Share(#[from] shares::ShareError),
     #[error(transparent)]

@@ -1,68 +1,91 @@
-//! The passphrase seal: its key is Argon2id (RFC 9106) of a passphrase.
-//!
-//! The seal's parameters are stored in 29 bytes. Numbers are big-endian:
-//!
-//! | offset | bytes | field |
-//! |---|---|---|
-//! | 0 | 1 | version, `0x01` |
-//! | 1 | 4 | memory, in KiB |
-//! | 5 | 4 | passes |
-//! | 9 | 4 | lanes |
-//! | 13 | 16 | salt |
+//! The passphrase seal: its key is derived with Argon2id (RFC 9106), or with PBKDF2 (SP 800-132),
+//! which FIPS 140 approves. Every build opens both. `docs/cryptography.md` has the parameters' format.
+
+use std::num::NonZeroU32;
 
 use argon2::{Algorithm, Argon2, Params, Version};
+use aws_lc_rs::pbkdf2;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
 use super::{Seal, SealError, SealKind, WrappedRootKey};
 use crate::error::CryptoError;
+use crate::fips::{self, Service};
 use crate::random;
 use crate::secret::Key32;
 
-pub const MIN_PASSPHRASE_CHARS: usize = 12;
-const VERSION: u8 = 1;
+/// The first byte of the parameters.
+const ARGON2ID_VERSION: u8 = 1;
+const PBKDF2_VERSION: u8 = 2;
+
 /// The recommendation of RFC 9106, section 4, for limited memory: 64 MiB, 3 passes, 4 lanes.
-const COST: Cost = Cost { memory_kib: 64 * 1024, passes: 3, lanes: 4 };
-/// The highest accepted memory cost, so that damaged parameters cannot exhaust a node's memory.
+const ARGON2ID: Derivation = Derivation::Argon2id { memory_kib: 64 * 1024, passes: 3, lanes: 4 };
+/// PBKDF2 needs no memory, so it has about three times the iterations that OWASP asks for.
+const PBKDF2: Derivation = Derivation::Pbkdf2 { iterations: 600_000 };
+/// The highest accepted costs, so that damaged parameters cannot exhaust a node.
 const MAX_MEMORY_KIB: u32 = 4 * 1024 * 1024;
 const MAX_PASSES: u32 = 1000;
+const MAX_ITERATIONS: u32 = 20_000_000;
 const SALT_LEN: usize = 16;
 
 #[derive(Clone, Copy)]
-struct Cost {
-    memory_kib: u32,
-    passes: u32,
-    lanes: u32,
+enum Derivation {
+    Argon2id {
+        memory_kib: u32,
+        passes: u32,
+        lanes: u32,
+    },
+    /// With HMAC-SHA-512.
+    Pbkdf2 {
+        iterations: u32,
+    },
 }
 
-/// Creates a seal from a passphrase. Takes about 0.1 s and 64 MiB.
+/// Creates a seal from a passphrase: with PBKDF2 where FIPS 140 matters, and else with Argon2id,
+/// which resists guessing better. Takes some tenths of a second.
 pub fn create(passphrase: &str) -> Result<Seal, SealError> {
-    if passphrase.chars().count() < MIN_PASSPHRASE_CHARS {
-        return Err(SealError::WeakPassphrase);
+    create_with(
+        if fips::IS_BUILD || fips::refuses_unapproved() { PBKDF2 } else { ARGON2ID },
+        passphrase,
+    )
+}
+
+fn create_with(derivation: Derivation, passphrase: &str) -> Result<Seal, SealError> {
+    let composed = to_nfc(passphrase);
+    // The FIPS module approves PBKDF2 from 14 bytes.
+    let (least, counted) = match derivation {
+        Derivation::Argon2id { .. } => (12, passphrase),
+        Derivation::Pbkdf2 { .. } => (14, composed.as_str()),
+    };
+    if counted.chars().count() < least {
+        return Err(SealError::WeakPassphrase(least));
     }
     let salt: [u8; SALT_LEN] = random::bytes()?;
-    let key = derive_key(&to_nfc(passphrase), COST, &salt)?;
-    let Cost { memory_kib, passes, lanes } = COST;
-    let numbers = [memory_kib, passes, lanes].map(u32::to_be_bytes).concat();
-    let parameters = [&[VERSION][..], &numbers, &salt].concat();
-    Ok(Seal::new(SealKind::Passphrase, parameters, key)?)
+    let key = derivation.derive_key(&composed, &salt)?;
+    Ok(Seal::new(SealKind::Passphrase, derivation.encode(&salt), key)?)
 }
 
 /// Recreates the seal of a wrapped root key from the passphrase. Takes as long as [`create`].
 pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError> {
-    let (cost, salt) = parse_parameters(&sealed.parameters)
+    let (derivation, salt) = Derivation::decode(&sealed.parameters)
         .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = to_nfc(passphrase);
     // Also try the passphrase as typed, because seals of the first release did not normalise it.
     let typed = (*composed != *passphrase).then_some(passphrase);
     for text in std::iter::once(composed.as_str()).chain(typed) {
-        let key = derive_key(text, cost, salt)?;
+        let key = derivation.derive_key(text, salt)?;
         let seal = Seal::new(SealKind::Passphrase, sealed.parameters.clone(), key)?;
         if seal.matches(sealed) {
             return Ok(seal);
         }
     }
     Err(SealError::WrongPassphrase(sealed.seal_id.clone()))
+}
+
+/// Whether this is a passphrase seal with PBKDF2, which releases before 0.3.0 cannot open.
+pub fn uses_pbkdf2(seal_id: &str, parameters: &[u8]) -> bool {
+    SealKind::from_seal_id(seal_id) == Some(SealKind::Passphrase)
+        && parameters.first() == Some(&PBKDF2_VERSION)
 }
 
 /// Normalises a passphrase to NFC, because systems encode the same accent differently.
@@ -72,23 +95,52 @@ fn to_nfc(passphrase: &str) -> Zeroizing<String> {
     text
 }
 
-fn parse_parameters(parameters: &[u8]) -> Option<(Cost, &[u8])> {
-    let (&version, rest) = parameters.split_first()?;
-    let (numbers, salt) = rest.split_at_checked(12)?;
-    let number = |at: usize| Some(u32::from_be_bytes(numbers.get(at..at + 4)?.try_into().ok()?));
-    let cost = Cost { memory_kib: number(0)?, passes: number(4)?, lanes: number(8)? };
-    let sane = version == VERSION && salt.len() == SALT_LEN;
-    let bounded = cost.memory_kib <= MAX_MEMORY_KIB && cost.passes <= MAX_PASSES;
-    (sane && bounded).then_some((cost, salt))
-}
+impl Derivation {
+    fn encode(self, salt: &[u8]) -> Vec<u8> {
+        let (version, numbers) = match self {
+            Self::Argon2id { memory_kib, passes, lanes } => {
+                (ARGON2ID_VERSION, [memory_kib, passes, lanes].map(u32::to_be_bytes).concat())
+            }
+            Self::Pbkdf2 { iterations } => (PBKDF2_VERSION, iterations.to_be_bytes().to_vec()),
+        };
+        [&[version][..], &numbers, salt].concat()
+    }
 
-fn derive_key(passphrase: &str, cost: Cost, salt: &[u8]) -> Result<Key32, CryptoError> {
-    let failed = |_| CryptoError::Library;
-    let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, None).map_err(failed)?;
-    let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-    Key32::fill_with(|key| {
-        argon2.hash_password_into(passphrase.as_bytes(), salt, key).map_err(failed)
-    })
+    fn decode(parameters: &[u8]) -> Option<(Self, &[u8; SALT_LEN])> {
+        let (&version, rest) = parameters.split_first()?;
+        let (numbers, salt) = rest.split_last_chunk()?;
+        let (numbers, []) = numbers.as_chunks() else { return None };
+        let numbers: Vec<_> = numbers.iter().copied().map(u32::from_be_bytes).collect();
+        let derivation = match (version, &numbers[..]) {
+            (
+                ARGON2ID_VERSION,
+                &[memory_kib @ ..=MAX_MEMORY_KIB, passes @ ..=MAX_PASSES, lanes],
+            ) => Self::Argon2id { memory_kib, passes, lanes },
+            (PBKDF2_VERSION, &[iterations @ 1..=MAX_ITERATIONS]) => Self::Pbkdf2 { iterations },
+            _ => return None,
+        };
+        Some((derivation, salt))
+    }
+
+    fn derive_key(self, passphrase: &str, salt: &[u8]) -> Result<Key32, SealError> {
+        let (passphrase, failed) = (passphrase.as_bytes(), |_| CryptoError::Library);
+        Key32::fill_with(|key| match self {
+            Self::Argon2id { memory_kib, passes, lanes } => {
+                fips::use_outside_module(Service::Argon2id)?;
+                let params = Params::new(memory_kib, passes, lanes, None).map_err(failed)?;
+                let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
+                Ok(argon2.hash_password_into(passphrase, salt, key).map_err(failed)?)
+            }
+            Self::Pbkdf2 { iterations } => {
+                let iterations = NonZeroU32::new(iterations).ok_or(CryptoError::Library)?;
+                let algorithm = pbkdf2::PBKDF2_HMAC_SHA512;
+                fips::compute(Service::Pbkdf2, || {
+                    pbkdf2::derive(algorithm, iterations, salt, passphrase, key)
+                });
+                Ok(())
+            }
+        })
+    }
 }
 
 #[cfg(test)]
@@ -98,8 +150,30 @@ mod tests {
     use keystead_types::ClusterId;
 
     #[test]
+    fn pbkdf2_has_its_documented_parameters_and_key() {
+        let parameters = [&[2, 0, 0, 3, 0xe8][..], &[7; 16]].concat();
+        let (derivation, salt) = Derivation::decode(&parameters).unwrap();
+        assert_eq!(derivation.encode(salt), parameters);
+        // From Python's hashlib.pbkdf2_hmac.
+        let key = derivation.derive_key("fourteen bytes", salt).unwrap();
+        assert_eq!(
+            hex::encode(key.expose()),
+            "eba2a50e4ffcac08335be08d3e453d5354cbb8c0a7b11d1b23ebc298d9b8cfe8"
+        );
+        for iterations in [0, MAX_ITERATIONS + 1] {
+            assert!(Derivation::decode(&Derivation::Pbkdf2 { iterations }.encode(salt)).is_none());
+        }
+    }
+
+    #[test]
+    fn pbkdf2_counts_the_characters_after_normalisation() {
+        let short = create_with(PBKDF2, "cafe\u{301} au laits");
+        assert!(matches!(short, Err(SealError::WeakPassphrase(14))));
+    }
+
+    #[test]
     fn passphrases_are_unicode_normalised() {
-        let (composed, decomposed) = ("caf\u{e9} au lait", "cafe\u{301} au lait");
+        let (composed, decomposed) = ("caf\u{e9} au lait chaud", "cafe\u{301} au lait chaud");
         let cluster = ClusterId::from_random([1; 16]);
         let root = RootKey::generate().unwrap();
         for (set, typed) in [(composed, decomposed), (decomposed, composed)] {

@@ -23,6 +23,7 @@ use zeroize::Zeroizing;
 use super::{Seal, SealError, SealKind, WrappedRootKey};
 use crate::digest::sha256;
 use crate::error::CryptoError;
+use crate::fips::{self, Service};
 use crate::secret::Key32;
 use crate::{constant_time_eq, kbkdf};
 
@@ -110,6 +111,7 @@ impl Share {
 
     /// Checks that this share was issued for the seal that wraps `sealed`.
     pub fn verify(&self, sealed: &WrappedRootKey) -> Result<(), SealError> {
+        fips::use_outside_module(Service::Shamir)?;
         let (seal_id, number) = (self.seal_id.clone(), self.number);
         if sealed.seal_id != seal_id {
             return Err(ShareError::OtherSeal(seal_id).into());
@@ -158,6 +160,7 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
     if needed < 2 || needed > count {
         return Err(ShareError::InvalidThreshold.into());
     }
+    fips::use_outside_module(Service::Shamir)?;
     let coefficients = (0..needed).map(|_| Key32::generate()).collect::<Result<Vec<_>, _>>()?;
     let values = (1..=count).map(|number| evaluate_polynomials(number, &coefficients));
     let values = values.collect::<Result<Vec<_>, _>>()?;

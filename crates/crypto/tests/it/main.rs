@@ -5,6 +5,8 @@ mod blob;
 mod documentation;
 mod double_encryption;
 mod envelope;
+#[cfg(feature = "fips")]
+mod fips;
 mod forgery;
 mod import;
 mod interop;

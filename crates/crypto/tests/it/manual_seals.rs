@@ -131,7 +131,7 @@ fn only_the_correct_passphrase_unseals() {
     assert_opens(&passphrase::open("correct horse battery", &sealed).unwrap(), &sealed, &root);
     let wrong = passphrase::open("correct horse batterz", &sealed).unwrap_err();
     assert!(matches!(wrong, SealError::WrongPassphrase(_)));
-    assert!(matches!(passphrase::create("short"), Err(SealError::WeakPassphrase)));
+    assert!(matches!(passphrase::create("short"), Err(SealError::WeakPassphrase(_))));
     // Because of the salt, one passphrase gives different seals.
     assert_ne!(passphrase::create("correct horse battery").unwrap().id(), seal.id());
 }

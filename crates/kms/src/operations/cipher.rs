@@ -14,7 +14,7 @@ use keystead_types::{EncryptionAlgorithm, KeyUsage};
 use zeroize::Zeroizing;
 
 use super::symmetric::{self, Ciphertext};
-use super::{Call, DeferredResult, key_material, require_valid};
+use super::{Call, DeferredResult, Service, key_material, require_valid};
 
 /// The encryption algorithm and the encryption context of a request.
 pub(super) struct EncryptionScheme {
@@ -54,6 +54,10 @@ impl EncryptionScheme {
     /// Returns the algorithm as a protobuf enum number, for use in a response.
     pub(super) fn response_algorithm(&self) -> Option<i32> {
         convert::enum_number(kms::EncryptionAlgorithmSpec::from_text(self.algorithm.as_str()))
+    }
+
+    pub(super) fn fips_service(&self) -> Option<Service> {
+        (self.algorithm != EncryptionAlgorithm::SymmetricDefault).then_some(Service::RsaOaep)
     }
 
     /// Rejects an encryption context that is invalid, or that the algorithm does not support.

@@ -12,7 +12,7 @@ use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 use super::key_material::parse_enum;
 use super::key_overrides::{self, KeyOverrides};
 use super::{
-    Call, Event, Failure, Operation, Outcome, Parameters, Plan, SelectText, Target,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, SelectText, Service, Target,
     custom_store_key, metadata, put_key_policy, tags,
 };
 use crate::propose;
@@ -66,6 +66,14 @@ impl Operation for CreateKey {
             targets.push(described("kms:TagResource"));
         }
         (Self { spec, usage, origin }, Plan::new(targets))
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        self.spec
+            .parse()
+            .ok()
+            .filter(|_| self.origin != Origin::External)
+            .map(Service::of_generation)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -4,7 +4,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_types::{EncryptionAlgorithm, KeyUsage};
 
 use super::cipher::EncryptionScheme;
-use super::{Call, Event, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::{Call, Event, Failure, Operation, Parameters, Plan, Rules, Service, Target};
 use crate::recipient;
 
 pub struct Decrypt {
@@ -48,6 +48,10 @@ impl Operation for Decrypt {
 
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.cipher.check_key_supports(call.key(0)?)
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        self.cipher.fips_service()
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -4,7 +4,7 @@ use keystead_api::{Error, kms};
 use keystead_types::KeyUsage;
 
 use super::cipher::EncryptionScheme;
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Service, Target};
 
 pub struct Encrypt {
     cipher: EncryptionScheme,
@@ -33,6 +33,10 @@ impl Operation for Encrypt {
 
     fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         self.cipher.check_plaintext_len(call.key(0)?, input.plaintext())
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        self.cipher.fips_service()
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -8,7 +8,7 @@ use keystead_types::{KeySpec, KeyUsage};
 use super::cipher::EncryptionScheme;
 use super::symmetric::Ciphertext;
 use super::{
-    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Target,
+    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Service, Target,
     custom_store_key, require_valid,
 };
 use crate::recipient;
@@ -45,6 +45,10 @@ impl Operation for GenerateDataKeyPair {
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         custom_store_key::reject_custom_key_store(call)?;
         self.cipher.check_key_supports(call.key(0)?)
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        self.spec.as_ref().ok().copied().map(Service::of_generation)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -6,7 +6,7 @@ use keystead_types::{KeySpec, KeyUsage};
 use super::cipher::EncryptionScheme;
 use super::generate_data_key_pair::{generate_encrypted_key_pair, parse_pair_spec};
 use super::{
-    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Target,
+    Call, DeferredResult, Event, Failure, Operation, Parameters, Plan, Rules, Service, Target,
     custom_store_key, require_valid,
 };
 
@@ -43,6 +43,10 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         custom_store_key::reject_custom_key_store(call)?;
         self.cipher.check_key_supports(call.key(0)?)
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        self.spec.as_ref().ok().copied().map(Service::of_generation)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

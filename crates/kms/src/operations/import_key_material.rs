@@ -9,8 +9,8 @@ use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_types::{KeySpec, MaterialId, UnixMillis};
 
 use super::{
-    Call, DeferredResult, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
-    require_valid,
+    Call, DeferredResult, Failure, Operation, Outcome, Parameters, Plan, Rules, Service, StateRule,
+    Target, require_valid,
 };
 use crate::import_token::ImportToken;
 use crate::propose;
@@ -74,6 +74,10 @@ impl Operation for ImportKeyMaterial {
             }
             _ => Ok(()),
         }
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        Some(Service::RsaOaep)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -78,6 +78,7 @@ use keystead_access::pipeline::Failure;
 use keystead_access::target::{Target, TargetName};
 use keystead_api::{Error, Message};
 use keystead_audit::{Event, Parameters};
+use keystead_crypto::fips::Service;
 use keystead_state::proto::outcome::Result as Outcome;
 
 use crate::call::Call;
@@ -120,6 +121,12 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// and also in a dry run that skips `execute`.
     fn check_key_supports(&self, _call: &Call<'_>, _input: &Self::Input) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// Returns the cryptographic service that the request asks for. Only operations for which that
+    /// can be an unapproved one implement this.
+    fn fips_service(&self, _call: &Call<'_>) -> Option<Service> {
+        None
     }
 
     /// Executes the operation: performs cryptography locally, or proposes a command.

@@ -6,7 +6,7 @@ use keystead_types::KeyUsage;
 
 use super::cipher::EncryptionScheme;
 use super::decrypt::ciphertext_for_key_lookup;
-use super::{Call, Event, Failure, Operation, Parameters, Plan, Rules, Target};
+use super::{Call, Event, Failure, Operation, Parameters, Plan, Rules, Service, Target};
 
 pub struct ReEncrypt {
     source: EncryptionScheme,
@@ -57,6 +57,10 @@ impl Operation for ReEncrypt {
     fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         self.source.check_key_supports(call.key(0)?)?;
         self.destination.check_key_supports(call.key(1)?)
+    }
+
+    fn fips_service(&self, _: &Call<'_>) -> Option<Service> {
+        self.source.fips_service().or(self.destination.fips_service())
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -5,7 +5,7 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_types::KeyUsage;
 
 use super::signing_scheme::SigningScheme;
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Service, key_material};
 
 pub struct Sign {
     scheme: SigningScheme,
@@ -28,6 +28,10 @@ impl Operation for Sign {
 
     fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         self.scheme.check_key_supports(call.key(0)?, input.message())
+    }
+
+    fn fips_service(&self, call: &Call<'_>) -> Option<Service> {
+        Service::of_signature(call.key(0).ok()?.spec, self.scheme.message_type)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

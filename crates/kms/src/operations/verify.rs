@@ -4,7 +4,7 @@ use keystead_api::kms;
 use keystead_types::KeyUsage;
 
 use super::signing_scheme::SigningScheme;
-use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Service, key_material};
 
 pub struct Verify {
     scheme: SigningScheme,
@@ -23,6 +23,10 @@ impl Operation for Verify {
         let target = scheme.target(input.key_id(), "kms:Verify");
         let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
         (Self { scheme }, plan.executes_in_dry_run(true))
+    }
+
+    fn fips_service(&self, call: &Call<'_>) -> Option<Service> {
+        Service::of_signature(call.key(0).ok()?.spec, self.scheme.message_type)
     }
 
     async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::PoisonError;
 
+use keystead_crypto::fips;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file, passphrase};
 use keystead_region::error::RegionError;
@@ -48,7 +49,7 @@ pub async fn add_seal(
 ) -> Result<CreatedSeal, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
-    let made = tokio::task::spawn_blocking(move || create_seal(new, &automatic)).await;
+    let made = tokio::task::spawn_blocking(fips::carry(move || create_seal(new, &automatic))).await;
     let (seal, shares) = made??;
     if server.view().wrapped_root_keys().iter().any(|root| seal.matches(root)) {
         return Err(SealChangeError::SealExists(seal.id().to_owned()));

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
+use keystead_crypto::fips;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::random;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
@@ -45,7 +46,9 @@ pub async fn prepare_root_key(
     let roots = view.wrapped_root_keys().to_vec();
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
-    let made = tokio::task::spawn_blocking(move || choose_next_seals(&roots, manual, &automatic));
+    let made = tokio::task::spawn_blocking(fips::carry(move || {
+        choose_next_seals(&roots, manual, &automatic)
+    }));
     let NextSeals { seals, shares, unopened_seal_ids, open_errors } = made.await??;
     let (members, root) =
         (member_names(server), Arc::new(server.keyring().generate_next_root_key()?));

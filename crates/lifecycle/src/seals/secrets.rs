@@ -134,10 +134,13 @@ fn open_with_passphrase(
     roots: &[WrappedRootKey],
 ) -> Result<(UnsealProgress, Option<Seal>), SecretError> {
     let mut failure = SecretError::NoPassphraseSeal;
-    for root in roots
-        .iter()
-        .filter(|root| SealKind::from_seal_id(&root.seal_id) == Some(SealKind::Passphrase))
-    {
+    let is_passphrase = |root: &&WrappedRootKey| {
+        SealKind::from_seal_id(&root.seal_id) == Some(SealKind::Passphrase)
+    };
+    let mut roots: Vec<_> = roots.iter().filter(is_passphrase).collect();
+    // The passphrase of an approved seal must not reach Argon2id.
+    roots.sort_by_key(|root| root.unapproved_service().is_some());
+    for root in roots {
         match passphrase::open(text, root) {
             Ok(seal) => {
                 let seal_id = root.seal_id.clone();
@@ -146,6 +149,8 @@ fn open_with_passphrase(
                     Some(seal),
                 ));
             }
+            // A seal that was tried says more than one that was refused.
+            Err(SealError::NotApproved(_)) if matches!(failure, SecretError::Seal(_)) => {}
             Err(error) => failure = error.into(),
         }
     }

@@ -451,6 +451,7 @@ pub(super) fn join_server_config() -> Result<Arc<ServerConfig>, JoinTlsError> {
         .with_no_client_auth()
         .with_single_cert(vec![made.cert.der().clone()], key.into())?;
     config.alpn_protocols = vec![b"h2".to_vec()];
+    tls::assert_approved(config.fips());
     Ok(Arc::new(config))
 }
 
@@ -489,6 +490,7 @@ fn join_client_config() -> Result<Arc<ClientConfig>, rustls::Error> {
         .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
         .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
+    tls::assert_approved(config.fips());
     Ok(Arc::new(config))
 }
 

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use keystead_crypto::fips;
 use keystead_types::{ClusterId, NodeId};
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
@@ -271,10 +272,14 @@ fn root_store<'a>(
 
 /// Returns the aws-lc-rs provider, preferring the hybrid post-quantum key exchange.
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
-        kx_groups: vec![kx_group::X25519MLKEM768, kx_group::X25519, kx_group::SECP256R1],
-        ..aws_lc_rs::default_provider()
-    })
+    let mut kx_groups = vec![kx_group::X25519MLKEM768, kx_group::X25519, kx_group::SECP256R1];
+    kx_groups.retain(|group| !fips::IS_BUILD || group.fips());
+    Arc::new(CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() })
+}
+
+/// Takes what a configuration's `fips` returns. No input can make this panic.
+pub(super) fn assert_approved(is_approved: bool) {
+    assert!(!fips::IS_BUILD || is_approved, "invariant: the FIPS build has only approved TLS");
 }
 
 /// Returns the aws-lc-rs provider with only the hybrid post-quantum key exchange.
@@ -294,6 +299,7 @@ fn server_config(
     // No session tickets: a resumed session would keep an outdated certificate.
     config.send_tls13_tickets = 0;
     config.alpn_protocols = vec![b"h2".to_vec()];
+    assert_approved(config.fips());
     #[cfg(feature = "test-tls-keys")]
     (config.key_log = Arc::new(rustls::KeyLogFile::new()));
     Ok(config)
@@ -308,6 +314,7 @@ fn client_config(
         .with_root_certificates(roots)
         .with_client_cert_resolver(resolver);
     config.alpn_protocols = vec![b"h2".to_vec()];
+    assert_approved(config.fips());
     #[cfg(feature = "test-tls-keys")]
     (config.key_log = Arc::new(rustls::KeyLogFile::new()));
     Ok(config)

@@ -1,9 +1,13 @@
 //! Runs an admin call, and records it with its parameters and its result.
 
+use std::pin::pin;
+
 use keystead_audit::{AsText, NotRecorded, Operator, Parameters};
+use keystead_crypto::fips::Watch;
 use keystead_region::change_record::ChangeRecord;
 use keystead_region::clock;
 use keystead_region::operator_call::OperatorCall;
+use keystead_region::watched::watched;
 use keystead_types::AccountId;
 use tonic::transport::server::UdsConnectInfo;
 use tonic::{Request, Response, Status};
@@ -61,6 +65,7 @@ impl Call<'_> {
     pub(super) async fn begin(self, is_read_only: bool) -> Result<OperatorCall, Status> {
         let mut event = self.operator()?.admin_call_event(self.name, clock::now());
         (event.read_only, event.request_parameters) = (Some(is_read_only), Some(self.parameters));
+        event.fips_watch = Some(Watch::default());
         let served = self.service.served_region(&self.region).ok();
         let trail = served.map_or(&self.service.audit, |served| &served.audit).clone();
         let begun =
@@ -73,7 +78,8 @@ impl Call<'_> {
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<Response<T>, Status> {
         let call = self.begin(true).await?;
-        finish(call, work.await).await.map(Response::new)
+        let watch = call.record.event().fips_watch.clone();
+        finish(call, watched(watch, pin!(work)).await).await.map(Response::new)
     }
 
     /// Runs a call whose commands, if it proposes any, carry its record.
@@ -82,7 +88,8 @@ impl Call<'_> {
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<Response<T>, Status> {
         let call = self.begin(false).await?;
-        let result = call.record.scope(work).await;
+        let watch = call.record.event().fips_watch.clone();
+        let result = watched(watch, pin!(call.record.scope(work))).await;
         finish(call, result).await.map(Response::new)
     }
 

@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
+use keystead_crypto::fips;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
 use keystead_region::access_key;
@@ -51,7 +52,7 @@ pub(super) async fn authorise(
         let mut tried = secrets.iter().map(|secret| given.submit(secret, &roots, cluster));
         tried.try_fold(false, |open, tried| tried.map(|(_, seal)| open || seal.is_some()))
     };
-    let tried = tokio::task::spawn_blocking(trying).await;
+    let tried = tokio::task::spawn_blocking(fips::carry(trying)).await;
     match tried.map_err(|_| Status::internal("The secrets were not tried."))? {
         Ok(true) => {
             wrong().undo_last();

@@ -457,10 +457,15 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ReportRequest>,
     ) -> Result<Response<proto::ReportResponse>, Status> {
-        let proto::ReportRequest { ref region, older_than_ms } = *request.get_ref();
+        let proto::ReportRequest { ref region, older_than_ms, fips } = *request.get_ref();
         let call = self.call(&request, "Report", region);
-        call.read(self.with_explainer(region, move |explainer| Ok(explainer.report(older_than_ms))))
-            .await
+        call.read(self.with_explainer(region, move |explainer| {
+            Ok(proto::ReportResponse {
+                fips: explainer.fips_report(fips),
+                ..explainer.report(older_than_ms)
+            })
+        }))
+        .await
     }
 
     async fn withdraw_key(

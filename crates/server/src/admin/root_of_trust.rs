@@ -10,6 +10,7 @@ use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_audit::Parameters;
+use keystead_crypto::fips;
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::JoinCredential;
@@ -376,7 +377,8 @@ impl AdminService {
             (Some(secret), None) => {
                 // Deriving a key from a passphrase is slow.
                 let offered =
-                    tokio::task::spawn_blocking(move || gate.submit_secret(&secret)).await;
+                    tokio::task::spawn_blocking(fips::carry(move || gate.submit_secret(&secret)))
+                        .await;
                 offered.map_err(|_| Status::internal("The secret was not tried."))?.map(Some)
             }
         };

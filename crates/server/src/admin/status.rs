@@ -1,6 +1,7 @@
 //! The status of a node and its Regions.
 
 use keystead_admin_api::proto::{self, StatusResponse};
+use keystead_crypto::fips;
 use keystead_raft::Role;
 use keystead_region::region::RegionServer;
 
@@ -11,6 +12,8 @@ pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
     StatusResponse {
         version: crate::build_info::VERSION.to_owned(),
         commit: crate::build_info::commit().to_owned(),
+        fips_module: fips::module().map(str::to_owned),
+        fips_refuses_unapproved: fips::refuses_unapproved(),
         regions: regions.iter().map(|region| region_status(&region.server)).collect(),
         sealed: readiness.unseal_gate().is_some_and(|unsealer| unsealer.is_awaiting_unseal()),
         not_ready: readiness.check().await.map_or_else(|why| why.to_string(), |()| String::new()),

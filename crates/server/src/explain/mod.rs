@@ -3,6 +3,7 @@
 
 mod changed_semantics;
 mod erasure;
+mod fips_report;
 mod report;
 pub(crate) mod roles;
 mod simulated_request;

@@ -1,9 +1,10 @@
 //! The cluster version that each command requires.
 
+use keystead_crypto::seal::passphrase;
 use keystead_policy::{Document, Kind, NamedPrincipal};
 
-use crate::proto::CreateGrant;
 use crate::proto::command::Operation;
+use crate::proto::{CreateGrant, SealedRootRecord};
 
 /// The highest cluster version that this build supports. A cluster version defines which commands
 /// and records may be used. Release 0.1.0 supports up to version 8, and 0.2.0 up to version 9.
@@ -30,6 +31,8 @@ pub const AUDIT_VERSION: u32 = 10;
 pub const CONCURRENT_TAGS_VERSION: u32 = 10;
 /// IAM's policies can have `ForAllValues` on any key, and sessions keep the claims of OIDC tokens.
 pub const IAM_CONDITIONS_VERSION: u32 = 10;
+/// From this cluster version, every member can open a passphrase seal with PBKDF2.
+const PBKDF2_VERSION: u32 = 10;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
@@ -51,6 +54,8 @@ pub fn required_version(operation: &Operation) -> u32 {
         | Operation::ReleaseChanges(_) => AUDIT_VERSION,
         Operation::TagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
         Operation::UntagKey(op) if op.ignores_tags => CONCURRENT_TAGS_VERSION,
+        Operation::ChangeSeals(op) if op.add.iter().any(uses_pbkdf2) => PBKDF2_VERSION,
+        Operation::RotateRoot(op) if op.sealed_roots.iter().any(uses_pbkdf2) => PBKDF2_VERSION,
         Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
         Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_RULES_VERSION,
         _ => match stored_policy(operation) {
@@ -64,6 +69,10 @@ pub fn required_version(operation: &Operation) -> u32 {
             _ => FIRST_VERSION,
         },
     }
+}
+
+fn uses_pbkdf2(root: &SealedRootRecord) -> bool {
+    passphrase::uses_pbkdf2(&root.seal_id, &root.parameters)
 }
 
 fn names_federated_user(op: &CreateGrant) -> bool {

@@ -1,0 +1,152 @@
+//! `keystead report`: what an operator should look at in a Region.
+
+mod fips;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
+use keystead_types::UnixMillis;
+use serde_json::{Value, json};
+
+use self::fips::FipsFindings;
+use crate::arguments::NodeArguments;
+use crate::audit::source::Source;
+use crate::explain::OutputArguments;
+use crate::output::{self, print_section};
+
+/// Arguments of `keystead report`.
+#[derive(Args)]
+pub struct ReportArguments {
+    #[command(flatten)]
+    node: NodeArguments,
+    /// Minimum age of an old access key, in days, such as 90d.
+    #[arg(long, value_name = "AGE", default_value = "90d", value_parser = parse_days_as_ms)]
+    older_than: u64,
+    /// Also list the keys, seals and callers that fips.refuse_unapproved affects; the FIPS build always does.
+    #[arg(long)]
+    fips: bool,
+    #[command(flatten)]
+    output: OutputArguments,
+}
+
+pub async fn run(arguments: ReportArguments) -> Result<()> {
+    let region = arguments.output.region.clone();
+    let request = proto::ReportRequest {
+        region: region.clone(),
+        older_than_ms: arguments.older_than,
+        fips: arguments.fips,
+    };
+    let mut client = arguments.node.connect().await?;
+    let response = client.api().report(request).await.into_message()?;
+    ensure!(
+        response.fips.is_some() || !arguments.fips,
+        "--fips needs a node of version 0.3.0 or later"
+    );
+    let fips = match &response.fips {
+        Some(report) => Some(FipsFindings::collect(report, Source::Operator(client, region)).await),
+        None => None,
+    };
+    let open: Vec<Value> = response
+        .open_keys
+        .iter()
+        .map(|open| json!({ "KeyArn": open.key, "Statement": open.statement, "Sid": open.sid }))
+        .collect();
+    let old: Vec<Value> = response.old_access_keys.iter().map(access_key_row).collect();
+    let root: Vec<Value> = response.root_access_keys.iter().map(access_key_row).collect();
+    let corrected: Vec<Value> = response.corrected.iter().map(reinterpreted_row).collect();
+    let published: Vec<Value> = response.publishing_aliases.iter().map(jwks_alias_row).collect();
+    let settings: Vec<Value> = response
+        .unsafe_settings
+        .iter()
+        .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
+        .collect();
+    if arguments.output.is_json() {
+        let mut answer = json!({
+            "OpenKeys": open,
+            "OldAccessKeys": old,
+            "RootAccessKeys": root,
+            "CorrectedStatements": corrected,
+            "PublishedKeys": published,
+            "UnsafeSettings": settings,
+            "EvaluatedAtIndex": response.index,
+        });
+        if let Some(fips) = &fips {
+            answer["Fips"] = fips.as_json();
+        }
+        return output::print_object(true, &answer);
+    }
+    let days = arguments.older_than / DAY_MS;
+    let access_keys = ["AccessKeyId", "Owner", "AgeDays", "Status"];
+    print_section("Keys that are open to everybody", &["KeyArn", "Statement", "Sid"], &open)?;
+    output::print_escaped("")?;
+    print_section(&format!("Access keys older than {days} days"), &access_keys, &old)?;
+    output::print_escaped("")?;
+    print_section("Access keys of roots", &access_keys, &root)?;
+    output::print_escaped("")?;
+    print_section(REINTERPRETED_HEADING, &REINTERPRETED_COLUMNS, &corrected)?;
+    // Omit these sections if empty. Older nodes never fill them, so printing "none" could be wrong.
+    for (title, columns, rows) in [
+        ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
+        ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
+    ] {
+        if !rows.is_empty() {
+            output::print_escaped("")?;
+            print_section(title, columns, rows)?;
+        }
+    }
+    fips.as_ref().map_or(Ok(()), FipsFindings::print)
+}
+
+fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {
+    let since = UnixMillis(alias.updated_ms).to_string();
+    json!({ "KeyArn": alias.key, "AliasName": alias.name, "Since": since })
+}
+
+/// The heading for policy statements that the first Keystead release evaluated differently.
+pub(crate) const REINTERPRETED_HEADING: &str = "Statements that the first release read otherwise";
+
+pub(crate) const REINTERPRETED_COLUMNS: [&str; 5] =
+    ["Policy", "Statement", "Sid", "Change", "Principals"];
+
+pub(crate) fn reinterpreted_row(found: &proto::CorrectedStatement) -> Value {
+    json!({
+        "Policy": found.policy,
+        "Statement": found.statement,
+        "Sid": found.sid,
+        "Change": found.change,
+        "Principals": found.principals,
+    })
+}
+
+fn access_key_row(key: &proto::AccessKey) -> Value {
+    json!({
+        "AccessKeyId": key.id,
+        "Owner": key.owner,
+        "Created": UnixMillis(key.created_ms).to_string(),
+        "AgeDays": key.age_ms / DAY_MS,
+        "Status": if key.active { "Active" } else { "Inactive" },
+        "Root": key.root,
+    })
+}
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+fn parse_days_as_ms(text: &str) -> Result<u64> {
+    let number = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok());
+    let millis = number.and_then(|days| days.checked_mul(DAY_MS));
+    millis.context("expected a number of days, such as 90d")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn age_must_be_a_whole_number_of_days() {
+        assert_eq!(parse_days_as_ms("90d").unwrap(), 90 * DAY_MS);
+        for text in ["", "d", "90", "-1d", "1.5d", "90 d", "18446744073709551615d"] {
+            assert!(parse_days_as_ms(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The `[fips]` section. It applies to the whole process.
+
+use anyhow::{Result, ensure};
+use keystead_crypto::fips;
+
+use super::read::{SettingsReader, env_var};
+use super::settings::SETTINGS;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FipsSettings {
+    require_module: bool,
+    refuse_unapproved: bool,
+}
+
+impl FipsSettings {
+    /// Reads the environment variables, for commands that have no configuration file.
+    pub fn from_env() -> Result<Self> {
+        let own = SETTINGS.iter().filter(|(section, ..)| *section == "fips");
+        Self::read(&SettingsReader::new("", &own.copied().collect::<Vec<_>>(), &[], env_var)?)
+    }
+
+    pub(crate) fn read(read: &SettingsReader) -> Result<Self> {
+        Ok(Self {
+            require_module: read.flag("fips", "require_module")?,
+            refuse_unapproved: read.flag("fips", "refuse_unapproved")?,
+        })
+    }
+
+    /// Applies the settings to this process. Call this before any use of a key.
+    pub fn enforce(self) -> Result<()> {
+        ensure!(
+            fips::IS_BUILD || !self.require_module,
+            "fips.require_module is true, but this is the ordinary build, which has no FIPS module; \
+             install keystead-fips"
+        );
+        if self.refuse_unapproved {
+            fips::refuse_unapproved();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn warning(self) -> Option<String> {
+        let text = "fips.refuse_unapproved is only a rehearsal here: this build has no FIPS module";
+        (self.refuse_unapproved && !fips::IS_BUILD).then(|| text.to_owned())
+    }
+}
