@@ -23,6 +23,7 @@ def arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("--output", type=path, default=ROOT / "dist", metavar="DIR", help="default: dist")
     add("--program", type=path, metavar="FILE", help="pack this program, and build none")
+    add("--fips", action="store_true", help="make keystead-fips, which needs CMake and Go")
     add("--version", help="default: that of Cargo.toml; with the commit's time if it has no tag")
     add("--sign", metavar="KEY", help="sign SHA256SUMS with this key of GnuPG")
     add("--debs", type=path, metavar="DIR", help="keep the image's Debian packages, and reuse them")
@@ -36,17 +37,19 @@ def check(given: argparse.Namespace) -> None:
         raise Failure(f"{given.output} is not empty: remove it, or use --output")
     if given.version:
         versions.checked(given.version)
-    if given.program:
-        run(given.program, "--version")
+    if given.program and (b" FIPS " in run(given.program, "--version")) != given.fips:
+        problem = "is not the FIPS build" if given.fips else "is the FIPS build: add --fips"
+        raise Failure(f"{given.program} {problem}")
     if given.sign == "":
         raise Failure("--sign is empty: name a key")
     if given.sign:
         run("gpg", "--list-secret-keys", "--", given.sign)
 
 
-def build() -> Path:
+def build(fips: bool) -> Path:
     script = ROOT / "scripts/packager/build"
-    done = subprocess.run([script], stdout=subprocess.PIPE, text=True, check=False)
+    command = [str(script), *["--fips"] * fips]
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode != 0:
         raise Failure("the build failed; see above")
     return Path(done.stdout.strip())
@@ -54,13 +57,13 @@ def build() -> Path:
 
 def make(given: argparse.Namespace, debs: Path, output: Path) -> None:
     version, time = given.version or commit_version(), commit_time()
-    packages, crates = base.packages(debs), materials.crates()
-    program = given.program or build()
+    packages, crates = base.packages(debs), materials.crates(given.fips)
+    program = given.program or build(given.fips)
     shared = help_files(program) | {
         "doc/keystead/copyright": source("LICENSE"),
         "doc/keystead/third-party-notices": Entry(materials.notices(crates)),
     }
-    release = Release(program, version, time, shared, given.level)
+    release = Release(program, version, time, shared, given.level, given.fips)
     with ThreadPoolExecutor() as pool:
         makers = (formats.archive, formats.deb, formats.rpm, formats.wheel)
         jobs = [pool.submit(maker, release, output) for maker in makers]

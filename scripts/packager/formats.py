@@ -40,7 +40,7 @@ def archive(release: Release, output: Path) -> None:
         "keystead.toml": source("deploy/packages/keystead.toml"),
         "create-user": source("deploy/packages/before-install", 0o755),
     }
-    name = f"keystead-{release.version}-{MACHINE}-linux"
+    name = f"{release.name}-{release.version}-{MACHINE}-linux"
     files = under(name, prefix(release) | under("share/keystead", examples))
     (output / f"{name}.tar.gz").write_bytes(compressed(tar(files, release.time), release.level))
 
@@ -53,7 +53,7 @@ def deb(release: Release, output: Path) -> None:
     )
     contents = {path: entry.data or b"" for path, entry in sorted(files.items())}
     control = {
-        "Package": "keystead",
+        "Package": release.name,
         "Version": versions.for_system(release.version),
         "Architecture": ARCHITECTURE,
         "Maintainer": "The Keystead developers",
@@ -65,6 +65,8 @@ def deb(release: Release, output: Path) -> None:
         "Priority": "optional",
         "Description": f"{SUMMARY}\n {DESCRIPTION}",
     }
+    # The two builds have the same files.
+    control |= dict.fromkeys(("Conflicts", "Replaces"), other_build(release))
     sums = "".join(f"{hashlib.md5(data).hexdigest()}  {path}\n" for path, data in contents.items())
     metadata = {name: source(f"deploy/packages/{file}", 0o755) for file, name, _ in SCRIPTS} | {
         "control": fields(control),
@@ -82,11 +84,12 @@ def rpm(release: Release, output: Path) -> None:
     """For Red Hat, Fedora and SUSE. rpmbuild finds the libraries that the program needs."""
     files = installed(release)
     lines = [
-        "Name: keystead",
+        f"Name: {release.name}",
         f"Version: {versions.for_system(release.version)}",
         "Release: 1",
         f"Summary: {SUMMARY}",
         f"License: {LICENSE}",
+        f"Conflicts: {other_build(release)}",
         "Requires(pre): /usr/sbin/useradd, /usr/bin/install",
         f"%description\n{DESCRIPTION}",
         *(f"%{name} -f {ROOT}/deploy/packages/{file}" for file, _, name in SCRIPTS),
@@ -119,9 +122,9 @@ def rpm(release: Release, output: Path) -> None:
 def wheel(release: Release, output: Path) -> None:
     """Has no Python code: pip puts the program beside `python`."""
     version = versions.for_python(release.version)
-    name = f"keystead-{version}"
+    name = f"{release.name.replace('-', '_')}-{version}"
     system = "linux" if release.needs_libstdcxx else f"manylinux_{release.glibc.replace('.', '_')}"
-    about = {"Name": "keystead", "Version": version, "Summary": SUMMARY, "License": LICENSE}
+    about = {"Name": release.name, "Version": version, "Summary": SUMMARY, "License": LICENSE}
     form = {"Generator": "keystead", "Root-Is-Purelib": "false"}
     form["Tag"] = f"py3-none-{system}_{MACHINE}"
     files = under(f"{name}.data/data/share", release.shared) | {
@@ -134,6 +137,10 @@ def wheel(release: Release, output: Path) -> None:
         write(files, root, release.time)
         pack = [sys.executable, "-m", "wheel", "pack", root, "--dest-dir", output]
         run(*pack, SOURCE_DATE_EPOCH=str(release.time))
+
+
+def other_build(release: Release) -> str:
+    return "keystead" if release.fips else "keystead-fips"
 
 
 def prefix(release: Release) -> Tree:

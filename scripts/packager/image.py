@@ -39,10 +39,9 @@ def image(release: Release, system: Tree, output: Path) -> None:
     }
     parts = {"schemaVersion": 2, "mediaType": f"{TYPE}.manifest.v1+json"}
     node = instructions("Containerfile")
-    starts = {
-        "keystead": node,
-        "keystead-localstack": node | instructions("localstack.Containerfile"),
-    }
+    starts = {release.name: node}
+    if not release.fips:
+        starts["keystead-localstack"] = node | instructions("localstack.Containerfile")
     named, for_docker = [], []
     for repository, said in starts.items():
         config = blob("config.v1+json", encoded(settings | {"config": defaults(said) | labels}))
@@ -60,7 +59,7 @@ def image(release: Release, system: Tree, output: Path) -> None:
     files["oci-layout"] = Entry(encoded({"imageLayoutVersion": "1.0.0"}))
     files["index.json"] = Entry(encoded({"schemaVersion": 2, "manifests": named}))
     files["manifest.json"] = Entry(encoded(for_docker))
-    name = f"keystead-{release.version}-{ARCHITECTURE}.oci.tar"
+    name = f"{release.name}-{release.version}-{ARCHITECTURE}.oci.tar"
     (output / name).write_bytes(tar(files, release.time))
 
 
@@ -86,7 +85,7 @@ def defaults(said: dict[str, str]) -> dict[str, Any]:
 def names(repository: str, tag: str) -> dict[str, str]:
     """containerd takes the name in full, as Docker expands `keystead`."""
     return {
-        f"{LABEL}.ref.name": tag if repository == "keystead" else f"{repository}:{tag}",
+        f"{LABEL}.ref.name": f"{repository}:{tag}" if "localstack" in repository else tag,
         "io.containerd.image.name": f"docker.io/library/{repository}:{tag}",
     }
 

@@ -18,17 +18,22 @@ Crate = dict[str, Any]
 NOTICE = re.compile(r"(licen[cs]e|notice)", re.IGNORECASE)
 # C and C++ libraries in the program: the crate that brings each, and its directory there.
 BUNDLED = {
+    "aws-lc-fips-sys": "aws-lc",
     "aws-lc-sys": "aws-lc",
     "libmimalloc-sys": "c_src/mimalloc/*",
     "librocksdb-sys": "rocksdb",
 }
 
 
-def crates() -> list[Crate]:
+def crates(fips: bool = False) -> list[Crate]:
     """The crates of others that are linked: none that only tests or the build use."""
     options = ["--locked", "--package=keystead", "--edges=normal,no-proc-macro", "--prefix=none"]
+    features = ["--features=keystead/fips"] * fips
+    # rustls has the ordinary library compiled for the FIPS build, too, but nothing links it.
+    options += [*features, *["--prune=aws-lc-sys"] * fips]
     linked = {tuple(line.split()[:2]) for line in text("cargo", "tree", *options).splitlines()}
-    known = json.loads(text("cargo", "metadata", "--locked", "--format-version=1"))["packages"]
+    metadata = text("cargo", "metadata", "--locked", "--format-version=1", *features)
+    known = json.loads(metadata)["packages"]
     found = [it for it in known if it["source"] and (it["name"], f"v{it['version']}") in linked]
     return sorted(found, key=lambda crate: (crate["name"], crate["version"]))
 
@@ -59,8 +64,8 @@ def sbom(release: Release, linked: list[Crate], base: list[Package], output: Pat
     ]
     kind = f"deb/{platform.freedesktop_os_release()['ID']}"
     system = [component(kind, it["Package"], it["Version"], sha256(it.file)) for it in base]
-    container = {"type": "container", "name": "keystead", "version": release.version}
-    program = component("generic", "keystead", release.version, sha256(release.program))
+    container = {"type": "container", "name": release.name, "version": release.version}
+    program = component("generic", release.name, release.version, sha256(release.program))
     program |= {"type": "application", "licenses": [{"expression": LICENSE}]}
     compiler = {"type": "application", "name": "rustc", "version": text("rustc", "-V").split()[1]}
     document = {
@@ -74,7 +79,8 @@ def sbom(release: Release, linked: list[Crate], base: list[Package], output: Pat
         },
         "components": [*libraries, container | {"components": system}],
     }
-    (output / f"keystead-{release.version}.cdx.json").write_text(json.dumps(document, indent=1))
+    name = f"{release.name}-{release.version}.cdx.json"
+    (output / name).write_text(json.dumps(document, indent=1))
 
 
 def component(kind: str, name: str, version: str, checksum: str) -> dict[str, Any]:

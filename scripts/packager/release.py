@@ -35,6 +35,12 @@ class Release:
     time: int
     shared: Tree
     level: int
+    fips: bool = False
+
+    @property
+    def name(self) -> str:
+        """Of the packages and the image. The program has one name in both builds."""
+        return "keystead-fips" if self.fips else "keystead"
 
     @cached_property
     def executable(self) -> Entry:

@@ -68,6 +68,7 @@ def test_the_same_bytes_twice_and_a_signature(program, debs, tmp_path):
         ("--program=missing", "No such file"),
         ("--sign=missing", "No secret key"),
         ("--sign=", "--sign"),
+        ("--fips", "is not the FIPS build"),
         (f"--output={PACKAGES}", "is not empty"),
     ],
 )
