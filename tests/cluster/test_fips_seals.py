@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from node import eventually
 from releases import LAST
 from sealing import (
     NO_FILE,
@@ -10,6 +11,7 @@ from sealing import (
     add,
     initialise,
     refusal,
+    seal_status,
     seals,
     start_sealed,
     tell,
@@ -51,13 +53,50 @@ def test_the_setting_refuses_argon2id_and_shares_until_they_are_replaced():
         assert seals(node) == before
         add(node, "--passphrase", secret=APPROVED)
         assert affected_seals(node) == ["Argon2id", "Shamir"]
+        assert "refuses some of these seals" in json.dumps(seal_status(node))
+        rotation = tell(node, APPROVED, "root", "rotate", "--passphrase", "--yes")
+        assert "or remove shares-" in rotation.stderr
 
-        # The new seal opens with the setting, and without it.
-        for variables in REFUSING, {}:
-            node.environment = dict(variables)
-            start_sealed(node)
-            assert "wrong passphrase" in refusal(node, "another passphrase")
-            unseal(node, APPROVED)
+        node.environment = dict(REFUSING)
+        assert "was not tried: Argon2id" in refusal(start_sealed(node), PASSPHRASE)
+        unseal(node, APPROVED)
+
+        # A node without the setting opens the new seal, and keeps to PBKDF2.
+        node.environment = {}
+        unseal(start_sealed(node), APPROVED)
+        add(node, "--passphrase", secret=f"{APPROVED} more")
+        assert affected_seals(node) == ["Argon2id", "Shamir"]
+
+
+def test_the_records_of_init_and_restore_name_the_unapproved_seal():
+    with unformed(NO_FILE, size=1) as cluster:
+        [node] = cluster.nodes
+        initialise(node, "--passphrase", secret=PASSPHRASE)
+        unseal(start_sealed(node), PASSPHRASE)
+        backup = cluster.folder / "old.backup"
+        node.done("backup", "create", backup)
+        assert node.stop() == 0
+        node.empty()
+        node.environment |= REFUSING
+        refused = tell(node, PASSPHRASE, "backup", "restore", backup, "--yes")
+        assert refused.returncode == 1 and refused.stderr.count("Argon2id") == 1, refused.stderr
+        node.environment.clear()
+        assert tell(node, PASSPHRASE, "backup", "restore", backup, "--yes").returncode == 0
+        unseal(start_sealed(node), PASSPHRASE)
+
+        def operations():
+            found = json.loads(node.done("report", "--fips", "--json"))["Fips"]["Callers"]
+            return {caller["Operation"] for caller in found if caller["Algorithm"] == "Argon2id"}
+
+        eventually(lambda: {"InitCluster", "RestoreBackup"} <= operations(), 10, operations)
+
+
+def test_the_report_fails_while_a_member_is_down(cluster):
+    first, *_, last = cluster.nodes
+    assert last.stop() == 0
+    done = first.answer("report", "--fips")
+    assert done.returncode == 1 and f"Callers may be missing: member {last.name}" in done.stdout
+    cluster.start()
 
 
 @pytest.mark.release

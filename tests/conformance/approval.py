@@ -129,7 +129,10 @@ class Requests(list):
 
     def imports(self):
         spec, material = "SYMMETRIC_DEFAULT", os.urandom(32)
-        key = {"KeyId": self.call("CreateKey", spec, Origin="EXTERNAL")["KeyMetadata"]["KeyId"]}
+        koblitz = {"KeySpec": "ECC_SECG_P256K1", "KeyUsage": "SIGN_VERIFY"}
+        self.call("CreateKey", koblitz["KeySpec"], "EXTERNAL", Origin="EXTERNAL", **koblitz)
+        made = self.call("CreateKey", spec, "EXTERNAL", Origin="EXTERNAL")
+        key = {"KeyId": made["KeyMetadata"]["KeyId"]}
         for algorithm in WRAPPINGS:
             how = {"WrappingAlgorithm": algorithm, "WrappingKeySpec": "RSA_2048"}
             given = self.call("GetParametersForImport", spec, **key, **how)

@@ -52,15 +52,18 @@ def test_records_and_refusals_follow_the_page(tmp_path):
     print(f"{len(requests)} requests, {sum(reply.status != 200 for reply in replies)} refused")
 
 
-def test_a_call_that_fails_is_judged_by_its_algorithm(tmp_path):
+def test_a_failed_call_and_a_dry_run_are_judged_by_their_algorithm(tmp_path):
     with serving(tmp_path) as server:
         kms = server.client()
         key = signing_key(kms)
         for kind in "RAW", "DIGEST":
             with pytest.raises(kms.exceptions.KMSInvalidSignatureException):
                 kms.verify(KeyId=key, Signature=b"wrong", **DIGEST | {"MessageType": kind})
-    found = [fips_fields(one) for one in records(server).values() if one["eventName"] == "Verify"]
-    assert found == [expected_fields(fips_module(), names) for names in ([], ["ECDSA-DIGEST"])]
+            with pytest.raises(kms.exceptions.DryRunOperationException):
+                kms.sign(KeyId=key, DryRun=True, **DIGEST | {"MessageType": kind})
+    for name in "Verify", "Sign":
+        found = [fips_fields(one) for one in records(server).values() if one["eventName"] == name]
+        assert found == [expected_fields(fips_module(), names) for names in ([], ["ECDSA-DIGEST"])]
 
 
 def test_a_refusal_comes_after_authorisation_and_in_a_dry_run():
@@ -119,6 +122,7 @@ def test_the_flag_status_and_the_metric_name_the_module(tmp_path):
         metrics = urllib3.request("GET", f"{server.operations}/metrics").data.decode()
         form = r'^keystead_fips_module{module="(.+)",version="([\d.]+)"} ([01])$'
         name, version, value = re.search(form, metrics, re.M).groups()
+        assert "\nkeystead_fips_refuses_unapproved 1\n" in metrics
         if module:
             assert (f"{name} {version}", value) == (module, "1") and f"| {module}," in PAGE
             assert server.logged("the FIPS module passed")["module"] == module
@@ -140,3 +144,17 @@ def test_only_the_fips_build_starts_with_require_module(tmp_path):
     for done in runs:
         assert done.returncode == 1 and "fips.require_module is true" in done.stderr
     assert [file.name for file in tmp_path.iterdir()] == ["keystead.toml"]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "cause"),
+    [
+        ("KEYSTEAD_FIPS_REQUIRE_MODUL", "true", "did you mean KEYSTEAD_FIPS_REQUIRE_MODULE?"),
+        ("KEYSTEAD_FIPS_REFUSE_UNAPPROVED", "maybe", "KEYSTEAD_FIPS_*"),
+    ],
+)
+def test_a_mistake_in_a_variable_stops_the_command(name, value, cause):
+    command = [binary(), "dev", "--ephemeral", "--listen=127.0.0.1:0"]
+    how = {"capture_output": True, "text": True, "timeout": 30}
+    done = subprocess.run(command, env=clean_environment(**{name: value}), check=False, **how)
+    assert done.returncode == 1 and cause in done.stderr

@@ -14,7 +14,7 @@ from sealing import NO_FILE, PASSPHRASE, initialise, start_sealed, unformed, uns
 from upgrade_runs import Load, replace, run
 
 BOTH_WAYS = pytest.mark.parametrize(
-    ("first", "second"), itertools.permutations([ORDINARY, FIPS]), ids=["to FIPS", "from FIPS"]
+    ("first", "second"), [(ORDINARY, FIPS), (FIPS, ORDINARY)], ids=["to FIPS", "from FIPS"]
 )
 
 

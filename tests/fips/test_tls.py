@@ -8,7 +8,7 @@ from sealing import unformed
 
 APPROVED = [
     "-tls1_3 -ciphersuites TLS_AES_256_GCM_SHA384 -groups P-256",
-    "-tls1_3 -ciphersuites TLS_AES_128_GCM_SHA256 -groups X25519:P-384",
+    "-tls1_3 -ciphersuites TLS_AES_128_GCM_SHA256 -groups X25519:P-256",
     "-tls1_2 -cipher ECDHE+AESGCM",
 ]
 OTHERS = [

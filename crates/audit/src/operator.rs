@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use keystead_crypto::fips::Watch;
 use keystead_types::{AccountId, UnixMillis};
 
 use crate::event::ADMIN_SOURCE;
@@ -61,6 +62,7 @@ impl Operator {
             request_id: Some(AsText(id)),
             request_parameters: Some(Parameters::new()),
             read_only: Some(false),
+            fips_watch: Watch::current(),
             ..Event::new(ADMIN_SOURCE, operation, id, time, address)
         }
     }

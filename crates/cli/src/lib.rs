@@ -43,6 +43,7 @@ mod withdraw;
 mod xks;
 
 use std::io::Write;
+use std::pin::pin;
 use std::process::ExitCode;
 
 use anyhow::Context;
@@ -51,6 +52,7 @@ use keystead_aws_client::ServiceError;
 use keystead_config::{FipsSettings, outbound_proxy_from_env, redact};
 use keystead_crypto::fips;
 use keystead_net::outbound::OutboundProxy;
+use keystead_region::watched::watched;
 use keystead_server::build_info;
 use rustix::fs::Mode;
 use tokio::runtime::Builder;
@@ -194,6 +196,8 @@ pub fn run(commit: &'static str) -> ExitCode {
             FipsSettings::from_env()?.enforce()?;
             OutboundProxy::set_current(outbound_proxy_from_env()?);
         }
+        // For the commands that open seals in this process, and write an audit record.
+        let watch = || Some(fips::Watch::default());
         match arguments.command {
             Command::Explain(arguments) => {
                 let allowed = explain::explain(arguments).await?;
@@ -204,12 +208,12 @@ pub fn run(commit: &'static str) -> ExitCode {
             Command::Xks(arguments) => xks::run(arguments, VERSION).await,
             Command::Kubernetes(command) => kubernetes::run(command).await,
             Command::Config(command) => config_check::run(command),
-            Command::Cluster(command) => cluster::run(command).await,
+            Command::Cluster(command) => watched(watch(), pin!(cluster::run(command))).await,
             Command::Account(command) => account::run(command).await,
             Command::Seal(command) => seal::run(command).await,
             Command::Root(command) => root_key::run(command).await,
             Command::Unseal(arguments) => seal::unseal(arguments).await,
-            Command::Backup(command) => backup::run(command).await,
+            Command::Backup(command) => watched(watch(), pin!(backup::run(command))).await,
             Command::BreakGlass(command) => break_glass::run(command).await,
             Command::Region(command) => region::run(command).await,
             Command::Service(command) => service::run(command).await,

@@ -1,9 +1,9 @@
 //! The `[fips]` section. It applies to the whole process.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use keystead_crypto::fips;
 
-use super::read::{SettingsReader, env_var};
+use super::read::{SettingsReader, env_var, misspelt_env_vars};
 use super::settings::SETTINGS;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,8 +15,15 @@ pub struct FipsSettings {
 impl FipsSettings {
     /// Reads the environment variables, for commands that have no configuration file.
     pub fn from_env() -> Result<Self> {
-        let own = SETTINGS.iter().filter(|(section, ..)| *section == "fips");
-        Self::read(&SettingsReader::new("", &own.copied().collect::<Vec<_>>(), &[], env_var)?)
+        let own: Vec<_> =
+            SETTINGS.iter().copied().filter(|(section, ..)| *section == "fips").collect();
+        // A warning could go unnoticed, and the protection would be off.
+        let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        if let Some((name, known)) = misspelt_env_vars(&own, names).first() {
+            bail!("{name} is not a setting; did you mean {known}?");
+        }
+        Self::read(&SettingsReader::new("", &own, &[], env_var)?)
+            .context("read the variables KEYSTEAD_FIPS_*")
     }
 
     pub(crate) fn read(read: &SettingsReader) -> Result<Self> {

@@ -140,7 +140,7 @@ where
                 operation.check(&call, input)?;
                 request_steps::check_keys(&call, &O::RULES).await?;
                 operation.check_key_supports(&call, input)?;
-                request_steps::check_fips(&call, operation.fips_service(&call), event)?;
+                request_steps::check_fips(&call, operation.fips_service(&call), dry_run, event)?;
                 request_steps::stop_if_dry_run(dry_run && !executes_in_dry_run)?;
                 if !O::READ_ONLY {
                     request_steps::prepare_change_record(&mut call, unsafe_use, event);

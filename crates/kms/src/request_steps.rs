@@ -210,13 +210,14 @@ async fn wait_for_peer_sync(call: &Call<'_>, rules: &Rules) -> Result<(), Failur
 }
 
 /// Refuses a request for an unapproved service before it runs, if the node has that setting. The
-/// ordinary build has no indicator, so it notes the service here for `keystead report`.
+/// ordinary build and a dry run have no indicator, so they note the service here for the report.
 pub(crate) fn check_fips(
     call: &Call<'_>,
     service: Option<Service>,
+    dry_run: bool,
     event: &mut Event,
 ) -> Result<(), Error> {
-    if fips::IS_BUILD && !fips::refuses_unapproved() {
+    if fips::IS_BUILD && !fips::refuses_unapproved() && !dry_run {
         return Ok(());
     }
     let services = service.into_iter().chain(call.recipient.map(|_| Service::RsaOaep));

@@ -76,6 +76,10 @@ fn describe_node() {
         "keystead_fips_module",
         "1 in the FIPS build, else 0; the labels are the cryptographic module and its version."
     );
+    describe_gauge!(
+        "keystead_fips_refuses_unapproved",
+        "1 if the node has `fips.refuse_unapproved`, else 0."
+    );
     describe_gauge!("keystead_ready", "1 if the node passed its last check of readiness, else 0.");
     describe_gauge!("keystead_sealed", "1 while the node waits to be unsealed, else 0.");
     describe_gauge!("keystead_keys", "Keys of all accounts, in any state.");

@@ -17,6 +17,7 @@ pub(crate) fn refresh(readiness: &Readiness) {
     let (module, version) = (fips::MODULE_NAME, fips::module_version());
     gauge!("keystead_fips_module", "module" => module, "version" => version)
         .set(u8::from(fips::IS_BUILD));
+    gauge!("keystead_fips_refuses_unapproved").set(u8::from(fips::refuses_unapproved()));
     let is_sealed = matches!(readiness.not_started_reason(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
     gauge!("keystead_request_memory_bytes").set(budget::CLIENT_BUDGET.used_bytes() as f64);

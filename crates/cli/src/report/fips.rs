@@ -70,6 +70,10 @@ impl FipsFindings {
         }
     }
 
+    pub(super) fn is_incomplete(&self) -> bool {
+        !self.problems.is_empty()
+    }
+
     pub(super) fn as_json(&self) -> Value {
         let Self { keys, seals, callers, problems } = self;
         json!({ "Keys": keys, "Seals": seals, "Callers": callers, "CallersIncomplete": problems })

@@ -2,7 +2,7 @@
 
 mod fips;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
@@ -23,7 +23,7 @@ pub struct ReportArguments {
     /// Minimum age of an old access key, in days, such as 90d.
     #[arg(long, value_name = "AGE", default_value = "90d", value_parser = parse_days_as_ms)]
     older_than: u64,
-    /// Also list the keys, seals and callers that fips.refuse_unapproved affects; the FIPS build always does.
+    /// Also list the keys, seals and callers that fips.refuse_unapproved affects, and fail if callers may be missing.
     #[arg(long)]
     fips: bool,
     #[command(flatten)]
@@ -61,6 +61,10 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         .iter()
         .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
         .collect();
+    let outcome = match fips.as_ref().is_some_and(FipsFindings::is_incomplete) && arguments.fips {
+        true => Err(anyhow!("the list of callers may be incomplete")),
+        false => Ok(()),
+    };
     if arguments.output.is_json() {
         let mut answer = json!({
             "OpenKeys": open,
@@ -74,7 +78,8 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
         if let Some(fips) = &fips {
             answer["Fips"] = fips.as_json();
         }
-        return output::print_object(true, &answer);
+        output::print_object(true, &answer)?;
+        return outcome;
     }
     let days = arguments.older_than / DAY_MS;
     let access_keys = ["AccessKeyId", "Owner", "AgeDays", "Status"];
@@ -95,7 +100,7 @@ pub async fn run(arguments: ReportArguments) -> Result<()> {
             print_section(title, columns, rows)?;
         }
     }
-    fips.as_ref().map_or(Ok(()), FipsFindings::print)
+    fips.as_ref().map_or(Ok(()), FipsFindings::print).and(outcome)
 }
 
 fn jwks_alias_row(alias: &proto::PublishingAlias) -> Value {

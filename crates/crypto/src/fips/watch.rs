@@ -21,6 +21,11 @@ thread_local! {
 pub struct Watch(Arc<AtomicU32>);
 
 impl Watch {
+    /// Returns the watch under which this thread runs.
+    pub fn current() -> Option<Self> {
+        CURRENT.with_borrow(Clone::clone)
+    }
+
     /// Runs `work`, and watches the calls that it makes on this thread.
     pub fn run<T>(&self, work: impl FnOnce() -> T) -> T {
         struct Restore(Option<Watch>);
@@ -45,7 +50,7 @@ impl Watch {
 
 /// Returns `work` for another thread, where the watch of this thread then follows it.
 pub fn carry<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
-    let current = CURRENT.with_borrow(Clone::clone);
+    let current = Watch::current();
     move || match current {
         Some(watch) => watch.run(work),
         None => work(),

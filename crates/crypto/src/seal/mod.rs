@@ -142,12 +142,19 @@ pub enum SealError {
     WrongPassphrase(String),
     #[error("a passphrase must have at least {0} characters")]
     WeakPassphrase(usize),
-    #[error("{0}. A new passphrase seal is approved; an old seal opens while the setting is false")]
-    NotApproved(#[from] NotApproved),
+    #[error("{0}. Use a new passphrase seal, or start the node with that setting false")]
+    NotApproved(NotApproved),
     #[error(transparent)]
     Share(#[from] shares::ShareError),
     #[error(transparent)]
     Crypto(#[from] CryptoError),
+}
+
+// Not with `#[from]`: the cause would be printed twice.
+impl From<NotApproved> for SealError {
+    fn from(refusal: NotApproved) -> Self {
+        Self::NotApproved(refusal)
+    }
 }
 
 /// An open seal: its key is in memory, so it can wrap and unwrap the root key.

@@ -27,6 +27,8 @@ const MAX_MEMORY_KIB: u32 = 4 * 1024 * 1024;
 const MAX_PASSES: u32 = 1000;
 const MAX_ITERATIONS: u32 = 20_000_000;
 const SALT_LEN: usize = 16;
+/// The FIPS module approves PBKDF2 for a passphrase of so many bytes.
+const MIN_PBKDF2_LEN: usize = 14;
 
 #[derive(Clone, Copy)]
 enum Derivation {
@@ -41,21 +43,24 @@ enum Derivation {
     },
 }
 
-/// Creates a seal from a passphrase: with PBKDF2 where FIPS 140 matters, and else with Argon2id,
-/// which resists guessing better. Takes some tenths of a second.
+/// Creates the seal of a new cluster from a passphrase. Takes some tenths of a second.
 pub fn create(passphrase: &str) -> Result<Seal, SealError> {
-    create_with(
-        if fips::IS_BUILD || fips::refuses_unapproved() { PBKDF2 } else { ARGON2ID },
-        passphrase,
-    )
+    create_beside(&[], passphrase)
+}
+
+/// Creates a seal with PBKDF2 if this node or one of the `existing` seals shows that FIPS 140
+/// matters. Else it uses Argon2id, which resists guessing better.
+pub fn create_beside(existing: &[WrappedRootKey], passphrase: &str) -> Result<Seal, SealError> {
+    let has_pbkdf2 = existing.iter().any(|root| uses_pbkdf2(&root.seal_id, &root.parameters));
+    let needs_approval = fips::IS_BUILD || fips::refuses_unapproved() || has_pbkdf2;
+    create_with(if needs_approval { PBKDF2 } else { ARGON2ID }, passphrase)
 }
 
 fn create_with(derivation: Derivation, passphrase: &str) -> Result<Seal, SealError> {
     let composed = to_nfc(passphrase);
-    // The FIPS module approves PBKDF2 from 14 bytes.
     let (least, counted) = match derivation {
         Derivation::Argon2id { .. } => (12, passphrase),
-        Derivation::Pbkdf2 { .. } => (14, composed.as_str()),
+        Derivation::Pbkdf2 { .. } => (MIN_PBKDF2_LEN, composed.as_str()),
     };
     if counted.chars().count() < least {
         return Err(SealError::WeakPassphrase(least));
@@ -72,7 +77,10 @@ pub fn open(passphrase: &str, sealed: &WrappedRootKey) -> Result<Seal, SealError
     let composed = to_nfc(passphrase);
     // Also try the passphrase as typed, because seals of the first release did not normalise it.
     let typed = (*composed != *passphrase).then_some(passphrase);
-    for text in std::iter::once(composed.as_str()).chain(typed) {
+    let can_fit = |text: &&str| {
+        matches!(derivation, Derivation::Argon2id { .. }) || text.len() >= MIN_PBKDF2_LEN
+    };
+    for text in std::iter::once(composed.as_str()).chain(typed).filter(can_fit) {
         let key = derivation.derive_key(text, salt)?;
         let seal = Seal::new(SealKind::Passphrase, sealed.parameters.clone(), key)?;
         if seal.matches(sealed) {

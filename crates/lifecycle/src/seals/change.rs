@@ -37,6 +37,8 @@ pub struct SealStatus {
     /// For a share-based seal: how many shares are needed to unseal, and how many exist.
     pub threshold_and_count: Option<(u8, u8)>,
     pub opens_automatically: bool,
+    /// Whether `fips.refuse_unapproved` keeps this node from opening it.
+    pub is_refused: bool,
 }
 
 /// Wraps the root key with an additional seal. If `prepared` is given, a share-based seal waits
@@ -49,7 +51,10 @@ pub async fn add_seal(
 ) -> Result<CreatedSeal, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
-    let made = tokio::task::spawn_blocking(fips::carry(move || create_seal(new, &automatic))).await;
+    let roots = server.view().wrapped_root_keys().to_vec();
+    let made =
+        tokio::task::spawn_blocking(fips::carry(move || create_seal(new, &roots, &automatic)))
+            .await;
     let (seal, shares) = made??;
     if server.view().wrapped_root_keys().iter().any(|root| seal.matches(root)) {
         return Err(SealChangeError::SealExists(seal.id().to_owned()));
@@ -148,6 +153,7 @@ pub fn seal_statuses(roots: &[WrappedRootKey], automatic: &AutomaticSeals) -> Ve
             _ => None,
         },
         opens_automatically: open_seals.iter().any(|seal| seal.matches(root)),
+        is_refused: fips::refuses_unapproved() && root.unapproved_service().is_some(),
     };
     roots.iter().map(state).collect()
 }
@@ -162,6 +168,11 @@ pub fn seal_setup_warnings(seals: &[SealStatus]) -> Vec<&'static str> {
     if seals.len() < 2 {
         warnings.push("there is one seal: whoever loses it loses every key; add another one");
     }
+    if seals.iter().any(|seal| seal.is_refused) {
+        warnings.push(
+            "fips.refuse_unapproved refuses some of these seals; `keystead report` lists them",
+        );
+    }
     if seals.iter().all(|seal| SealKind::from_seal_id(&seal.id) == Some(SealKind::Kms)) {
         warnings.push("no seal opens without another KMS; add one that does");
     }
@@ -171,10 +182,14 @@ pub fn seal_setup_warnings(seals: &[SealStatus]) -> Vec<&'static str> {
     warnings
 }
 
-fn create_seal(new: NewSeal, automatic: &AutomaticSeals) -> Result<(Seal, Vec<Share>), SealError> {
+fn create_seal(
+    new: NewSeal,
+    roots: &[WrappedRootKey],
+    automatic: &AutomaticSeals,
+) -> Result<(Seal, Vec<Share>), SealError> {
     match new {
         NewSeal::File(path) => Ok((file::open_for_new_seal(&path)?, Vec::new())),
-        NewSeal::Passphrase(text) => Ok((passphrase::create(&text)?, Vec::new())),
+        NewSeal::Passphrase(text) => Ok((passphrase::create_beside(roots, &text)?, Vec::new())),
         NewSeal::External(kind) => Ok((automatic.create_seal(kind)?, Vec::new())),
         NewSeal::Shares(needed, count) => shares::create(needed, count),
     }

@@ -170,6 +170,9 @@ fn choose_next_seals(
     for root in roots.iter().filter(|root| !seals.iter().any(|seal| seal.matches(root))) {
         let id = &root.seal_id;
         let remedy = match SealKind::from_seal_id(id) {
+            Some(SealKind::Shares) if fips::refuses_unapproved() => {
+                "new shares need a node on which fips.refuse_unapproved is false: use one"
+            }
             Some(SealKind::Shares) if scheme.is_none() => {
                 let before = ShareScheme::parse(root)?;
                 scheme = Some((before.threshold, before.count));
@@ -187,7 +190,7 @@ fn choose_next_seals(
         return Err(SealChangeError::NeedsManualSeal { id: id.clone(), remedy });
     }
     if let Some(text) = text {
-        seals.push(passphrase::create(&text)?);
+        seals.push(passphrase::create_beside(roots, &text)?);
     }
     let Some((needed, count)) = scheme else {
         return Ok(NextSeals { seals, shares: Vec::new(), unopened_seal_ids, open_errors });

@@ -39,6 +39,8 @@ impl FailedAttempts {
 pub enum SecretError {
     #[error("this is no share, and no seal of the cluster is opened by a passphrase")]
     NoPassphraseSeal,
+    #[error("wrong passphrase for the approved seals; {0} was not tried: {1}")]
+    NotAllTried(String, SealError),
     /// The secret is wrong.
     #[error(transparent)]
     Seal(#[from] SealError),
@@ -149,8 +151,11 @@ fn open_with_passphrase(
                     Some(seal),
                 ));
             }
-            // A seal that was tried says more than one that was refused.
-            Err(SealError::NotApproved(_)) if matches!(failure, SecretError::Seal(_)) => {}
+            Err(refusal @ SealError::NotApproved(_))
+                if matches!(failure, SecretError::Seal(SealError::WrongPassphrase(_))) =>
+            {
+                return Err(SecretError::NotAllTried(root.seal_id.clone(), refusal));
+            }
             Err(error) => failure = error.into(),
         }
     }
