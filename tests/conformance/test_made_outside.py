@@ -161,8 +161,9 @@ class TestSignatures:
         other = outside_key(spec, maker, 1)
 
         def check(signature, text):
-            # One of a text is one of its digest, but with Ed25519.
-            types = set(MESSAGES[algorithm]) & {"RAW", "DIGEST"}
+            # One of a text is one of its digest. Ed25519ph hashes a DIGEST again, but no PRE_HASH.
+            digest = "PRE_HASH" if "PRE_HASH" in MESSAGES[algorithm] else "DIGEST"
+            types = set(MESSAGES[algorithm]) & {"RAW", digest}
             for way, message_type in ((w, t) for w in ways(spec, private) for t in types):
                 how = {"algorithm": algorithm, "message_type": message_type, "proof": signature}
                 how["message"] = given(algorithm, message_type, text)
