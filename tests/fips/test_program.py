@@ -90,3 +90,5 @@ def test_the_packages_have_this_program_under_their_own_name(tmp_path):
     for folder in "usr/bin", "usr/local/bin":
         assert (tmp_path / folder / "keystead").read_bytes() == FIPS.read_bytes()
     assert "aws-lc-sys" not in crates()
+    notices = (tmp_path / "usr/share/doc/keystead/third-party-notices").read_text()
+    assert "developed by the OpenSSL Project" in notices
