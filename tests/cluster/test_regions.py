@@ -45,18 +45,16 @@ class TestTogether:
         here.update_primary_region(KeyId=key, PrimaryRegion=OTHER_REGION)
         for kms in (here, there):
             await_state(kms, key, "Enabled")
-        trails = ["".join(node.output() for node in cluster.nodes) for cluster in both.clusters]
-        events = [
-            [
-                event["eventName"]
-                for line in trail.splitlines()
-                if line.startswith('{"eventVersion"') and key in line
-                for event in [json.loads(line)]
-            ]
-            for trail in trails
-        ]
-        assert {"ReplicateKey", "UpdatePrimaryRegion"} <= set(events[0])
-        assert {"CreateKey", "UpdatePrimaryRegion", "SynchronizeMultiRegionKey"} <= set(events[1])
+
+        def events(cluster):
+            lines = "".join(node.output() for node in cluster.nodes).splitlines()
+            records = (line for line in lines if line.startswith('{"eventVersion"') and key in line)
+            return {json.loads(record)["eventName"] for record in records}
+
+        assert {"ReplicateKey", "UpdatePrimaryRegion"} <= events(both.here)
+        # No request waits for these records, so they can follow the state a moment later.
+        expected = {"CreateKey", "UpdatePrimaryRegion", "SynchronizeMultiRegionKey"}
+        eventually(lambda: expected <= events(both.there), WITHIN, lambda: events(both.there))
 
 
 class TestStrangers:
