@@ -99,8 +99,8 @@ impl Service {
         )
     }
 
-    /// Whether the module's indicator speaks of this service. For the others, the counter rises all
-    /// the same, because they call the module's hash functions.
+    /// Whether the module has an indicator for this service. A service without one still raises the
+    /// counter, because it calls the module's hash functions.
     pub(super) fn has_indicator(self) -> bool {
         !matches!(self, Self::MlKemGeneration | Self::RsaOaep)
     }

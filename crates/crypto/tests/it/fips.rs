@@ -25,7 +25,7 @@ fn the_indicator_agrees_on_the_generation_of_keys() {
 }
 
 #[test]
-fn no_inner_call_raises_the_indicator_for_an_unapproved_service() {
+fn an_approved_inner_call_hides_no_unapproved_service() {
     use {MessageType::*, SigningAlgorithm::*};
     for (spec, algorithm, message_type, service) in [
         (KeySpec::Rsa2048, RsassaPssSha256, Digest, Service::RsaDigest),
