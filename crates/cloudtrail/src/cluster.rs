@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
+use keystead_audit_api::{Filter, Followed, Request, Search, Searched, Status};
 use keystead_audit_store::{Page, Position, Query};
 use keystead_raft::MemberStatus;
 use keystead_types::{AccountId, NodeId};
 use serde::Serialize;
 
-use crate::filter::Filter;
+use crate::filter;
 use crate::keys::{self, text};
 use crate::member::{Answer, Question, Reader};
-use crate::messages::{Followed, Request, Search, Searched, Status};
 use crate::service::CloudTrail;
 
 /// More than a member waits and reads for one response.
@@ -42,7 +42,7 @@ impl CloudTrail {
             let reader = if account.is_some() { Reader::Account } else { Reader::Operator };
             match request {
                 Request::Search(Search { filter, since, until, oldest_first, after, limit }) => {
-                    let conditions = restrict(filter)?.conditions(Some(&self.region.view()));
+                    let conditions = filter::conditions(&restrict(filter)?, &self.region.view());
                     let limit = limit.min(MAX_LIMIT);
                     let query = Query { conditions, since, until, oldest_first, after, limit };
                     to_json(&self.search(query, reader).await)
@@ -125,7 +125,7 @@ impl CloudTrail {
         positions: Option<BTreeMap<String, Position>>,
         reader: Reader,
     ) -> Followed {
-        let conditions = filter.conditions(Some(&self.region.view()));
+        let conditions = filter::conditions(filter, &self.region.view());
         let positions = positions.unwrap_or_default();
         let question = |one: &MemberStatus| {
             Question::Follow(

@@ -10,12 +10,9 @@ mod delivery;
 mod filter;
 mod keys;
 mod member;
-pub mod messages;
 mod release;
 mod service;
 mod upkeep;
 
-pub use api::{TARGET_PREFIX, operation_of_target};
-pub use filter::Filter;
-pub use messages::SEARCH_OPERATION;
+pub use api::operation_of_target;
 pub use service::{CloudTrail, DeliveryOptions};

@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use futures::future::BoxFuture;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto;
+use keystead_audit_api::{Request, Search, Searched};
 use keystead_aws_client::{Client, error_code};
-use keystead_cloudtrail::messages::{Request, Search, Searched};
 use keystead_review_api::{self as api, Operation};
 use serde_json::Value;
 
@@ -124,8 +124,8 @@ impl Backend {
         };
         let target = format!(
             "{}{}",
-            keystead_cloudtrail::TARGET_PREFIX,
-            keystead_cloudtrail::SEARCH_OPERATION
+            keystead_audit_api::TARGET_PREFIX,
+            keystead_audit_api::SEARCH_OPERATION
         );
         let input = serde_json::to_value(Request::Search(search))?;
         Ok(serde_json::from_value(account.call("cloudtrail", &target, &input, None).await?)?)

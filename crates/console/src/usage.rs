@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use keystead_audit_api::{Filter, Search, Searched};
 use keystead_aws_client::now;
-use keystead_cloudtrail::Filter;
-use keystead_cloudtrail::messages::{Search, Searched};
 use keystead_review_api::PrincipalKind;
 use keystead_types::{CryptographicOperation, UnixMillis};
 use serde_json::Value;

@@ -2,8 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
-use keystead_cloudtrail::Filter;
-use keystead_cloudtrail::messages::Search;
+use keystead_audit_api::{Filter, Search};
 use keystead_config::parse_duration;
 use keystead_region::clock;
 use keystead_types::{AccountId, UnixMillis};

@@ -7,9 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 use keystead_audit::escape_invisible;
+use keystead_audit_api::{Filter, Followed, Request, SEARCH_OPERATION, Search};
 use keystead_audit_store::Record;
-use keystead_cloudtrail::messages::{Followed, Request, Search};
-use keystead_cloudtrail::{Filter, SEARCH_OPERATION};
 use keystead_region::clock;
 use keystead_types::UnixMillis;
 

@@ -8,10 +8,9 @@ use clap::Args;
 use clap::builder::Resettable;
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::AuditRequest;
+use keystead_audit_api::{Request, SEARCH_OPERATION, Search, Searched, TARGET_PREFIX};
 use keystead_audit_store::{self as store, Gap, LineSource, Query, Store};
 use keystead_aws_client::{Client, error_code};
-use keystead_cloudtrail::messages::{Request, Search, Searched};
-use keystead_cloudtrail::{SEARCH_OPERATION, TARGET_PREFIX};
 use keystead_types::UnixMillis;
 use serde::de::DeserializeOwned;
 
@@ -142,7 +141,7 @@ impl Source {
         };
         let Search { since, until, oldest_first, after, limit, .. } = *search;
         let query = Query {
-            conditions: search.filter.conditions(None),
+            conditions: search.filter.conditions(Vec::new()),
             since,
             until,
             oldest_first,

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
+use keystead_audit_api::{Filter, Search};
 use keystead_audit_store::Record;
 use keystead_aws_client::{Client, error_code};
-use keystead_cloudtrail::Filter;
-use keystead_cloudtrail::messages::Search;
 use keystead_types::CryptographicOperation;
 use serde_json::{Value, json};
 

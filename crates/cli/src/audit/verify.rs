@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use keystead_audit::escape_invisible;
+use keystead_audit_api::{Request, Status};
 use keystead_audit_store::{
     Checkpoint, Finding, FindingKind, Progress, Proof, Report, Store, Verifier,
 };
-use keystead_cloudtrail::messages::{Request, Status};
 use keystead_types::RequestId;
 use serde_json::{Value, json};
 

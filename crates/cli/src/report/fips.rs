@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use keystead_admin_api::proto::{FipsReport, UnapprovedUse};
+use keystead_audit_api::{Filter, Search};
 use keystead_audit_store::Record;
-use keystead_cloudtrail::Filter;
-use keystead_cloudtrail::messages::Search;
 use keystead_region::clock;
 use serde_json::{Value, json};
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use keystead_api::{Error, ErrorCode};
 use keystead_audit::{Event, Parameters};
+use keystead_audit_api::Searched;
 use keystead_audit_store::{Cursor, Field, Gap, Query, Record, Term};
 use keystead_region::clock;
 use keystead_region::paging::Paginator;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::member::Reader;
-use crate::messages::Searched;
 use crate::service::CloudTrail;
 use keystead_access::json_service::Fault;
 

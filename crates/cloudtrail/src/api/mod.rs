@@ -14,16 +14,15 @@ use keystead_access::json_service::{self, Fault};
 use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
 use keystead_api::messages;
 use keystead_audit::{Event, Parameters};
+use keystead_audit_api::{SEARCH_OPERATION, TARGET_PREFIX};
 use keystead_region::throttle::Class;
 use keystead_state::View;
 use keystead_types::AccountId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::messages::SEARCH_OPERATION;
 use crate::service::CloudTrail;
 
-pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";
 /// What the older SDKs put before `TARGET_PREFIX`.
 const NAMESPACE: &str = "com.amazonaws.cloudtrail.v20131101.";
 const EVENT_SOURCE: &str = "cloudtrail.amazonaws.com";

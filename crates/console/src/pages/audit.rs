@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
 
 use askama::Template;
+use keystead_audit_api::{Filter, SEARCH_OPERATION, Search};
 use keystead_aws_client::{json_string_field, now};
-use keystead_cloudtrail::messages::Search;
-use keystead_cloudtrail::{Filter, SEARCH_OPERATION};
 use keystead_review_api::{EVENT_SOURCE, GetKeyDetails};
 use serde_json::Value;
 

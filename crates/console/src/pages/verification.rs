@@ -3,9 +3,9 @@
 use std::sync::PoisonError;
 
 use anyhow::Result;
+use keystead_audit_api::{Request, Status};
 use keystead_audit_store::{Progress, Report};
 use keystead_aws_client::now;
-use keystead_cloudtrail::messages::{Request, Status};
 
 use super::visit::{Notice, Outcome, Verification, Visit};
 use crate::backend::Backend;

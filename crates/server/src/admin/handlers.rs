@@ -7,7 +7,6 @@ use futures::stream::BoxStream;
 use keystead_admin_api::proto::admin_server::Admin;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
-use keystead_cloudtrail::messages;
 use keystead_iam::declared::PlanRun;
 use keystead_raft::MembershipChange;
 use tonic::{Request, Response, Status};
@@ -497,8 +496,8 @@ impl Admin for AdminService {
         request: Request<proto::AuditRequest>,
     ) -> Result<Response<proto::AuditResponse>, Status> {
         let input = request.get_ref();
-        let asked = serde_json::from_slice::<messages::Request>(&input.json);
-        let name = asked.as_ref().map_or("Unknown", messages::Request::event_name);
+        let asked = serde_json::from_slice::<keystead_audit_api::Request>(&input.json);
+        let name = asked.as_ref().map_or("Unknown", keystead_audit_api::Request::event_name);
         let call = self.call(&request, name, &input.region);
         let call = call.with("request", String::from_utf8_lossy(&input.json));
         call.read(async {

@@ -1,0 +1,49 @@
+//! What people search for, and how that becomes the conditions of a query.
+
+use keystead_audit_store::{Field, Term};
+use keystead_crypto::fips::Service;
+use serde::{Deserialize, Serialize};
+
+/// A record matches if it fits every field that is set.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Filter {
+    pub account: Option<String>,
+    /// The id or ARN of a key, or an alias.
+    pub key: Option<String>,
+    pub principal: Option<String>,
+    /// Any of these.
+    pub operations: Vec<String>,
+    /// `Success`, `Error` or an error code.
+    pub result: Option<String>,
+    pub access_key_id: Option<String>,
+    /// An event id or a request id.
+    pub id: Option<String>,
+    /// Only requests with a service that the FIPS module does not approve.
+    pub fips_unapproved: bool,
+}
+
+impl Filter {
+    /// If `key` is an alias, it also stands for `alias_targets`: the ids of the keys that it names.
+    pub fn conditions(&self, alias_targets: Vec<String>) -> Vec<Vec<Term>> {
+        let terms = |field, values: &[String]| {
+            Vec::from_iter(values.iter().map(|v| Term(field, v.clone())))
+        };
+        let mut keys = Vec::from_iter(self.key.clone());
+        keys.extend(alias_targets);
+        let ids = [Field::EventId, Field::RequestId].map(|field| terms(field, self.id.as_slice()));
+        let services = Service::ALL.into_iter().filter(|_| self.fips_unapproved);
+        let mut conditions = vec![
+            services.map(|one| Term(Field::FipsUnapproved, one.name().to_owned())).collect(),
+            terms(Field::Resource, &keys),
+            ids.concat(),
+            terms(Field::AccessKeyId, self.access_key_id.as_slice()),
+            terms(Field::Principal, self.principal.as_slice()),
+            terms(Field::EventName, &self.operations),
+            terms(Field::Result, self.result.as_slice()),
+            terms(Field::Account, self.account.as_slice()),
+        ];
+        conditions.retain(|terms| !terms.is_empty());
+        conditions
+    }
+}

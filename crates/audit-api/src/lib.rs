@@ -1,0 +1,12 @@
+//! The messages with which clients search, follow and verify the audit trail of a cluster. The crate
+//! `cloudtrail` answers them.
+#![forbid(unsafe_code)]
+
+mod filter;
+mod messages;
+
+pub use filter::Filter;
+pub use messages::{Followed, Request, SEARCH_OPERATION, Search, Searched, Status};
+
+/// What stands before the operation in the header `x-amz-target` of CloudTrail's API.
+pub const TARGET_PREFIX: &str = "CloudTrail_20131101.";
