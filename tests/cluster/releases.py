@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 # That of the program under test.
-CLUSTER_VERSION = 10
+CLUSTER_VERSION = 11
 CACHE = pathlib.Path(os.environ.get("KEYSTEAD_CACHE", "~/.cache/keystead")).expanduser()
 
 
@@ -58,7 +58,7 @@ class Release:
 
 
 # The oldest first; scripts/build-release reads these lines.
-# The program of 0.2.0 says that it is 0.1.0.
+# The program of 0.2.0 says that it is 0.1.0, and that of 0.3.0 that it is 0.3.0-dev.
 RELEASES = [
     Release(
         version="0.1.0",
@@ -74,5 +74,13 @@ RELEASES = [
         file="keystead-0.2.0.xz",
         sha256="488ce7f40cbba88b0c8ccf4d910c5becb18347ffbd4d42eb5befae0371db4aa0",
     ),
+    Release(
+        version="0.3.0",
+        commit="afd3e0a",
+        cluster_version=10,
+        file="keystead-0.3.0.xz",
+        sha256="4f86f6b8b0c2cc09cc11ed2d25040d511f2d48621c7924fcfa23b8121ec74ece",
+    ),
 ]
-FIRST, LAST = RELEASES[0], RELEASES[-1]
+FIRST, SECOND, THIRD = RELEASES[:3]
+LAST = RELEASES[-1]

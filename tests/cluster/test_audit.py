@@ -13,11 +13,11 @@ from botocore.exceptions import ClientError
 from cluster import running
 from expect import refused
 from node import Server, eventually
-from releases import CLUSTER_VERSION, RELEASES
+from releases import CLUSTER_VERSION, SECOND
 from sealing import seal_file, unformed
 
 PATIENCE_SECONDS = 60
-[WITHOUT_SEARCH] = [release for release in RELEASES if release.commit == "74d126e"]
+WITHOUT_SEARCH = SECOND
 
 
 def request_id(reply):

@@ -12,7 +12,7 @@ import pytest
 from balancer import Balancer
 from cluster import running
 from node import eventually, harness
-from releases import FIRST, LAST
+from releases import FIRST, SECOND
 from sealing import unformed
 from test_mixed import GUEST, USER, code, credentials, key_policy, upgrade
 from test_upgrade import INSTALLED, lose_material
@@ -197,7 +197,6 @@ def test_the_operator_chooses_the_minority():
         assert secret.decrypt(second) == "OK"
 
 
-@pytest.mark.slow
 def test_a_snapshot_of_the_leader_does_not_destroy_a_diverged_state():
     with running(PURGES_SOON) as cluster:
         secret, (good, other, bad) = Secret(cluster), cluster.nodes
@@ -226,7 +225,7 @@ def test_a_cluster_that_the_releases_left_diverged_is_found_after_the_upgrade():
         for node in cluster.nodes:
             node.program = FIRST.program()
         secret, (bad, good, last) = Secret(cluster.form()), cluster.nodes
-        upgrade(bad, LAST.program())
+        upgrade(bad, SECOND.program())
         put = {"KeyId": secret.key, "PolicyName": "default", "Policy": key_policy(USER, GUEST)}
         code(good.client().put_key_policy, **put)
         assert [secret.decrypt(node) for node in (bad, good)] == ["OK", "AccessDeniedException"]

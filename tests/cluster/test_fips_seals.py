@@ -4,7 +4,7 @@ import json
 
 import pytest
 from node import eventually
-from releases import LAST
+from releases import SECOND
 from sealing import (
     NO_FILE,
     PASSPHRASE,
@@ -103,7 +103,7 @@ def test_the_report_fails_while_a_member_is_down(cluster):
 def test_pbkdf2_waits_for_members_that_could_not_open_it():
     with unformed(size=2) as cluster:
         for node in cluster.nodes:
-            node.program = LAST.program()
+            node.program = SECOND.program()
         new, _ = cluster.form().nodes
         assert new.stop() == 0
         new.program = None

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 import urllib3
-from node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment
+from node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment, eventually
 from releases import LAST, RELEASES
 from sealing import initialise, unformed
 
@@ -25,6 +25,11 @@ EXPLAINED = [
     ("explain", "--principal", PERSON, *ASKED, "--context", "aws:SourceIp=10.0.0.1", *JSON),
     ("explain", "--principal", PERSON, *ASKED, "--account", ACCOUNT, "--json"),
 ]
+PUBLISHED = "alias/well-known/jwks/files"
+SIGNING = ("--spec", "ECC_NIST_P256", "--usage", "SIGN_VERIFY")
+KEY_POLICY = {
+    "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Principal": {"AWS": ACCOUNT}}
+}
 # In this order; `{...}` stands for what an earlier command made.
 COMMANDS = [
     ("config", "check"),
@@ -99,13 +104,44 @@ ADDED_COMMANDS = {
         ("man-pages", "{pages}"),
         ("cluster", "rotate-authority"),
         ("account", "revoke-sessions", "--account", ACCOUNT, "--role", "all", "--chained"),
-    ]
+    ],
+    "0.3.0": [
+        ("key", "create", "--alias", "alias/files", *JSON),
+        ("encrypt", "{declared}", "--key", "alias/files", "--context", "a=b", "--sign"),
+        ("decrypt", "{declared}.encrypted", "--context", "a=b", "--out", "{log}", "--force"),
+        ("key", "disable", "alias/files", *JSON),
+        ("key", "enable", "alias/files", *JSON),
+        ("key", "cancel-deletion", "{key}", *JSON),
+        ("key", "get-policy", "alias/files", *JSON),
+        ("key", "put-policy", "alias/files", "{policy}", "--plan", *JSON),
+        ("key", "put-policy", "alias/files", "{policy}", *JSON),
+        ("key", "usage", "alias/files", "--since", "1h", *JSON),
+        ("key", "create", "--alias", PUBLISHED, *SIGNING, *JSON),
+        ("key", "public-key", PUBLISHED, *JSON),
+        ("key", "sign", PUBLISHED, "{declared}", *JSON),
+        ("key", "sign", PUBLISHED, "{declared}", "--out", "{signature}"),
+        ("key", "verify", PUBLISHED, "{declared}", "--signature", "{signature}", *JSON),
+        ("key", "withdraw", "--key-id", "{last_key}", *JSON),
+        ("audit", "search", "--operation", "CreateKey", "--limit", "1", *JSON),
+        ("audit", "export", "--key-id", "alias/files", "--format", "cloudtrail"),
+        ("audit", "export", "--since", "1h", "--format", "csv"),
+        ("audit", "key"),
+        ("audit", "checkpoints"),
+        ("audit", "prove", "{event}"),
+        ("audit", "verify", *JSON),
+        ("backup", "create", "--local", "{backup}.local"),
+        ("backup", "compare", "{backup}", "{backup}.local", *JSON),
+        ("report", "--fips", *JSON),
+        ("bench", "--seconds", "1", "--rate", "10", "--connections", "1", *JSON),
+        ("cluster", "repair"),
+    ],
 }
 # On the port for clients.
 ADDED_ROUTES = {"0.2.0": [f"{ACCOUNT}/.well-known/jwks.json"]}
-WITHOUT_CONFIGURATION = ("key", "token", "completions", "man-pages")
+WITHOUT_CONFIGURATION = ("key", "token", "completions", "man-pages", "encrypt", "decrypt", "bench")
+OF_OPERATORS = {"erasure-status", "withdraw"}
 # A user without a policy is denied, a node that runs has its data folder in use, no other Region
-# is connected, and nothing is at the root of the port for operations.
+# is connected, no state has diverged, and nothing is at the root of the port for operations.
 REFUSED = {
     *EXPLAINED,
     ("cluster", "transfer-leader"),
@@ -114,6 +150,7 @@ REFUSED = {
     ("backup", "restore", "{backup}", "--yes"),
     ("cluster", "recover", "--yes"),
     ("region", "fail-over", "eu-west-1", "--yes", *JSON),
+    ("cluster", "repair"),
     "",
 }
 # Each setting that a file or a variable can say, where it says something else than nothing.
@@ -168,7 +205,29 @@ ADDED_SETTINGS = {
         "otlp.interval": "10s",
         "otlp.trace_one_in": "5",
         "attestation.ca_file": "{folder}/operators.pem",
-    }
+    },
+    "0.3.0": {
+        "listen.dual_stack": "true",
+        "cluster.create_on_request": "true",
+        "outbound.proxy": "http://localhost:3128",
+        "outbound.no_proxy": "example.com",
+        "security.require_token_proof": "true",
+        "security.require_publish_permission": "true",
+        "fips.require_module": "false",
+        "fips.refuse_unapproved": "true",
+        "audit.directory": "{folder}/trail",
+        "audit.max_size": "70%",
+        "audit.when_full": "stop",
+        "audit.keep_for": "30d",
+        "audit.keep_changes_for": "365d",
+        "audit.sync_before_reply": "true",
+        "audit.rotate_at": "100MiB",
+        "audit.rotate_keep": "5",
+        "audit.deliver_to": "s3://audit/prefix",
+        "audit.deliver_every": "1m",
+        "audit.s3_region": "us-east-1",
+        "audit.s3_endpoint": "https://localhost:9000",
+    },
 }
 # Lists of tables, which have no variables.
 ADDED_TABLES = {
@@ -190,7 +249,15 @@ ADDED_TABLES = {
         [[oidc.issuer]]
         url = "https://idp.example.com"
         token_file = "{{folder}}/headers"
-    """
+    """,
+    "0.3.0": """
+        [[hsm]]
+        cluster_id = "cluster-bbbbbbbbbbb"
+        accounts = "*"
+        module = "{program}"
+        token = "other"
+        user = "kmsuser"
+    """,
 }
 
 pytestmark = [
@@ -245,6 +312,10 @@ def metrics(text):
     return found
 
 
+def await_anchor(node):
+    eventually(lambda: node.run("audit", "checkpoints").returncode == 0, 30, node.last_words)
+
+
 def uses(program, release):
     """What comes of each command and route of a release: its status, and what is in the output."""
     with unformed(size=1) as cluster:
@@ -260,12 +331,16 @@ def uses(program, release):
         caller = node.exports | {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
         made, piped, said = {"declared": declared, "backup": backup}, "text", {}
         made |= {"pages": cluster.folder / "pages", "log": cluster.folder / "empty.log"}
+        made |= {"policy": cluster.folder / "policy.json", "signature": cluster.folder / "sig"}
         made["log"].touch()
+        made["policy"].write_text(json.dumps(KEY_POLICY))
         for command in itertools.chain(COMMANDS, *until(release, ADDED_COMMANDS)):
             words = [word.format(**made) for word in command]
             # Keys are used as any client uses them.
-            calls = command[0] in WITHOUT_CONFIGURATION and "erasure-status" not in command
+            calls = command[0] in WITHOUT_CONFIGURATION and not OF_OPERATORS & set(command)
             words += [] if calls else ["--config", node.configuration]
+            if command == ("audit", "checkpoints"):
+                await_anchor(node)
             done = subprocess.run(
                 [program, *words],
                 env=clean_environment(**caller),
@@ -280,6 +355,9 @@ def uses(program, release):
             said[command] = done.returncode, shape(found), done.stderr
             if command[:2] == ("key", "create"):
                 made.setdefault("key", found["KeyId"])
+                made["last_key"] = found["KeyId"]
+            if command[:2] == ("audit", "search"):
+                made["event"] = found["Records"][0]["eventID"]
             if command[:2] == ("key", "encrypt"):
                 piped = found["CiphertextBlob"]
         for route in ROUTES:

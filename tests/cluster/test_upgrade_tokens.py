@@ -5,7 +5,7 @@ import subprocess
 import grpc
 import pytest
 from node import binary, eventually
-from releases import LAST
+from releases import SECOND
 from sealing import unformed
 from sessions import keys_of
 
@@ -44,7 +44,7 @@ def run_rust_client(cluster, token, folder):
 def test_tokens_get_their_proof_when_all_members_know_it(tmp_path):
     with unformed(size=2) as cluster:
         for node in cluster.nodes:
-            node.program = LAST.program()
+            node.program = SECOND.program()
         first, second = cluster.form().nodes
         kms = first.client()
         key = kms.create_key()["KeyMetadata"]["KeyId"]

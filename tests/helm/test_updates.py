@@ -38,11 +38,12 @@ def test_rolling_updates(here, kind):
 
 def test_an_update_from_the_last_release(here):
     release = RELEASES[-1]
-    here.kubernetes.load("release", lambda to: images.keystead(release.program(), "0.2.0", to))
+    program = release.program()
+    here.kubernetes.load("release", lambda to: images.keystead(program, release.version, to))
     archive = f"git -c safe.directory='*' -C {ROOT} archive {release.commit} deploy"
     here.sh(f"mkdir released; {archive} | tar -x -C released")
     here.create_secrets()
-    here.write_values(image={"tag": "0.2.0"})
+    here.write_values(image={"tag": release.version})
     here.sh(f"helm install keystead released/{CHART} --values values.yaml --wait")
     here.create_account()
     here.start_client()

@@ -1,0 +1,44 @@
+"""The values of each released chart still work."""
+
+import subprocess
+
+import pytest
+import yaml
+from chart import CHART, needs_helm, render
+from node import ROOT
+
+# The first release had no chart.
+COMMITS = ["74d126e", "afd3e0a"]
+
+
+@pytest.fixture(params=COMMITS)
+def released(request):
+    file = f"{request.param}:{CHART.relative_to(ROOT)}/values.yaml"
+    done = subprocess.run(["git", "show", file], cwd=ROOT, capture_output=True, text=True)
+    if done.returncode != 0:
+        pytest.skip("this clone lacks the history that has the released charts")
+    return yaml.safe_load(done.stdout)
+
+
+def names(values):
+    for name, value in values.items():
+        yield name
+        if isinstance(value, dict):
+            yield from (f"{name}.{inner}" for inner in names(value))
+
+
+def test_every_value_still_exists(released):
+    now = yaml.safe_load((CHART / "values.yaml").read_text())
+    assert set(names(released)) - set(names(now)) == set()
+
+
+@needs_helm
+def test_an_upgrade_that_reuses_the_values_keeps_the_members_and_their_volumes(released):
+    def identity(manifests):
+        [members] = [each for each in manifests.objects if each["kind"] == "StatefulSet"]
+        spec = members["spec"]
+        kept = ("replicas", "selector", "serviceName", "volumeClaimTemplates")
+        return members["metadata"]["name"], [spec[name] for name in kept]
+
+    released["image"]["tag"] = "any"
+    assert identity(render(**released)) == identity(render())
