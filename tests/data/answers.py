@@ -5,6 +5,7 @@ import datetime
 import json
 
 import boto3
+import botocore.config
 import botocore.exceptions
 import urllib3
 
@@ -21,6 +22,8 @@ def client(service, endpoint, region, access_key):
         aws_access_key_id=access_key["AWS_ACCESS_KEY_ID"],
         aws_secret_access_key=access_key["AWS_SECRET_ACCESS_KEY"],
         aws_session_token=access_key.get("AWS_SESSION_TOKEN"),
+        # The usual one describes the machine, and would stay in the archive's audit trail.
+        config=botocore.config.Config(user_agent="archive"),
     )
 
 

@@ -16,8 +16,10 @@ import tempfile
 import time
 
 import additions
+import additions_0_3
 import answers
 from additions import MESSAGE
+from additions_0_3 import AUDITOR, FILES
 from answers import exports, policy
 from backends import TOKENS, Backends
 from botocore.exceptions import BotoCoreError, ClientError
@@ -36,6 +38,7 @@ PEER, PEER_PORT = "eu-west-1", 29480
 SERVICE = "s3.amazonaws.com"
 BACKUP = "backup.keystead"
 PACKED = ("data", "seal.key", "keystead.toml", "expected.json", BACKUP, TOKENS)
+PACKED += ("audit.json", "audit.json.d", AUDITOR, FILES)
 CONFIGURATION = """\
 region = "{region}"
 name = "node"
@@ -82,7 +85,7 @@ class World:
         self.backends = Backends(folder, REGION)
         self.backends.create_token()
         os.environ |= self.backends.environment
-        tables = self.backends.settings
+        tables = self.backends.settings | additions_0_3.issuer_settings(folder)
         self.callers["root"], self.node = start(program, folder, REGION, PORT, tables)
         self.kms, self.iam = self.client("kms"), self.client("iam")
         await_service(self.kms)
@@ -90,8 +93,17 @@ class World:
     def client(self, service, caller="root"):
         return client(service, self.callers[caller])
 
-    def run(self, *arguments):
-        return run(self.program, self.folder, *arguments)
+    def run(self, *arguments, input=None):
+        return run(self.program, self.folder, *arguments, input=input)
+
+    def stop(self):
+        self.node.terminate()
+        assert self.node.wait(30) == 0
+
+    def restart(self, **variables):
+        self.stop()
+        self.node = serve(self.program, self.folder, **variables)
+        await_service(self.kms)
 
     def ask(self, operation, caller="root", service="kms", **members):
         """Has it asked in the end, and for ever after."""
@@ -115,6 +127,7 @@ def main(program, name):
         world = World(program, pathlib.Path(folder))
         try:
             shares = change_roots(world)
+            passphrase = additions_0_3.add_pbkdf2_seal(world)
             use_kinds(world)
             shared = share(world)
             keys = use_states(world)
@@ -125,6 +138,8 @@ def main(program, name):
             give_provider(world)
             add_service(world)
             added = additions.add_all(world)
+            additions_0_3.keep_claims(world)
+            files = additions_0_3.encrypt_files(world)
             ask_of_all(world)
             await_erasure(world)
             expected = added | {
@@ -135,13 +150,16 @@ def main(program, name):
                 "shared": shared,
                 "import": awaited,
                 "shares": shares,
+                "passphrase": passphrase,
+                "files": files,
                 "answers": list(world.answered()),
+                "proofs": additions_0_3.audit(world),
                 "written": time.time(),
             }
             world.run("backup", "create", BACKUP)
         finally:
-            world.node.terminate()
-            assert world.node.wait(30) == 0
+            world.stop()
+        additions_0_3.export_trail(world)
         (world.folder / "expected.json").write_text(answers.write(expected))
         pack(world.folder, HERE / f"{name}.tar.gz")
 
@@ -156,12 +174,16 @@ def start(program, folder, region, port, tables=None):
     (folder / "keystead.toml").write_text(text.replace(f"{folder}/", ""))
     printed = run(program, folder, "cluster", "init", "--account", ACCOUNT)
     access_key = exported(printed)
-    return access_key, subprocess.Popen([program, "server"], cwd=folder, stderr=subprocess.DEVNULL)
+    return access_key, serve(program, folder)
 
 
-def run(program, folder, *arguments):
-    command = [program, *arguments]
-    return subprocess.run(command, cwd=folder, check=True, stdout=subprocess.PIPE, text=True).stdout
+def serve(program, folder, **variables):
+    command, environment = [program, "server"], os.environ | variables
+    return subprocess.Popen(command, cwd=folder, env=environment, stderr=subprocess.DEVNULL)
+
+
+def run(program, folder, *arguments, input=None):
+    return subprocess.check_output([program, *arguments], cwd=folder, input=input, text=True)
 
 
 def exported(printed):
@@ -458,8 +480,8 @@ def ask_of_all(world):
     ask_iam("get_group_policy", GroupName="clerks", PolicyName="not")
     for found in world.iam.list_policies(Scope="Local")["Policies"]:
         ask_iam("get_policy_version", PolicyArn=found["Arn"], VersionId="v1")
-    [provider] = world.iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]
-    ask_iam("get_open_id_connect_provider", OpenIDConnectProviderArn=provider["Arn"])
+    for provider in world.iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]:
+        ask_iam("get_open_id_connect_provider", OpenIDConnectProviderArn=provider["Arn"])
 
 
 def await_erasure(world):
@@ -470,7 +492,7 @@ def await_erasure(world):
 
 def pack(folder, archive):
     # RocksDB's logs tell of the machine and nothing of the data, and the reserve is empty room.
-    unwanted = {"LOG", "audit.json", "admin.lock", "admin.sock", "reserve"}
+    unwanted = {"LOG", "admin.lock", "admin.sock", "reserve"}
 
     def clean(member):
         name = pathlib.Path(member.name).name
