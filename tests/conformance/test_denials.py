@@ -19,6 +19,7 @@ from keep_alive import Connection
 from node import Node
 from people import new_user, unique_name
 from policies import allow, policy, text_of
+from shapes import OPERATIONS
 from test_authorisation import TOUCHES, each_touch
 from walk_world import Account
 
@@ -155,8 +156,16 @@ def test_entities_of_iam(own, operation):
     assert said[0] == said[1]
 
 
-def test_how_many_there_are():
-    print(f"\nfigures: {PAIRS} pairs of replies alike for each of {len(TOUCHES)} touches of keys")
+def test_the_table_has_every_member_that_names_a_key():
+    named = {
+        (operation, member)
+        for operation, shapes in OPERATIONS.items()
+        for member in shapes["members"]
+        if member.endswith("KeyId") and member != "XksKeyId"
+    }
+    tried = {(operation, touch.member) for operation, touch in TOUCHES}
+    # The key of ListAliases only filters the list.
+    assert named - tried == {("ListAliases", "KeyId")}
 
 
 # Operations, and where they lead to a key from.
