@@ -14,6 +14,7 @@ ENGINE="dockerd:docker.io docker:docker-cli docker-compose:docker-compose deboot
 # What the parts of `scripts/test all` need besides.
 # shellcheck disable=SC2034
 declare -A PROGRAMS_OF=(
+  [lint-features]="$PROGRAMS_OF_FIPS"
   [sdks]="node:nodejs npm:npm /usr/bin/aws:awscli"
   [grpc]="node:nodejs npm:npm javac:default-jdk-headless mvn:maven"
   [deploy]="curl:curl jq:jq"
