@@ -203,6 +203,31 @@ def test_ci_runs_the_extra_parts_after_a_failure_and_still_fails(clone):
     assert sorted(parts_of(done)) == sorted(os.listdir(ROOT / "scripts/parts"))
 
 
+def test_ci_fails_if_no_part_runs_a_function_that_is_not_slow(clone):
+    (clone.root / "tests/conformance/test_shared.py").write_text(SHARED)
+    pytest = f"cd tests/conformance; {PYTEST} -p share --share 1/10"
+
+    def ci(arguments):
+        clone.part("unit", f"{pytest} {arguments}")
+        return clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
+
+    done = ci("-m 'not slow'")
+    assert done.returncode == 0, done.stdout
+    assert "left out 1 of 3 test functions in Python.\n    1 that are slow\n" in done.stdout
+    done = ci("-k 'not test_always'")
+    assert done.returncode == 1
+    assert "are not slow:\n  tests/conformance/test_shared.py::test_always\n" in done.stdout
+
+
+def test_ci_does_not_miss_the_functions_of_a_skipped_part(clone):
+    (clone.root / "tests/helm").mkdir()
+    (clone.root / "tests/helm/test_shared.py").write_text(SHARED)
+    clone.part("helm", "skipped a measurement; exit 3")
+    done = clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
+    assert done.returncode == 0, done.stdout
+    assert "2 of the skipped part helm" in done.stdout
+
+
 def test_the_commit_chooses_the_sample(clone):
     clone.part("unit", 'echo "sample $KEYSTEAD_SEED $(share 1000000)"')
 
@@ -303,7 +328,7 @@ def test_a_prebuilt_rocksdb(clone):
 
 
 @pytest.mark.parametrize(
-    "version, error", [("9.9.9", "of: 0.1.0 0.2.0"), ("0.1.0", "lacks commit e3eb8a6")]
+    "version, error", [("9.9.9", "of: 0.1.0 0.2.0 0.3.0"), ("0.1.0", "lacks commit e3eb8a6")]
 )
 def test_a_release_that_cannot_be_built(clone, version, error):
     done = clone.run("scripts/build-release", version)
