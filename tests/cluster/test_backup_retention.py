@@ -160,7 +160,6 @@ def test_a_bucket_that_cannot_be_read(places, released):
     assert sorted(set(copied(node)))[0] not in found and found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("successor", ["new", "restored"])
 def test_the_backups_of_a_lost_cluster_stay(places, tmp_path, successor):
     settings = places.settings(keep=1)

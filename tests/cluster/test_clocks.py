@@ -188,7 +188,6 @@ ATTACKS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.matrix
 @pytest.mark.parametrize("attack", ATTACKS)
 @pytest.mark.parametrize("role", ["leader", "follower"])

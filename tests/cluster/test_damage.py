@@ -3,7 +3,6 @@
 import os
 import random
 
-import pytest
 from cluster import running
 from node import START_SECONDS, eventually
 from writers import check_opens, writing
@@ -83,7 +82,6 @@ def damaged(cluster, dice, rounds):
     return refused, len(written)
 
 
-@pytest.mark.slow
 def test_a_member_with_damaged_files_loses_nothing():
     with running() as cluster:
         damaged(cluster, random.Random(os.environ.get("KEYSTEAD_SEED")), ROUNDS)

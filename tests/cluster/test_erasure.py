@@ -76,7 +76,6 @@ def test_everybody_learns_when_every_node_has_erased(cluster, kms):
     assert kms.describe_key(KeyId=key)["KeyMetadata"]["KeyState"] == "PendingImport"
 
 
-@pytest.mark.slow
 def test_a_node_that_is_away_erases_when_it_is_back(cluster):
     away, *others = cluster.followers[::-1] + [cluster.await_leader()]
     kms = others[0].client()

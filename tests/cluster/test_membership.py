@@ -129,7 +129,6 @@ class TestByHand:
         before.done("cluster", "transfer-leader")
         assert cluster.await_leader() is not before
 
-    @pytest.mark.slow
     def test_who_was_removed_stays_away(self, cluster, key):
         gone = cluster.followers[0]
         cluster.await_leader().done("cluster", "remove", gone.name)

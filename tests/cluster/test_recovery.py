@@ -294,7 +294,6 @@ class TestRecovered:
         check_opens(old, recovered.written)
 
 
-@pytest.mark.slow
 def test_nothing_goes_on_beside_members_that_live(tmp_path):
     with running() as cluster:
         first, *others = cluster.nodes

@@ -74,7 +74,6 @@ class TestStrangers:
             add(both.there, both.here)
             await_state(there, key, "Enabled")
 
-    @pytest.mark.slow
     def test_one_that_was_removed_gets_nothing_more(self):
         with connected(size=1) as both:
             here, there = both.clients()

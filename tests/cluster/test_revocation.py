@@ -53,7 +53,6 @@ def test_a_disabled_key_is_used_by_nobody(cluster):
     disabled_everywhere(cluster, batch=1)
 
 
-@pytest.mark.slow
 def test_ended_sessions_are_let_in_by_nobody(cluster):
     """By the key behind them, and by their role; the other nodes know at once. They stay ended when the
     key is active again."""
@@ -87,7 +86,6 @@ def test_ended_sessions_are_let_in_by_nobody(cluster):
         ended(of_role)
 
 
-@pytest.mark.slow
 def test_under_bounded_reads_after_the_bound():
     reads = {"mode": "bounded", "bound": f"{BOUND_SECONDS * 1000:.0f}ms"}
     with running({"reads": reads}) as cluster:

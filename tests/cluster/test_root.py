@@ -26,7 +26,6 @@ def root_status(node):
 
 
 class TestDomainKey:
-    @pytest.mark.slow
     def test_is_replaced_and_everything_is_wrapped_anew(self, cluster, kms, generated):
         importlib.import_module(f"{PACKAGE}.service_pb2")
         # More than one second's work.

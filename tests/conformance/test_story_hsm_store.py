@@ -186,7 +186,6 @@ def test_a_pin_that_changed_is_tried_once(server, kms, tokens, tmp_path):
     assert decrypt(store.connect().kms, blob) == b"secret"
 
 
-@pytest.mark.slow
 def test_a_restored_cluster_destroys_no_key_of_the_original(server, kms, tokens, clock, tmp_path):
     store, backup = new_store(kms).connect(), tmp_path / "backup"
     old = store.key()["KeyId"]

@@ -353,7 +353,6 @@ class TestExpiry:
         assert key.current == waiting
         key.check_opens()
 
-    @pytest.mark.slow
     def test_at_the_instant_and_not_before(self, clock_node, clock):
         """By the node's clock, to the millisecond: the key opens what it sealed until its date, and
         not once from then on."""
