@@ -15,7 +15,7 @@ from audit_trail import add_account, exported, output, request_id, started, used
 from botocore.exceptions import ClientError
 from expect import refused
 from node import OTHER_ACCOUNT, Server, eventually, serving
-from releases import RELEASES
+from releases import FIRST, SECOND
 
 CALLS = 20
 ROTATION = {"rotate_at": "64KiB", "rotate_keep": 2}
@@ -113,8 +113,9 @@ def test_the_node_rotates_the_file_and_deletes_only_its_own(tmp_path):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("release", RELEASES, ids=str)
+@pytest.mark.parametrize("release", [FIRST, SECOND], ids=str)
 def test_rotation_keeps_the_file_of_a_release(tmp_path, release):
+    """These releases had only the plain file. Later ones also have each record in the directory."""
     server, key = used_by_release(tmp_path, release)
     written = (tmp_path / "audit.json").read_bytes()
     server.settings = {"audit": ROTATION}
