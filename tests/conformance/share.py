@@ -57,7 +57,9 @@ def rest(cells, number, of):
     common = collections.Counter(value for cell in cells for value in values(cell))
     for place in sorted(range(len(cells)), key=lambda place: (place - number) % of):
         cell = cells[place]
-        signs = {value for value in values(cell) if common[value] >= of} | {cell.originalname}
+        # Two classes of a file can have functions of the same name.
+        function = (cell.cls, cell.originalname)
+        signs = {value for value in values(cell) if common[value] >= of} | {function}
         if signs - seen or (place - number) % of == 0:
             seen |= signs
         else:

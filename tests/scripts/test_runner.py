@@ -273,6 +273,14 @@ def test_the_shares_together_have_every_test(clone):
     assert all("test_always" in share for share in shares)
 
 
+def test_a_share_has_each_of_two_functions_with_one_name(clone):
+    cell = "    @pytest.mark.matrix\n    def test_cell(self): assert True\n"
+    classes = "".join(f"class Test{name}:\n{cell}" for name in "ABC")
+    (clone.root / "twins.py").write_text(f"import pytest\n{classes}")
+    command = [*shlex.split(PYTEST), "-p", "share", "--share", "1/3", "twins.py"]
+    assert "3 passed" in clone.run(*command, PYTHONPATH="tests/conformance").stdout
+
+
 def test_the_basic_parts_install_nothing_of_the_extra_ones(clone):
     clone.lacks("dockerd", "prometheus", "javac", "node", "strace")
     done = clone.run("scripts/test")
