@@ -110,6 +110,8 @@ def test_a_key_that_never_was(cluster, key, text):
     assert done.returncode != 0 and text in done.stderr
 
 
+# It needs a build of its own, which scripts/long erasure makes.
+@pytest.mark.slow
 class TestBytes:
     """Byte by byte, in everything that the nodes have on their disks."""
 
