@@ -19,4 +19,6 @@ def test_a_suite_for_moto(machines, server):
     probe = "curl --silent --output /dev/null http://localhost:5000/moto-api/ && echo up || true"
     eventually(lambda: "up" in machine.run(probe))
     machine.write(f"{machine.folder}/test_suite.py", SUITE)
-    assert "7 passed" in machine.run("python -m pytest", KMS_ENDPOINT="http://localhost:5000")
+    # The machine shows the home folder of the host, with whatever tests lie there.
+    suite = "python -m pytest test_suite.py"
+    assert "7 passed" in machine.run(suite, KMS_ENDPOINT="http://localhost:5000")
