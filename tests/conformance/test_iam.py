@@ -131,12 +131,6 @@ def test_an_access_key_from_its_making_to_its_end(node, iam, user):
     ids = sorted([made["AccessKeyId"], second["AccessKeyId"]])
     assert [key["AccessKeyId"] for key in listed] == ids
     assert all(key.keys() == {"UserName", "AccessKeyId", "Status", "CreateDate"} for key in listed)
-    used = iam.get_access_key_last_used(AccessKeyId=made["AccessKeyId"])
-    assert used["UserName"] == user
-    last = used["AccessKeyLastUsed"]
-    assert (last["ServiceName"], last["Region"]) == ("sts", REGION)
-    unused = iam.get_access_key_last_used(AccessKeyId=second["AccessKeyId"])
-    assert unused["AccessKeyLastUsed"] == {"ServiceName": "N/A", "Region": "N/A"}
 
     named = {"UserName": user, "AccessKeyId": made["AccessKeyId"]}
     iam.update_access_key(**named, Status="Inactive")
@@ -160,6 +154,19 @@ def test_an_access_key_from_its_making_to_its_end(node, iam, user):
     ]:
         with refused("NoSuchEntity", gone):
             refuses()
+
+
+# Other nodes learn of a use only with the next report.
+@pytest.mark.one_node
+def test_an_access_key_names_the_service_of_its_last_use(node, iam, user):
+    made, second = key_of(iam, user), key_of(iam, user)
+    client(node, made, "sts").get_caller_identity()
+    used = iam.get_access_key_last_used(AccessKeyId=made["AccessKeyId"])
+    assert used["UserName"] == user
+    last = used["AccessKeyLastUsed"]
+    assert (last["ServiceName"], last["Region"]) == ("sts", REGION)
+    unused = iam.get_access_key_last_used(AccessKeyId=second["AccessKeyId"])
+    assert unused["AccessKeyLastUsed"] == {"ServiceName": "N/A", "Region": "N/A"}
 
 
 def test_without_a_name_the_caller_is_meant(node, iam):
