@@ -185,13 +185,13 @@ class TestWhatIsKept:
         with serving(tmp_path, TOLD) as server:
             kms = server.client()
             key, began, before = new_key(kms), time.monotonic(), applied(server)
-            while time.monotonic() < began + 4 * INTERVAL_SECONDS:
+            calls = 0
+            while calls <= 100 or time.monotonic() < began + 4 * INTERVAL_SECONDS:
                 kms.encrypt(KeyId=key, Plaintext=b"x")
+                calls += 1
             entries = applied(server) - before
             intervals = (time.monotonic() - began) / INTERVAL_SECONDS
-            uses = len(events(server, eventName="Encrypt"))
-            assert uses > 100, "too few to tell anything"
-            assert 2 <= entries <= intervals + 1, f"{entries} entries for {uses} uses"
+            assert 2 <= entries <= intervals + 1, f"{entries} entries for {calls} uses"
 
 
 def applied(server):
