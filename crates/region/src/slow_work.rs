@@ -9,7 +9,7 @@ use std::thread::{self, available_parallelism};
 use keystead_api::{Error, messages};
 use keystead_crypto::fips;
 use keystead_types::AccountId;
-use rustix::process::setpriority_process;
+use rustix::process::{getpriority_process, setpriority_process};
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
@@ -19,22 +19,23 @@ use crate::throttle::FairSemaphore;
 const MAX_WAITING: usize = 1000;
 /// Jobs wait beside each thread, so that it is not idle while the next request is woken.
 const JOBS_PER_THREAD: usize = 3;
-/// The nice value of background threads: the lowest priority.
-const NICENESS: i32 = 19;
+/// What background threads add to the node's nice value. Beside a busy thread of the node's
+/// priority, Linux gives them 12% of a processor. With 10 it would be less than a tenth.
+const ADDED_NICENESS: i32 = 9;
 
 /// A bounded pool of threads for slow work, with a bounded queue of waiting requests. Accounts are
 /// served in round-robin order.
 #[derive(Debug)]
 pub struct SlowWorkPool {
     permits: Arc<FairSemaphore<AccountId>>,
-    /// `None` if each job gets a thread of its own, at the lowest priority.
+    /// `None` if each job gets a thread of its own, at a lower priority.
     workers: Option<Arc<Workers>>,
 }
 
 type Job = Box<dyn FnOnce() + Send>;
 
 impl SlowWorkPool {
-    /// Uses half of the processors (at least one), at the lowest priority.
+    /// Uses half of the processors (at least one), at a lower priority.
     pub fn in_background() -> Self {
         Self { permits: FairSemaphore::new((cpu_count() / 2).max(1), MAX_WAITING), workers: None }
     }
@@ -127,7 +128,8 @@ impl fmt::Debug for Workers {
 fn run_on_low_priority_thread(job: Job) {
     let started = thread::Builder::new().name("keystead-slow".into()).spawn(move || {
         // On Linux this affects only the calling thread. On failure, the work runs anyway.
-        let _ = setpriority_process(None, NICENESS);
+        let _ = getpriority_process(None)
+            .and_then(|own| setpriority_process(None, own + ADDED_NICENESS));
         job();
     });
     if let Err(error) = started {
@@ -144,6 +146,17 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
+
+    #[tokio::test]
+    async fn background_work_gets_a_tenth_of_a_busy_processor() {
+        let niceness = || getpriority_process(None).unwrap();
+        let account = AccountId::from_number(1).unwrap();
+        let of_work = SlowWorkPool::in_background().run(account, niceness).await.unwrap();
+        // Each step of the nice value divides a thread's weight by 1.25.
+        let slowdown = 1.0 + 1.25_f64.powi(of_work - niceness());
+        assert!(slowdown <= 10.0, "{slowdown}");
+        assert!(of_work > niceness() || of_work == 19);
+    }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn rejects_work_when_the_queue_is_full() {
