@@ -87,6 +87,25 @@ def test_a_signature_lasts_as_long_as_it_says(node, user, monkeypatch):
     assert get(node, presigned(node, user, users, 600, "iam"))[0] == 200
 
 
+def test_a_retry_that_is_signed_again_takes_effect_once(node):
+    admin = new_user(node, allow("iam:CreateAccessKey"))
+    iam, names = node.client("iam"), [unique_name(), unique_name()]
+    headers = {"amz-sdk-invocation-id": unique_name()}
+
+    def create(name, seconds):
+        parameters = {"Action": "CreateAccessKey", "Version": "2010-05-08", "UserName": name}
+        url = presigned(node, admin, parameters, seconds, "iam", **headers)
+        status, text = get(node, url, **JSON, **headers)
+        assert status == 200, text
+        return json.loads(text)["CreateAccessKeyResponse"]["CreateAccessKeyResult"]["AccessKey"]
+
+    # With other parameters, the same invocation id is another request.
+    for name in names:
+        iam.create_user(UserName=name)
+        assert create(name, 60) == create(name, 61)
+        assert len(iam.list_access_keys(UserName=name)["AccessKeyMetadata"]) == 1
+
+
 def test_get_with_a_signature_in_its_header(node, user):
     new_user(node)  # For a second page.
     url = f"{node.endpoint}/?Action=ListUsers&Version=2010-05-08&PathPrefix=%2F&MaxItems=1"

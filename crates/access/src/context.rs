@@ -12,7 +12,7 @@ use keystead_crypto::{digest, random};
 use keystead_region::clock;
 use keystead_region::throttle::Connection;
 use keystead_sigv4::Rejection;
-use keystead_state::View;
+use keystead_state::{PRESIGNED_RETRY_VERSION, View};
 use keystead_telemetry::RequestTrace;
 use keystead_types::{Principal, Region, RequestId, UnixMillis};
 
@@ -20,6 +20,16 @@ use crate::batch_caller::BatchCaller;
 use crate::credentials::Credentials;
 
 const MAX_USER_AGENT_CHARS: usize = 1024;
+/// The parameters of a presigned URL that belong to its signature. A retry may be signed again.
+const SIGNATURE_PARAMETERS: [&str; 7] = [
+    "X-Amz-Algorithm",
+    "X-Amz-Credential",
+    "X-Amz-Date",
+    "X-Amz-Expires",
+    "X-Amz-Security-Token",
+    "X-Amz-Signature",
+    "X-Amz-SignedHeaders",
+];
 
 pub struct RequestContext {
     pub request_id: RequestId,
@@ -114,6 +124,7 @@ impl RequestContext {
         &self,
         principal: &Principal,
         operation: &str,
+        view: &View,
     ) -> Result<[u8; 32], Error> {
         let Some(Invocation { id, body, query }) = &self.invocation else {
             return random::bytes().map_err(|_| messages::internal());
@@ -124,7 +135,11 @@ impl RequestContext {
             identity.push(0);
         }
         identity.extend_from_slice(&digest::sha256(body));
-        identity.extend_from_slice(query.as_bytes());
+        if view.cluster_version() >= PRESIGNED_RETRY_VERSION {
+            identity.extend_from_slice(without_signature(query).as_bytes());
+        } else {
+            identity.extend_from_slice(query.as_bytes());
+        }
         Ok(digest::sha256(&identity))
     }
 
@@ -157,6 +172,13 @@ impl RequestContext {
     pub fn now(&self, view: &View) -> UnixMillis {
         self.arrived_at.max(view.clock())
     }
+}
+
+fn without_signature(query: &str) -> String {
+    let is_signature = |pair: &str| {
+        pair.split_once('=').is_some_and(|(name, _)| SIGNATURE_PARAMETERS.contains(&name))
+    };
+    query.split('&').filter(|pair| !is_signature(pair)).collect::<Vec<_>>().join("&")
 }
 
 /// Returns a request id and an event id. One call draws both, because each call has a high cost.

@@ -55,7 +55,7 @@ impl Call<'_> {
 
     /// Returns a value that this request shares with its retries and with no other request.
     pub fn idempotency_key(&self) -> Result<[u8; 32], Error> {
-        self.request.idempotency_key(&self.caller.principal, self.operation)
+        self.request.idempotency_key(&self.caller.principal, self.operation, &self.view)
     }
 
     /// Returns the key that target number `at` of the operation's `Plan` resolved to.

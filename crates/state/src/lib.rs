@@ -41,7 +41,8 @@ pub mod proto {
 
 pub use apply::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, Applied, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    IAM_CONDITIONS_VERSION, UnknownCommand, apply, required_version,
+    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, UnknownCommand, apply,
+    required_version,
 };
 pub use audit::Audit;
 pub use differences::Difference;

@@ -40,8 +40,10 @@ pub(super) fn run_change<'a, O: Change>(
         let operation = input.command(new_call(request, &request.view))?;
         let principal = &request.caller.principal;
         let author = Author { caller: &request.caller, view: &request.view };
-        let request_id =
-            request.request.idempotency_key(principal, O::OPERATION).map_err(Fault::from)?;
+        let request_id = request
+            .request
+            .idempotency_key(principal, O::OPERATION, &request.view)
+            .map_err(Fault::from)?;
         let command = author.command(request_id, operation);
         let _step = request.request.trace.child_span("commit");
         let record = ChangeRecord::new(event.clone());

@@ -38,7 +38,7 @@ use crate::view::View;
 
 pub use versions::{
     AUDIT_VERSION, AWS_POLICY_RULES_VERSION, CLUSTER_VERSION, CONCURRENT_TAGS_VERSION,
-    IAM_CONDITIONS_VERSION, required_version,
+    IAM_CONDITIONS_VERSION, PRESIGNED_RETRY_VERSION, SALVAGE_VERSION, required_version,
 };
 
 #[derive(Debug)]

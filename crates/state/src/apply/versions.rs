@@ -34,6 +34,15 @@ pub const CONCURRENT_TAGS_VERSION: u32 = 10;
 pub const IAM_CONDITIONS_VERSION: u32 = 10;
 /// From this cluster version, every member can open a passphrase seal with PBKDF2.
 const PBKDF2_VERSION: u32 = 10;
+/// From this cluster version, a leap of the clock holds work that cannot be undone.
+pub(super) const CLOCK_LEAP_VERSION: u32 = 11;
+/// From this cluster version, a `RewrapMaterials` that is rejected has changed no key.
+pub(super) const ATOMIC_REWRAP_VERSION: u32 = 11;
+/// From this cluster version, the signature in a URL is no part of a request's id. All members must
+/// compute the same id, or a retry on another member would take effect again.
+pub const PRESIGNED_RETRY_VERSION: u32 = 11;
+/// From this cluster version, an operator can add keys from another history of the cluster.
+pub const SALVAGE_VERSION: u32 = 11;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
