@@ -4,6 +4,7 @@ use keystead_crypto::envelope;
 use keystead_crypto::seal::newest_epoch;
 use keystead_types::{Incarnation, UnixMillis};
 
+use super::versions::ATOMIC_REWRAP_VERSION;
 use super::{OpResult, done, iam, parse_key_id};
 use crate::model::{Cluster, DomainKey, Key, WrappedRootKey};
 use crate::proto::{self, Reason};
@@ -125,6 +126,10 @@ pub(super) fn rotate_domain_key(
 /// Stores key material that was rewrapped under a newer domain key. Skips material that has since
 /// been deleted, or rewrapped under the same or a later domain key.
 pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMaterials) -> OpResult {
+    if next.view.cluster_version() >= ATOMIC_REWRAP_VERSION {
+        // Parse all ids before the first change: a rejected command must change nothing.
+        op.materials.iter().try_for_each(|new| parse_key_id(new.key.as_ref()).map(drop))?;
+    }
     for new in &op.materials {
         let known = next.view.domain_key(domain_key_epoch_of(&new.wrapped)).is_some();
         let Some(key) = next.key(&parse_key_id(new.key.as_ref())?).filter(|_| known) else {

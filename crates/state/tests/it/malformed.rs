@@ -390,3 +390,30 @@ fn a_key_whose_policy_row_is_missing_fails_to_load() {
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x14);
     assert!(View::from_rows(rows, replica.view.applied_index()).is_err());
 }
+
+#[test]
+fn a_rejected_rewrap_changes_no_key_from_version_11() {
+    // The header of an envelope under the second domain key.
+    let wrapped = [&[0x57, 1, 0, 0, 0, 0, 0, 2][..], &[9; 200]].concat();
+    for (version, is_changed) in [(10, true), (11, false)] {
+        let mut replica = TestNode::default();
+        replica.apply_command(&Command { version, ..command(START_MS, initialise()) });
+        replica.run(create_account(ACCOUNTS[0], ACCESS_KEYS[0]));
+        replica.run(create_key(1));
+        let domain_key = Some(proto::DomainKeyRecord { epoch: 2, ..Default::default() });
+        replica.run(Operation::RotateDomainKey(proto::RotateDomainKey { domain_key }));
+        let materials = [key_ref(1), None].map(|key| proto::RewrappedMaterial {
+            key,
+            material_id: material(1).id,
+            wrapped: wrapped.clone(),
+        });
+        let rewrap = proto::RewrapMaterials { materials: materials.into() };
+        assert_eq!(
+            replica.run(Operation::RewrapMaterials(rewrap)),
+            rejected(proto::Reason::Malformed)
+        );
+        let key = replica.view.key(&key_id(1)).unwrap();
+        let is_rewrapped = key.materials.iter().any(|material| material.wrapped[..] == wrapped[..]);
+        assert_eq!(is_rewrapped, is_changed, "version {version}");
+    }
+}
