@@ -154,6 +154,8 @@ impl<B: AsRef<[u8]>> AsRef<[u8]> for ReservedBytes<B> {
 pub(crate) struct ResponseBody {
     body: Body,
     reservation: Arc<Reservation>,
+    /// Shows the listener that the connection is not idle.
+    _open: Arc<()>,
 }
 
 impl ResponseBody {
@@ -161,12 +163,13 @@ impl ResponseBody {
     pub(crate) fn reserve_and_wrap(
         response: Response<Body>,
         reservation: Arc<Reservation>,
+        open: Arc<()>,
     ) -> Response<Self> {
         if !reservation.is_waiting() {
             let length = usize::try_from(response.body().size_hint().lower()).unwrap_or_default();
             reservation.set(RESPONSE_OVERHEAD_BYTES + length, true);
         }
-        response.map(|body| Self { body, reservation })
+        response.map(|body| Self { body, reservation, _open: open })
     }
 }
 

@@ -14,6 +14,7 @@ pub mod outbound;
 pub mod pem;
 pub mod proxies;
 pub mod read_timeout;
+pub mod slots;
 pub mod tls;
 pub mod tls_error;
 pub mod trusted_cas;

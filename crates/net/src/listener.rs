@@ -16,7 +16,7 @@ use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use rustls::ServerConnection;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 pub use tonic::body::Body;
@@ -26,9 +26,12 @@ use crate::budget::{self, Budget};
 use crate::metered::MeteredStream;
 use crate::proxies::{Proxies, ProxyOptions};
 use crate::read_timeout::{ReadTimeoutStream, RequestCounts};
+use crate::slots::{Slot, Slots};
 use crate::tls::TlsIdentity;
 
 const MAX_CONNECTIONS: usize = 10_000;
+/// The [slots](crate::slots) that strangers have on every listener.
+const STRANGER_SLOTS: usize = 256;
 /// The timeout for reading the PROXY protocol header.
 const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -91,6 +94,11 @@ pub trait Service: Send + Sync + 'static {
 #[derive(Debug, Clone, Copy)]
 pub struct CloseConnection;
 
+/// A response extension which says that a request on this connection was authenticated. Without it,
+/// a connection of clients stays a [stranger's](crate::slots).
+#[derive(Debug, Clone, Copy)]
+pub struct KnownCaller;
+
 pub type ResponseFuture = BoxFuture<'static, Response<Body>>;
 
 /// Handles the requests of one connection.
@@ -118,6 +126,7 @@ pub struct Listener {
 #[derive(Clone, Copy)]
 struct Limits {
     max_connections: usize,
+    handshake_authenticates: bool,
     window_bytes: u32,
     memory_budget: &'static Budget,
 }
@@ -126,6 +135,7 @@ struct Limits {
 struct ConnectionState {
     client_address: IpAddr,
     limits: Limits,
+    slot: Arc<Slot>,
     requests: Arc<RequestCounts>,
     /// Notified when the memory budget closes this connection to free memory.
     evicted: Arc<Notify>,
@@ -140,14 +150,15 @@ impl Listener {
         let budget = &budget::CLIENT_BUDGET;
         let limits = Limits {
             max_connections: MAX_CONNECTIONS,
+            handshake_authenticates: false,
             window_bytes: CLIENT_WINDOW_BYTES,
             memory_budget: budget,
         };
         Self::bind_with(address, tls, limits).await
     }
 
-    /// Binds an address for callers that the TLS handshake authenticates. At most `connections` are
-    /// open at a time. These connections do not count against the memory budget of clients.
+    /// Binds an address for callers that the TLS handshake authenticates. While they have `connections`
+    /// open, further ones wait. These connections do not count against the memory budget of clients.
     pub async fn bind_trusted(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
@@ -155,6 +166,7 @@ impl Listener {
     ) -> Result<Self, ListenerError> {
         let limits = Limits {
             max_connections: connections,
+            handshake_authenticates: true,
             window_bytes: TRUSTED_WINDOW_BYTES,
             memory_budget: &budget::UNLIMITED,
         };
@@ -224,7 +236,7 @@ impl Listener {
     ) -> BoxFuture<'a, GracefulShutdown> {
         Box::pin(async move {
             let acceptor = self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.server_config()));
-            let slots = Arc::new(Semaphore::new(self.limits.max_connections));
+            let slots = Slots::new(self.address, self.limits.max_connections, STRANGER_SLOTS);
             let graceful = GracefulShutdown::new();
             loop {
                 let accepted = tokio::select! {
@@ -233,12 +245,13 @@ impl Listener {
                     () = &mut stop => return graceful,
                     accepted = accept(&self.listener, &slots) => accepted,
                 };
-                let Some((stream, peer, slot)) = accepted else { continue };
+                let Some((stream, peer)) = accepted else { continue };
+                let slot = Arc::new(slots.take(peer.ip().to_canonical()));
                 let (service, acceptor) = (service.clone(), acceptor.clone());
                 let (proxies, limits) = (self.proxies.clone(), self.limits);
                 let watcher = graceful.watcher();
-                tokio::spawn(async move {
-                    let _slot = slot;
+                let own_slot = slot.clone();
+                let serving = async move {
                     let Some((stream, peer)) = read_client_address(stream, peer, &proxies).await
                     else {
                         return;
@@ -248,6 +261,7 @@ impl Listener {
                     let shared = ConnectionState {
                         client_address: peer,
                         limits,
+                        slot,
                         requests,
                         evicted: close.clone(),
                     };
@@ -259,21 +273,24 @@ impl Listener {
                         }
                         () = serve_connection(stream, shared, acceptor, service, watcher) => {}
                     }
+                };
+                // The box keeps the task from holding the large future twice.
+                let serving = Box::pin(serving);
+                tokio::spawn(async move {
+                    tokio::select! {
+                        () = own_slot.taken_away() => {}
+                        () = serving => {}
+                    }
                 });
             }
         })
     }
 }
 
-type ConnectionPermit = tokio::sync::OwnedSemaphorePermit;
-
-async fn accept(
-    listener: &TcpListener,
-    slots: &Arc<Semaphore>,
-) -> Option<(TcpStream, SocketAddr, ConnectionPermit)> {
-    let slot = slots.clone().acquire_owned().await.ok()?;
+async fn accept(listener: &TcpListener, slots: &Slots) -> Option<(TcpStream, SocketAddr)> {
+    slots.wait_for_room().await;
     match listener.accept().await {
-        Ok((stream, peer)) => Some((stream, peer, slot)),
+        Ok(accepted) => Some(accepted),
         Err(error) => {
             // Out of file descriptors, most likely: wait for some to be closed.
             tracing::warn!(%error, "cannot accept a connection");
@@ -322,6 +339,9 @@ async fn serve_connection(
     match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &acceptor)).await {
         Ok(Ok(None)) => {}
         Ok(Ok(Some(stream))) => {
+            if shared.limits.handshake_authenticates {
+                shared.slot.mark_known();
+            }
             let handler = service(peer, Some(stream.get_ref().1));
             serve_http(stream, shared, handler, watcher).await;
         }
@@ -351,7 +371,8 @@ async fn serve_http<S>(
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let ConnectionState { client_address: peer, limits, requests, evicted: close } = shared;
+    let ConnectionState { client_address: peer, limits, slot, requests, evicted: close } = shared;
+    let (overdue, open_requests) = stranger_deadline(slot.clone(), requests.clone());
     let stream =
         ReadTimeoutStream::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, requests.clone());
     let closing = Arc::new(Notify::new());
@@ -363,14 +384,17 @@ async fn serve_http<S>(
             limits.memory_budget.reservation(close.clone()),
         );
         let begun = requests.clone().begin(version);
-        let answering = handler(request);
+        let (answering, slot, open) = (handler(request), slot.clone(), open_requests.clone());
         async move {
             let mut response = answering.await;
             drop(begun);
+            if response.extensions().get::<KnownCaller>().is_some() {
+                slot.mark_known();
+            }
             if response.extensions().get::<CloseConnection>().is_some() {
                 close_after_response(&mut response, version, &closing);
             }
-            Ok::<_, Infallible>(ResponseBody::reserve_and_wrap(response, reservation))
+            Ok::<_, Infallible>(ResponseBody::reserve_and_wrap(response, reservation, open))
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -397,6 +421,7 @@ async fn serve_http<S>(
     };
     tokio::select! {
         () = closed => {}
+        () = overdue => tracing::debug!(%peer, "closed an idle connection of a stranger"),
         ended = watcher.watch(connection) => {
             if let Err(error) = ended {
                 tracing::debug!(%error, %peer, "a connection ended early");
@@ -405,11 +430,55 @@ async fn serve_http<S>(
     }
 }
 
+/// Returns a future that resolves when a stranger has been idle for `IDLE_TIMEOUT`, or for up to twice
+/// as long. HTTP/2 has no idle timeout of its own. Each request holds a clone of the token until its
+/// response has ended.
+fn stranger_deadline(
+    slot: Arc<Slot>,
+    requests: Arc<RequestCounts>,
+) -> (impl Future<Output = ()>, Arc<()>) {
+    let token = Arc::new(());
+    let holders = Arc::downgrade(&token);
+    let overdue = async move {
+        while !slot.is_known() {
+            let before = requests.started();
+            tokio::time::sleep(IDLE_TIMEOUT).await;
+            if !slot.is_known() && requests.started() == before && holders.strong_count() <= 1 {
+                return;
+            }
+        }
+        std::future::pending().await
+    };
+    (overdue, token)
+}
+
 /// Closes the connection after this response: HTTP/1 by a header, HTTP/2 after `HTTP2_CLOSE_DELAY`.
 fn close_after_response(response: &mut Response<Body>, version: Version, closing: &Notify) {
     if version < Version::HTTP_2 {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     } else {
         closing.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_idle_strangers_are_overdue() {
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        for (is_known, has_stream) in [(false, false), (false, true), (true, false)] {
+            let slot = Arc::new(Slots::new(address, 1, 1).take(address.ip()));
+            let (overdue, token) = stranger_deadline(slot.clone(), Arc::default());
+            let _stream = has_stream.then(|| token.clone());
+            if is_known {
+                slot.mark_known();
+            }
+            let is_closed = timeout(IDLE_TIMEOUT * 3, overdue).await.is_ok();
+            assert_eq!(is_closed, !is_known && !has_stream);
+        }
     }
 }

@@ -12,9 +12,11 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use keystead_net::slots::Slots;
 use keystead_telemetry::Metrics;
 use tokio::net::TcpListener;
-use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
 
 use crate::gauges;
 use crate::readiness::Readiness;
@@ -26,7 +28,10 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a scrape waits for fresh values before it uses the previous ones.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Nobody authenticates on this port, so these are all slots of strangers.
 const MAX_CONNECTIONS: usize = 512;
+/// After this time a connection takes no further request. After twice this time it is closed.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 /// The size limit of each connection's buffer. Request bodies are never read.
 const MAX_BUFFER_BYTES: usize = 64 * 1024;
 
@@ -48,16 +53,19 @@ impl MonitoringPort {
     /// Serves until dropped.
     pub fn serve(self: Arc<Self>, listener: TcpListener) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-            while let Ok(slot) = slots.clone().acquire_owned().await {
+            let address = listener.local_addr().unwrap_or_else(|_| ([0; 4], 0).into());
+            let slots = Slots::new(address, 0, MAX_CONNECTIONS);
+            loop {
                 let Ok((stream, peer)) = listener.accept().await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 };
-                let port = self.clone();
+                let (port, slot) = (self.clone(), slots.take(peer.ip().to_canonical()));
                 tokio::spawn(async move {
-                    port.serve_connection(stream, peer).await;
-                    drop(slot);
+                    tokio::select! {
+                        () = slot.taken_away() => {}
+                        () = port.serve_connection(stream, peer) => {}
+                    }
                 });
             }
         })
@@ -97,7 +105,13 @@ impl MonitoringPort {
             .header_read_timeout(Duration::from_secs(5))
             .max_buf_size(MAX_BUFFER_BYTES)
             .serve_connection(TokioIo::new(stream), service);
-        if let Err(error) = connection.await {
+        tokio::pin!(connection);
+        let mut ended = timeout(CONNECTION_LIFETIME, connection.as_mut()).await;
+        if ended.is_err() {
+            connection.as_mut().graceful_shutdown();
+            ended = timeout(CONNECTION_LIFETIME, connection).await;
+        }
+        if let Ok(Err(error)) = ended {
             tracing::debug!(%error, %peer, "an operations connection ended early");
         }
     }
@@ -114,7 +128,7 @@ impl MonitoringPort {
             },
             "/metrics" => match &self.metrics {
                 Some(metrics) => {
-                    let _ = tokio::time::timeout(REFRESH_TIMEOUT, self.clone().refresh()).await;
+                    let _ = timeout(REFRESH_TIMEOUT, self.clone().refresh()).await;
                     text_response(StatusCode::OK, metrics.render())
                 }
                 None => text_response(StatusCode::NOT_FOUND, "metrics are off\n".into()),

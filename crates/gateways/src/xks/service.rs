@@ -10,7 +10,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::body::{self, BodyError};
-use keystead_net::listener::{Body, ResponseFuture, Service};
+use keystead_net::listener::{Body, KnownCaller, ResponseFuture, Service};
 use keystead_sigv4 as sigv4;
 use keystead_xks::ErrorName::{
     AuthenticationFailedException, InvalidUriPathException, ThrottlingException,
@@ -72,7 +72,11 @@ impl Service for XksService {
                 return response;
             }
             match self.handle(request, peer).await {
-                Ok(output) => json_response(200, &output),
+                Ok(output) => {
+                    let mut response = json_response(200, &output);
+                    response.extensions_mut().insert(KnownCaller);
+                    response
+                }
                 Err(error) => json_response(error.error_name.status(), &json!(error)),
             }
         })

@@ -80,6 +80,11 @@ impl Connection {
         self.account.store(account.number(), Ordering::Relaxed);
     }
 
+    /// Whether a request on this connection has been authenticated.
+    pub fn has_account(&self) -> bool {
+        self.account.load(Ordering::Relaxed) != NO_ACCOUNT
+    }
+
     fn scheduling_key(&self) -> SchedulingKey {
         AccountId::from_number(self.account.load(Ordering::Relaxed))
             .map_or(SchedulingKey::Address(self.client_ip), SchedulingKey::Account)

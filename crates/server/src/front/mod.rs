@@ -29,7 +29,7 @@ use hyper::body::Incoming;
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::registry::Registry;
 use keystead_net::body::{self, BodyError};
-use keystead_net::listener::{CloseConnection, ResponseFuture, Service};
+use keystead_net::listener::{CloseConnection, KnownCaller, ResponseFuture, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::throttle::FairScheduler;
 use keystead_types::{AccountId, RequestId};
