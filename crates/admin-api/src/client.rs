@@ -65,12 +65,28 @@ pub enum AdminClientError {
     /// The connection failed before the response arrived.
     #[error("the node did not answer: {0}")]
     NoAnswer(String),
+    /// The change may have been made. The text says so, and what to check.
+    #[error("{0}")]
+    OutcomeUnknown(String),
     /// The request was based on state that has changed since.
     #[error("the node refused: {0}")]
     StateChanged(String),
     /// The node returned an error.
     #[error("the node refused: {0}")]
     Refused(String),
+}
+
+impl AdminClientError {
+    /// For the error of a change: without an answer, its outcome is unknown. `advice` says what to do.
+    #[must_use]
+    pub fn of_change(self, advice: &str) -> Self {
+        match self {
+            Self::NoAnswer(_) => {
+                Self::OutcomeUnknown(format!("{self}. The change may have been made. {advice}"))
+            }
+            other => other,
+        }
+    }
 }
 
 pub type ResponseStream<T> = tonic::Streaming<T>;
@@ -216,6 +232,7 @@ fn status_to_error(status: &tonic::Status) -> AdminClientError {
     // A status that the node sent has no error source. So a source means the connection failed.
     match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
+        (None, tonic::Code::Unknown) => AdminClientError::OutcomeUnknown(status.message().into()),
         (None, tonic::Code::Aborted) => AdminClientError::StateChanged(status.message().into()),
         (None, tonic::Code::Unimplemented) if status.message().is_empty() => {
             AdminClientError::Refused("its version does not have this command".into())

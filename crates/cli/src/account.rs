@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
-use keystead_region::accounts::NewAccount;
+use keystead_region::accounts::{NewAccount, lost_root_key_advice};
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::json;
 
@@ -92,7 +92,8 @@ pub async fn run(command: AccountCommand) -> Result<()> {
     match command {
         AccountCommand::Create(AccountArguments { node, account }) => {
             let request = proto::CreateAccountRequest { region, account: account.to_string() };
-            let made = node.connect().await?.api().create_account(request).await.into_message()?;
+            let made = node.connect().await?.api().create_account(request).await.into_message();
+            let made = made.map_err(|error| error.of_change(&lost_root_key_advice(account)))?;
             print_root_access_key(account, &made.access_key_id, &made.secret_access_key)
         }
         AccountCommand::Suspend(arguments) => arguments.set_suspended(true).await,

@@ -47,6 +47,9 @@ pub struct ApplyArguments {
 const MASS_DELETION_MIN: usize = 5;
 const MASS_DELETION_DIVISOR: usize = 4;
 
+const UNKNOWN_STEP_ADVICE: &str = "Apply again to go on. If an account was created and its root \
+    access key was not shown, `keystead break-glass account-root` creates another";
+
 pub async fn run(arguments: ApplyArguments) -> Result<()> {
     let state = declared::read(&arguments.file)?;
     let mut client = arguments.node.connect().await?;
@@ -111,11 +114,12 @@ impl ApplyArguments {
         let answer = client.api().apply_declared(request).await.into_message();
         let mut steps = match answer {
             Err(AdminClientError::StateChanged(_)) => return Ok(false),
-            answer => answer?,
+            answer => answer.map_err(|error| error.of_change(UNKNOWN_STEP_ADVICE))?,
         };
         let (mut taken, all) = (0, plan.steps.len());
         loop {
             let next = AdminClient::next_message(&mut steps).await;
+            let next = next.map_err(|error| error.of_change(UNKNOWN_STEP_ADVICE));
             let next = next.with_context(|| format!("{taken} of {all} steps were applied"))?;
             let Some(step) = next else { break };
             if let (Some(key), Some(shown)) = (step.created, plan.steps.get(taken)) {

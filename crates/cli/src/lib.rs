@@ -48,6 +48,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use keystead_admin_api::client::AdminClientError;
 use keystead_aws_client::ServiceError;
 use keystead_config::{FipsSettings, outbound_proxy_from_env, redact};
 use keystead_crypto::fips;
@@ -160,6 +161,8 @@ mod exit {
     pub const EXPLAIN_FAILED: u8 = 2;
     /// KMS, IAM or STS answered with an error.
     pub const REFUSED: u8 = 3;
+    /// An operator's change may have been made, or not.
+    pub const OUTCOME_UNKNOWN: u8 = 4;
 }
 
 /// The number of task polls after which a busy thread checks for I/O. With Tokio's default of 61,
@@ -282,6 +285,9 @@ fn report_error(error: &anyhow::Error, failed: u8) -> ExitCode {
         "keystead: {}",
         redact::redact_text(&format_with_causes(error))
     );
+    if let Some(AdminClientError::OutcomeUnknown(_)) = error.downcast_ref() {
+        return exit::OUTCOME_UNKNOWN.into();
+    }
     let refused = error.downcast_ref::<ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })
 }

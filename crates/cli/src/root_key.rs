@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use clap::Subcommand;
-use keystead_admin_api::client::{AdminClientError, IntoMessage};
+use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto;
 use keystead_types::UnixMillis;
 use serde_json::json;
@@ -102,12 +102,9 @@ async fn rotate(
     }
     let request = proto::RotateRootRequest { region: region.region_name(), id: next.id };
     let answer = client.root_of_trust().rotate_root(request).await.into_message();
-    if let Err(error @ AdminClientError::NoAnswer(_)) = answer {
-        bail!(
-            "{error}. The rotation may still complete: keep both the old and the new shares until \
-            `keystead seal status` shows which seals exist"
-        );
-    }
+    let advice = "Keep both the old and the new shares until `keystead seal status` shows which \
+        seals exist";
+    let answer = answer.map_err(|error| error.of_change(advice));
     for node in answer?.untold {
         eprint_line(&format!("warning: node {node} was away; it may need `keystead unseal`"));
     }

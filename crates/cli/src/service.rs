@@ -10,6 +10,9 @@ use serde_json::json;
 use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::{self, print_line};
 
+const LOST_KEY_ADVICE: &str = "If `keystead service list` shows a new access key, nobody has seen \
+    its secret: replace it with `keystead service delete-key` and `keystead service new-key`";
+
 /// `keystead service`
 #[derive(Subcommand)]
 pub enum ServiceCommand {
@@ -48,10 +51,8 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
         ServiceCommand::Add(ServiceArguments { region: at, service }) => {
             let (region, name) = (at.region_name(), service.to_string());
             let request = proto::AddServiceRequest { region, service: name };
-            print_access_key(
-                &service,
-                &at.connect().await?.api().add_service(request).await.into_message()?,
-            )
+            let made = at.connect().await?.api().add_service(request).await.into_message();
+            print_access_key(&service, &made.map_err(|error| error.of_change(LOST_KEY_ADVICE))?)
         }
         ServiceCommand::List(arguments) => list(arguments).await,
         ServiceCommand::Suspend(arguments) => set_suspended(arguments, true).await,
@@ -59,8 +60,8 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
         ServiceCommand::NewKey(ServiceArguments { region: at, service }) => {
             let (region, name) = (at.region_name(), service.to_string());
             let request = proto::CreateServiceKeyRequest { region, service: name };
-            let made = at.connect().await?.api().create_service_key(request).await;
-            print_access_key(&service, &made.into_message()?)
+            let made = at.connect().await?.api().create_service_key(request).await.into_message();
+            print_access_key(&service, &made.map_err(|error| error.of_change(LOST_KEY_ADVICE))?)
         }
         ServiceCommand::DeleteKey { service: at, access_key_id } => {
             let (region, service) = (at.region.region_name(), at.service.to_string());

@@ -66,6 +66,14 @@ pub fn ensure_account<'a>(
     })
 }
 
+/// Tells an operator what to do if the outcome of creating `account` is unknown.
+pub fn lost_root_key_advice(account: AccountId) -> String {
+    format!(
+        "If `keystead account list` shows account {account}, nobody has seen its root access key: \
+        `keystead break-glass account-root {account}` creates another"
+    )
+}
+
 /// Suspends or resumes an account. Requests from a suspended account are rejected.
 pub async fn set_suspended(
     server: &RegionServer,

@@ -6,6 +6,10 @@ use keystead_raft::{InitialiseError, NodeMetadataError, OpenError, StartError};
 use keystead_state::proto::Reason;
 use keystead_types::{AccountId, Region};
 
+/// The message of a command that may still take effect. Other errors of a proposal changed nothing.
+pub(crate) const OUTCOME_UNKNOWN: &str =
+    "The change was not acknowledged in time. It may have been made: check before you repeat it.";
+
 /// An error while starting a Region, or while running a command of the operator or the node.
 #[derive(Debug, thiserror::Error)]
 pub enum RegionError {
@@ -30,7 +34,7 @@ pub enum RegionError {
     Crypto(#[from] CryptoError),
     #[error("cannot use the data directory")]
     Io(#[from] std::io::Error),
-    /// The cluster did not acknowledge a command. The command may still take effect.
+    /// The cluster did not acknowledge a command. See [`RegionError::may_take_effect`].
     #[error(transparent)]
     Unacknowledged(#[from] keystead_api::Error),
     /// The state machine rejected a command.
@@ -47,4 +51,11 @@ pub enum RegionError {
     UserNotFound(String, AccountId),
     #[error("there is no role {0} in account {1}")]
     RoleNotFound(String, AccountId),
+}
+
+impl RegionError {
+    /// Whether the outcome is unknown: the change may have been made, or may still be made.
+    pub fn may_take_effect(&self) -> bool {
+        matches!(self, Self::Unacknowledged(error) if error.message() == Some(OUTCOME_UNKNOWN))
+    }
 }

@@ -15,7 +15,7 @@ use keystead_state::{
 use keystead_types::AccountId;
 
 use crate::change_record::ChangeRecord;
-use crate::error::RegionError;
+use crate::error::{OUTCOME_UNKNOWN, RegionError};
 use crate::region::{AppliedCommand, RegionServer, unavailable_error};
 use crate::{clock, command_details};
 
@@ -140,9 +140,7 @@ impl RegionServer {
             Err(error) => {
                 tracing::warn!(%error, region = %self.name(), "a command was not acknowledged");
                 let text = if error.may_take_effect() {
-                    "The change was not acknowledged in time. It may have been made: check before you \
-                     repeat it."
-                        .to_owned()
+                    OUTCOME_UNKNOWN.to_owned()
                 } else {
                     format!("Nothing was changed: {error}.")
                 };

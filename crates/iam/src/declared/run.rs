@@ -7,6 +7,7 @@ use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::random;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::clock;
+use keystead_region::error::RegionError;
 use keystead_region::operator_call::OperatorCall;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::outcome;
@@ -25,12 +26,11 @@ pub enum StepError {
     /// An entity that the step changes or depends on was changed after the plan was made.
     #[error("{0}: not done: it has changed meanwhile; apply again to go on")]
     EntityChanged(String),
-    /// The step passed the dry run, but its command could not be built or was rejected. Every
-    /// failure to create an account is also reported as this error.
+    /// The step passed the dry run, but its command could not be built or was rejected.
     #[error("{0}: not done: {1}; apply again to go on")]
     Refused(String, String),
     /// The outcome is unknown: the step may still be applied.
-    #[error("{0}: not acknowledged: {1}; apply again to go on")]
+    #[error("{0}: outcome unknown: {1}; apply again to go on")]
     Unacknowledged(String, String),
 }
 
@@ -66,7 +66,9 @@ impl PlanRun {
         let call = self.begin_record(step).await?;
         let result = call.record.scope(self.execute(step)).await;
         let message = result.as_ref().err().map(ToString::to_string);
-        let error = message.as_deref().map(|message| ("FailedPrecondition".to_owned(), message));
+        let is_unknown = matches!(result, Err(StepError::Unacknowledged(..)));
+        let code = if is_unknown { "Unknown" } else { "FailedPrecondition" };
+        let error = message.as_deref().map(|message| (code.to_owned(), message));
         if let Err(error) = call.finish(error).await {
             tracing::error!(%error, operation = step.operation_name(), "a step could not be audited");
         }
@@ -104,8 +106,12 @@ impl PlanRun {
     }
 
     async fn create_account(&self, step: &Step) -> Result<NewAccount, StepError> {
-        let failed = |error: keystead_region::error::RegionError| {
-            StepError::Refused(step.to_string(), error.to_string())
+        let failed = |error: RegionError| {
+            if !error.may_take_effect() {
+                return StepError::Refused(step.to_string(), error.to_string());
+            }
+            let advice = accounts::lost_root_key_advice(step.account);
+            StepError::Unacknowledged(step.to_string(), format!("{error} {advice}"))
         };
         let new = NewAccount::generate(step.account).map_err(failed)?;
         accounts::ensure_account(&self.region, &new).await.map_err(failed)?;
@@ -128,8 +134,12 @@ impl PlanRun {
         let command =
             operation.into_operator_command(operator, request_id, self.stale_after_index(step));
         let applied = self.region.propose(command).await;
-        let applied = applied
-            .map_err(|error| StepError::Unacknowledged(step.to_string(), error.to_string()))?;
+        let applied = applied.map_err(|error| match RegionError::from(error) {
+            error if error.may_take_effect() => {
+                StepError::Unacknowledged(step.to_string(), error.to_string())
+            }
+            error => refusal(error.to_string()),
+        })?;
         match applied.outcome.result {
             Some(outcome::Result::Stale(_)) => Err(StepError::EntityChanged(step.to_string())),
             Some(outcome::Result::Rejected(no)) => {

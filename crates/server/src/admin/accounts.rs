@@ -10,7 +10,7 @@ use keystead_types::AccountId;
 use tonic::Status;
 
 use super::audited::{concerns_account, describe_result};
-use super::errors::failed_precondition;
+use super::errors::{change_failed, key_creation_failed};
 use crate::explain::Explainer;
 
 pub(super) async fn create(
@@ -22,8 +22,10 @@ pub(super) async fn create(
         return Err(Status::already_exists(format!("account {account} exists already")));
     }
     concerns_account(account);
-    let new = NewAccount::generate(account).map_err(failed_precondition)?;
-    accounts::ensure_account(region, &new).await.map_err(failed_precondition)?;
+    let new = NewAccount::generate(account).map_err(change_failed)?;
+    let created = accounts::ensure_account(region, &new).await;
+    created
+        .map_err(|error| key_creation_failed(error, &accounts::lost_root_key_advice(account)))?;
     Ok(proto::CreateAccountResponse {
         access_key_id: new.access_key_id.to_string(),
         secret_access_key: new.secret.to_string(),
@@ -47,7 +49,7 @@ pub(super) async fn set_suspended(
 ) -> Result<(), Status> {
     let account = parse_account_id(account)?;
     concerns_account(account);
-    accounts::set_suspended(region, account, suspended).await.map_err(failed_precondition)
+    accounts::set_suspended(region, account, suspended).await.map_err(change_failed)
 }
 
 pub(super) async fn revoke_sessions(
@@ -70,14 +72,12 @@ pub(super) async fn revoke_sessions(
     };
     let account = parse_account_id(&account)?;
     concerns_account(account);
-    accounts::revoke_sessions(region, account, owner).await.map_err(failed_precondition)?;
+    accounts::revoke_sessions(region, account, owner).await.map_err(change_failed)?;
     for role in reached.iter().filter(|_| reached_too) {
         concerns_account(role.account);
         describe_result(Parameters::new().text_if_any("reachedRole", &role.arn().to_string()));
         let owner = accounts::SessionOwner::Role(role.name.to_string());
-        accounts::revoke_sessions(region, role.account, owner)
-            .await
-            .map_err(failed_precondition)?;
+        accounts::revoke_sessions(region, role.account, owner).await.map_err(change_failed)?;
     }
     let reached = reached.iter().map(|role| role.arn().to_string()).collect();
     Ok(proto::RevokeSessionsResponse { reached })

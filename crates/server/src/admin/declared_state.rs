@@ -45,6 +45,6 @@ fn step_error_status(error: &StepError) -> Status {
     match error {
         StepError::AuditFailed(_) => Status::internal(text),
         StepError::EntityChanged(_) | StepError::Refused(..) => Status::failed_precondition(text),
-        StepError::Unacknowledged(..) => Status::unavailable(text),
+        StepError::Unacknowledged(..) => Status::unknown(text),
     }
 }

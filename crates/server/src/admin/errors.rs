@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use keystead_lifecycle::seals::SealChangeError;
+use keystead_region::error::RegionError;
 use tonic::Status;
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
@@ -12,4 +14,31 @@ pub(super) fn failed_precondition(error: impl Display) -> Status {
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
 pub(super) fn internal(error: impl Display) -> Status {
     Status::internal(error.to_string())
+}
+
+/// Returns the status of a failed change. The code `Unknown` says that it may have been made.
+pub(super) fn change_failed(error: RegionError) -> Status {
+    if error.may_take_effect() {
+        Status::unknown(error.to_string())
+    } else {
+        failed_precondition(error)
+    }
+}
+
+/// Like [`change_failed`], for a change that creates an access key. `advice` says how to replace a
+/// key whose secret was not shown.
+pub(super) fn key_creation_failed(error: RegionError, advice: &str) -> Status {
+    if error.may_take_effect() {
+        Status::unknown(format!("{error} {advice}"))
+    } else {
+        failed_precondition(error)
+    }
+}
+
+pub(super) fn seal_change_failed(error: SealChangeError) -> Status {
+    match error {
+        SealChangeError::Region(error) => change_failed(error),
+        SealChangeError::OutcomeUnknown(_) => Status::unknown(error.to_string()),
+        error => failed_precondition(error),
+    }
 }

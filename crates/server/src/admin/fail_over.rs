@@ -9,7 +9,7 @@ use keystead_state::{DiscardedChanges, Key, Revision, View};
 use keystead_types::{KeyId, Region};
 use tonic::Status;
 
-use super::errors::failed_precondition;
+use super::errors::change_failed;
 use crate::served_region::ServedRegion;
 
 /// Lists the keys that a failover affects, and performs the failover if the request asks for it.
@@ -48,7 +48,7 @@ pub(super) async fn run(
         region
             .propose_system_checked(command::Operation::FailOver(command))
             .await
-            .map_err(failed_precondition)?;
+            .map_err(change_failed)?;
     }
     let heard_ms =
         region.peer_tracker.status_of(&lost).last_response.map(|last_response| last_response.0);

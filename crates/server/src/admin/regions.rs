@@ -9,7 +9,7 @@ use keystead_state::proto::command;
 use keystead_types::{ClusterId, Region};
 use tonic::Status;
 
-use super::errors::failed_precondition;
+use super::errors::change_failed;
 
 const MAX_ENDPOINTS: usize = 16;
 
@@ -17,8 +17,7 @@ const MAX_ENDPOINTS: usize = 16;
 pub(super) async fn region_card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
-    let identity =
-        keystead_peers::ensure_region_identity(region).await.map_err(failed_precondition)?;
+    let identity = keystead_peers::ensure_region_identity(region).await.map_err(change_failed)?;
     let authority = cluster::ensure_ca(region).await;
     let authority = authority.map_err(|error| Status::internal(error.to_string()))?;
     Ok(proto::RegionCard {
@@ -48,7 +47,7 @@ pub(super) async fn add_peer(
         return Err(Status::already_exists(text));
     }
     // This Region needs its own key pair (its identity) to sign messages to the peer.
-    keystead_peers::ensure_region_identity(region).await.map_err(failed_precondition)?;
+    keystead_peers::ensure_region_identity(region).await.map_err(change_failed)?;
     let peer = NewRegionPeer {
         region: name,
         cluster,
@@ -56,7 +55,7 @@ pub(super) async fn add_peer(
         ca_certificate: card.authority.clone(),
         endpoints: request.endpoints.clone(),
     };
-    keystead_peers::add_peer(region, peer).await.map_err(failed_precondition)
+    keystead_peers::add_peer(region, peer).await.map_err(change_failed)
 }
 
 /// Removes a peer, which stops replication to it.
@@ -65,7 +64,7 @@ pub(super) async fn remove_peer(region: &RegionServer, peer: &str) -> Result<(),
     region
         .propose_system_checked(command::Operation::RemoveRegionPeer(remove))
         .await
-        .map_err(failed_precondition)
+        .map_err(change_failed)
 }
 
 /// Lists the peer Regions, with their status as this node sees it.

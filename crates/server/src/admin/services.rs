@@ -14,7 +14,7 @@ use keystead_types::{AccessKeyId, ServiceName};
 use tonic::Status;
 use zeroize::Zeroizing;
 
-use super::errors::{failed_precondition, internal};
+use super::errors::{change_failed, internal, key_creation_failed};
 
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
     let name = parse_service_name(name)?;
@@ -35,8 +35,13 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
             format!("requests to {name} and to {other} are both signed for the service {scope}");
         return Err(Status::already_exists(why));
     }
-    let new = NewAccount::for_service(name).map_err(failed_precondition)?;
-    accounts::ensure_account(region, &new).await.map_err(failed_precondition)?;
+    let advice = format!(
+        "If `keystead service list` shows {name}, nobody has seen its access key: \
+        `keystead service new-key {name}` creates another"
+    );
+    let new = NewAccount::for_service(name).map_err(change_failed)?;
+    let created = accounts::ensure_account(region, &new).await;
+    created.map_err(|error| key_creation_failed(error, &advice))?;
     Ok(access_key_to_proto(&new.access_key_id, &new.secret))
 }
 
@@ -61,7 +66,7 @@ pub(super) async fn set_suspended(
     suspended: bool,
 ) -> Result<(), Status> {
     let account = service_account(&region.view(), name)?.id;
-    accounts::set_suspended(region, account, suspended).await.map_err(failed_precondition)
+    accounts::set_suspended(region, account, suspended).await.map_err(change_failed)
 }
 
 pub(super) async fn create_access_key(
@@ -78,7 +83,12 @@ pub(super) async fn create_access_key(
         sealed_secret,
     };
     let command = command::Operation::CreateAccessKey(command);
-    region.propose_system_checked(command).await.map_err(failed_precondition)?;
+    let advice = format!(
+        "If `keystead service list` shows {id}, nobody has seen its secret: \
+        `keystead service delete-key {name} {id}` makes room for another"
+    );
+    let created = region.propose_system_checked(command).await;
+    created.map_err(|error| key_creation_failed(error, &advice))?;
     Ok(access_key_to_proto(&id, &secret))
 }
 
@@ -94,7 +104,7 @@ pub(super) async fn delete_access_key(
         access_key_id: id.to_owned(),
     };
     let command = command::Operation::DeleteAccessKey(command);
-    region.propose_system_checked(command).await.map_err(failed_precondition)
+    region.propose_system_checked(command).await.map_err(change_failed)
 }
 
 fn parse_service_name(name: &str) -> Result<ServiceName, Status> {

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::audited::concerns_account;
 use super::break_glass::parse_key_id;
-use super::errors::failed_precondition;
+use super::errors::change_failed;
 
 /// Deletes the aliases that publish the key.
 pub(super) async fn withdraw_key(
@@ -39,7 +39,7 @@ pub(super) async fn withdraw_key(
         match region.propose_system_checked(command::Operation::DeleteAlias(delete)).await {
             // Another caller may have deleted the alias in the meantime.
             Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
-            Err(error) => return Err(failed_precondition(error)),
+            Err(error) => return Err(change_failed(error)),
         }
     }
     Ok(WithdrawKeyResponse { aliases })
