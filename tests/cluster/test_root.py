@@ -12,7 +12,7 @@ from filler import answers
 from node import ACCOUNT, EXPORT, eventually
 from policies import policy, statement, text_of
 from protos import PACKAGE, generated
-from sealing import PASSPHRASE, add, tell
+from sealing import PASSPHRASE, add, seals, tell
 from walk_world import encoded
 
 PATIENCE_SECONDS = 30
@@ -73,6 +73,17 @@ def test_certificates_and_the_domain_key_are_replaced_in_time(tmp_path):
         cluster.nodes[0].restart()
 
 
+def test_a_new_root_key_names_the_seals_that_it_removes():
+    with running(size=1) as cluster:
+        [node] = cluster.nodes
+        [file] = seals(node)
+        old = {add(node, "--passphrase", secret=f"{PASSPHRASE} {n}")[0] for n in range(2)}
+        done = tell(node, PASSPHRASE, "root", "rotate", "--passphrase", "--yes")
+        assert done.returncode == 0, done.stderr
+        assert not seals(node) & old
+        assert {seal for seal in (file, *old) if seal in done.stderr} == old
+
+
 @pytest.fixture(scope="module")
 def passphrase(cluster):
     add(cluster.nodes[0], "--passphrase", secret=PASSPHRASE)
@@ -115,9 +126,11 @@ class TestBreakGlass:
     def test_a_root_whose_access_key_is_lost_gets_another(self, cluster, passphrase):
         node = cluster.nodes[0]
         account = node.new_account()
-        for _ in range(2):
+        first, _ = cluster.accounts[account]
+        for is_full in (False, True):
             done = tell(node, passphrase, "break-glass", "account-root", account)
             assert done.returncode == 0, done.stderr
+            assert (f"replaces {first}" in done.stderr) == is_full
             lines = map(EXPORT.match, done.stdout.splitlines())
             node.cluster.accounts[account] = access_key(dict(m.groups() for m in lines if m))
             identity = node.client("sts", account=account).get_caller_identity()

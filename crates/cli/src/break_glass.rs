@@ -10,7 +10,7 @@ use keystead_types::AccountId;
 use crate::account::print_root_access_key;
 use crate::arguments::RegionArguments;
 use crate::output::print_line;
-use crate::secret::SecretArguments;
+use crate::secret::{SecretArguments, eprint_line};
 
 /// `keystead break-glass`
 #[derive(Subcommand)]
@@ -48,9 +48,20 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
     };
     let mut client = region.connect().await?;
     let secrets = secrets.read_or_ask()?.iter().map(|secret| secret.to_string()).collect();
-    let request =
-        proto::BreakGlassRequest { region: region.region_name(), secrets, what: Some(what) };
-    let done = client.root_of_trust().break_glass(request).await.into_message()?;
+    let mut request = proto::BreakGlassRequest {
+        region: region.region_name(),
+        secrets,
+        what: Some(what),
+        may_delete: Some(String::new()),
+    };
+    let done = loop {
+        let answer = client.root_of_trust().break_glass(request.clone()).await.into_message()?;
+        if answer.must_delete.is_empty() {
+            break answer;
+        }
+        eprint_line(&format!("The new access key replaces {}.", answer.must_delete));
+        request.may_delete = Some(answer.must_delete);
+    };
     match command {
         BreakGlassCommand::KeyPolicy { locked, .. } => print_line(&format!(
             "{locked} has the default key policy again, which gives control to its account."

@@ -86,6 +86,14 @@ async fn rotate(
         passphrase: passphrase.map(|text| text.to_string()),
     };
     let next = client.root_of_trust().prepare_root(request).await.into_message()?;
+    // The node refuses the rotation if the seals change after it has prepared the key.
+    let request = proto::SealStatusRequest { region: region.region_name() };
+    let seals = client.root_of_trust().seal_status(request).await.into_message()?.seals;
+    let mut removed: Vec<_> = seals.into_iter().map(|seal| seal.id).collect();
+    removed.retain(|id| !next.seals.contains(id));
+    if !removed.is_empty() {
+        eprint_line(&format!("The rotation removes these seals: {}.", removed.join(", ")));
+    }
     print_shares(next.shares.iter().map(String::as_str))?;
     let members = next.members.join(", ");
     eprint_line(&format!(

@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
+use keystead_audit::Parameters;
 use keystead_crypto::fips;
 use keystead_crypto::seal::{SealKind, WrappedRootKey};
 use keystead_lifecycle::seals::{FailedAttempts, SecretCollector};
@@ -20,8 +21,8 @@ use tonic::Status;
 use zeroize::Zeroizing;
 
 use super::accounts::parse_account_id;
-use super::audited::concerns_account;
-use super::errors::{failed_precondition, internal};
+use super::audited::{concerns_account, describe_result};
+use super::errors::{change_failed, internal};
 
 /// The maximum number of passphrases or shares in one call. A seal has at most this many shares.
 const MAX_SECRETS: usize = 255;
@@ -70,6 +71,7 @@ pub(super) async fn restore_access(
     region: &RegionServer,
     view: &View,
     what: &What,
+    may_delete: Option<&str>,
 ) -> Result<proto::BreakGlassResponse, Status> {
     match what {
         What::KeyPolicy(key) => {
@@ -81,7 +83,7 @@ pub(super) async fn restore_access(
                 policy: keystead_policy::default_key_policy(known.account),
                 lockout_check: None,
             });
-            region.propose_system_checked(operation).await.map_err(failed_precondition)?;
+            region.propose_system_checked(operation).await.map_err(change_failed)?;
             Ok(proto::BreakGlassResponse::default())
         }
         What::AccountRoot(account) => {
@@ -89,17 +91,18 @@ pub(super) async fn restore_access(
             let unknown = || Status::not_found(format!("there is no account {account}"));
             view.account(account).ok_or_else(unknown)?;
             concerns_account(account);
-            issue_root_access_key(region, view, account).await
+            issue_root_access_key(region, view, account, may_delete).await
         }
     }
 }
 
 /// Creates a new root access key. If the account already has two, first deletes an inactive key or,
-/// if both are active, the older one.
+/// if both are active, the older one. If `may_delete` is not that key, only names it.
 async fn issue_root_access_key(
     region: &RegionServer,
     view: &View,
     account: AccountId,
+    may_delete: Option<&str>,
 ) -> Result<proto::BreakGlassResponse, Status> {
     let keys: Vec<_> = view.access_keys_of(account, None).collect();
     let (account, user) = (account.number(), String::new());
@@ -109,18 +112,23 @@ async fn issue_root_access_key(
         && let Some(oldest) = keys.iter().min_by_key(|key| (key.active, key.created))
     {
         let access_key_id = oldest.id.to_string();
+        if may_delete.is_some_and(|id| id != access_key_id) {
+            describe_result(Parameters::new().text_if_any("mustDelete", &access_key_id));
+            let must_delete = access_key_id;
+            return Ok(proto::BreakGlassResponse { must_delete, ..Default::default() });
+        }
         let delete = state::DeleteAccessKey { account, user: user.clone(), access_key_id };
         let delete = command::Operation::DeleteAccessKey(delete);
-        region.propose_system_checked(delete).await.map_err(failed_precondition)?;
+        region.propose_system_checked(delete).await.map_err(change_failed)?;
     }
     let access_key_id = id.to_string();
     let create = state::CreateAccessKey { account, user, access_key_id, sealed_secret };
     region
         .propose_system_checked(command::Operation::CreateAccessKey(create))
         .await
-        .map_err(failed_precondition)?;
+        .map_err(change_failed)?;
     let (access_key_id, secret_access_key) = (id.to_string(), secret.to_string());
-    Ok(proto::BreakGlassResponse { access_key_id, secret_access_key })
+    Ok(proto::BreakGlassResponse { access_key_id, secret_access_key, must_delete: String::new() })
 }
 
 /// Parses a key id or a key ARN.

@@ -296,13 +296,26 @@ impl RootOfTrust for AdminService {
         };
         let call = self.call(&request, "BreakGlass", &input.region).with(target, name);
         call.change(async move {
-            let proto::BreakGlassRequest { region, secrets, what } = request.into_inner();
+            let proto::BreakGlassRequest { region, secrets, what, may_delete } =
+                request.into_inner();
             let (region, view) = self.region_after_barrier(&region).await?;
             let (cluster, roots) = (view.cluster_id(), view.wrapped_root_keys());
             break_glass::authorise(cluster, roots, secrets, &self.failed_secret_attempts).await?;
             let what =
                 what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
-            break_glass::restore_access(&region, &view, &what).await
+            break_glass::restore_access(&region, &view, &what, may_delete.as_deref()).await
+        })
+        .await
+    }
+
+    async fn salvage_key(
+        &self,
+        request: Request<proto::SalvageKeyRequest>,
+    ) -> Result<Response<proto::SalvageKeyResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "SalvageKey", &input.region).with("source", &input.source);
+        call.change(async {
+            salvage::add_key(self.region(&input.region)?, &input.sealed_key).await
         })
         .await
     }
