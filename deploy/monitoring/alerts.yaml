@@ -264,6 +264,15 @@ groups:
             `keystead backup schedule` shows the last error of the backup and of each place for copies. The node
             retries within ten minutes.
 
+      - alert: KeysteadBackupNotRemoved
+        expr: increase(keystead_backup_removal_failures_total[30m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not remove an old backup."
+          runbook: >-
+            New backups are not affected, but old ones keep deleted key material. `keystead backup schedule` shows
+            the place and the error as `RemovalFailure`. Allow the removal, or remove old backups yourself.
+
       - alert: KeysteadBackupOld
         # Also if there has never been one.
         expr: >-

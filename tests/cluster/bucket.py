@@ -59,15 +59,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return self.answer(200)
 
     def do_DELETE(self):
+        if not self.server.deletable:
+            return self.refuse(403, "AccessDenied")
         self.file.unlink(missing_ok=True)
-        self.answer(204)
+        return self.answer(204)
 
 
 @contextlib.contextmanager
 def bucket(folder):
-    """Its server. Without `readable`, the credentials lack s3:GetObject."""
+    """Its server. Without `readable`, the credentials lack s3:GetObject, and without
+    `deletable` s3:DeleteObject."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.folder, server.readable = folder, True
+        server.folder, server.readable, server.deletable = folder, True, True
         server.endpoint = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server

@@ -111,6 +111,28 @@ def await_copies(node, count=1, known=()):
     eventually(lambda: len(new()) >= count, PATIENCE_SECONDS, node.output)
 
 
+def test_a_copy_counts_although_an_old_one_cannot_be_removed(places, released):
+    old = released.name(1)
+    places.put(old, released.backup, 1)
+    places.storage.deletable = False
+    with started(released.server(places.settings(keep=1))) as node:
+
+        def in_bucket():
+            schedule = node.run("backup", "schedule", "--output", "json").stdout
+            return json.loads(schedule)["Copies"][1]
+
+        def has_tried():
+            status = in_bucket()
+            return status["Failure"] or status.get("RemovalFailure")
+
+        eventually(has_tried, PATIENCE_SECONDS, node.output)
+        status = in_bucket()
+        assert status["Failure"] is None and status["AgeSeconds"] < DAY
+        assert old in status["RemovalFailure"]
+        assert "cannot remove an old backup" in node.output()
+        assert len(files(places.prefix)) == 2
+
+
 def test_only_own_backups_go_also_those_of_a_release(places, released):
     own = [released.name(day) for day in (3, 4, 5)]
     foreign = released.of_another_cluster()

@@ -48,6 +48,7 @@ HEALTHY = {
     # People unseal this node.
     "automatic_seals": "0x30",
     "backup_failures_total": "3x30",
+    "backup_removal_failures_total": "3x30",
     "backup_interval_seconds": "3600x30",
     "backup_restored_age_seconds": "7000x30",
     'backup_copied_age_seconds place="s3://b"': "7000x30",
@@ -90,6 +91,7 @@ FAULTS = [
     ("CertificateExpires", {'certificate_expiry_timestamp_seconds file="daily.crt"': "1 5000x29"}),
     ("SealLost", {"automatic_seals": "1x10 0x19"}),
     ("BackupFails", {"backup_failures_total": "0x20 1x9"}),
+    ("BackupNotRemoved", {"backup_removal_failures_total": "0x20 1x9"}),
     ("BackupOld", {"backup_restored_age_seconds": "7300x30"}),
     ("BackupOld", {"backup_restored_age_seconds": "_x30"}),
     ("BackupCopyOld", {'backup_copied_age_seconds place="s3://b"': "7300x30"}),

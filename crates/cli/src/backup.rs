@@ -220,10 +220,12 @@ async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArgumen
         "AgeSeconds": found.age_ms.map(seconds),
         "RestoredAgeSeconds": found.restored_age_ms.map(seconds),
         "Failure": Some(found.failure).filter(|why| !why.is_empty()),
+        "RemovalFailure": found.removal_failure,
         "Copies": found.copies.into_iter().map(|copies| json!({
             "Place": copies.place,
             "AgeSeconds": copies.age_ms.map(seconds),
             "Failure": Some(copies.failure).filter(|why| !why.is_empty()),
+            "RemovalFailure": copies.removal_failure,
         })).collect::<Vec<_>>(),
     });
     output::print_object(output == OutputFormat::Json, &facts)

@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use std::{fs, io};
+use std::{fmt, fs, io};
 
 use crate::backup::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
@@ -58,20 +58,24 @@ impl BackupDir {
     /// Removes the cluster's oldest backups beyond the retention count. Never removes the backup
     /// just written (`made`), the newest verified backup, or one that another member is testing.
     pub fn remove_old(&self, made: &Path) -> io::Result<()> {
-        let (own, others): (Vec<_>, Vec<_>) =
+        let (mut own, others): (Vec<_>, Vec<_>) =
             self.list_newest_first()?.into_iter().partition(|file| self.is_from_this_cluster(file));
         warn_about_foreign_backups(&self.schedule.dir.display(), others.len());
+        own.retain(|file| !self.owner.is_held(&file.name));
+        let mut result = Ok(());
         let last_good = own.iter().position(|file| file.verified);
         for (at, file) in own.iter().enumerate().skip(self.schedule.keep_count.max(1)) {
             let in_test = !file.verified
                 && file.age < TEST_RESTORE_TIMEOUT
                 && self.owner.is_from_other_node(&file.name);
             if Some(at) != last_good && file.path != made && !in_test {
-                remove_if_exists(&file.path)?;
-                drop(fs::remove_file(file.path.with_extension(SAMPLES_EXTENSION)));
+                match remove_if_exists(&file.path) {
+                    Ok(()) => drop(fs::remove_file(file.path.with_extension(SAMPLES_EXTENSION))),
+                    Err(error) => result = Err(io::Error::other(format!("{}: {error}", file.name))),
+                }
             }
         }
-        Ok(())
+        result
     }
 
     /// Returns the cluster's newest backup. If `must_be_verified`, skips unverified backups.
@@ -112,6 +116,11 @@ impl BackupDir {
         found.sort_by(|one, other| one.age.cmp(&other.age).then(other.name.cmp(&one.name)));
         Ok(found)
     }
+}
+
+pub(crate) fn report_removal_failure(place: &dyn fmt::Display, error: &str) {
+    metrics::counter!("keystead_backup_removal_failures_total").increment(1);
+    tracing::warn!(%place, error, "cannot remove an old backup");
 }
 
 pub async fn backup_ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {

@@ -13,7 +13,7 @@ use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 use super::restore_check::encode_samples;
-use crate::backup_folder::{BackupAges, BackupDir, backup_ages};
+use crate::backup_folder::{BackupAges, BackupDir, backup_ages, report_removal_failure};
 
 const PARTIAL_EXTENSION: &str = "part";
 /// How often to check whether a backup is due.
@@ -65,7 +65,11 @@ async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<
         tracing::info!(path = %path.display(), index = view.applied_index(), "scheduled backup created");
         let passed = schedule.run_test_restore(&path);
         // Remove old backups even if the test restore failed, or backups would fill the disk.
-        folder.remove_old(&path)?;
+        let failure = folder.remove_old(&path).err().map(|error| error.to_string());
+        if let Some(error) = &failure {
+            report_removal_failure(&schedule.dir.display(), error);
+        }
+        schedule.last_removal_failure.store(failure.map(Arc::new));
         passed?;
         tracing::info!(path = %path.display(), "scheduled backup verified by a test restore");
         Ok(())

@@ -135,5 +135,6 @@ fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
         copy_destinations: copies,
         test_restore_args,
         last_failure: Arc::default(),
+        last_removal_failure: Arc::default(),
     })
 }

@@ -230,6 +230,10 @@ fn describe_activity() {
         "keystead_backup_failures_total",
         "Scheduled backups that failed, whose test restore failed, or that could not be copied."
     );
+    describe_counter!(
+        "keystead_backup_removal_failures_total",
+        "Failed attempts to remove old backups from the folder or from a place for copies."
+    );
     describe_gauge!("keystead_raft_applied_index", "Log index of the last applied entry.");
     describe_counter!(
         "keystead_raft_barrier_rounds_total",

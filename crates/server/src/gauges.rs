@@ -65,6 +65,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
         gauge!("keystead_backup_interval_seconds").set(schedule.interval);
         // Start at 0: Prometheus sees no increase in a counter that first appears as 1.
         counter!("keystead_backup_failures_total").increment(0);
+        counter!("keystead_backup_removal_failures_total").increment(0);
     }
 }
 

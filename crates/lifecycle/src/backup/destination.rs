@@ -33,6 +33,8 @@ pub struct CopyListing {
     pub owned: Vec<String>,
     /// Backups that this cluster may have written, but whose writer cannot be verified.
     pub possibly_owned: Vec<String>,
+    /// Why `owned` still has a backup beyond the retention count.
+    pub removal_failure: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +49,7 @@ pub struct CopyStatus {
     pub location: String,
     pub newest_backup_age: Option<Duration>,
     pub failure: Option<String>,
+    pub removal_failure: Option<String>,
 }
 
 impl CopyDestination {
@@ -93,6 +96,10 @@ impl CopyDestination {
             location: self.location.clone(),
             newest_backup_age: age,
             failure: last_listing.failure.clone(),
+            removal_failure: last_listing
+                .listing
+                .as_ref()
+                .and_then(|names| names.removal_failure.clone()),
         }
     }
 
@@ -162,7 +169,7 @@ mod tests {
         let names = ["2020-01-02T030405Z-eu-west-1.backup", "2021-01-02T030405Z-eu-west-1.backup"];
         place.record_listing(Ok(CopyListing {
             owned: names.map(str::to_owned).to_vec(),
-            possibly_owned: Vec::new(),
+            ..CopyListing::default()
         }));
         place.record_listing(Err("away".to_owned()));
         let newest = SystemTime::UNIX_EPOCH + Duration::from_secs(1_609_556_645);

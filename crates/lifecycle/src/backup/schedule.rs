@@ -25,6 +25,8 @@ pub struct Schedule {
     pub test_restore_args: Vec<OsString>,
     /// The error of the last backup, if it failed.
     pub last_failure: Arc<ArcSwapOption<String>>,
+    /// Why an old backup could not be removed after the last one.
+    pub last_removal_failure: Arc<ArcSwapOption<String>>,
 }
 
 impl Schedule {

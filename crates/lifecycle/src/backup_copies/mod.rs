@@ -7,7 +7,7 @@ mod folder;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::backup::{CopyDestination, CopyListing, Schedule};
 use futures::future::join_all;
@@ -15,7 +15,7 @@ use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tokio::time::sleep;
 
-use crate::backup_folder::newest_verified_backup;
+use crate::backup_folder::{newest_verified_backup, report_removal_failure};
 use crate::backup_owner::{self, BackupOwner, WrittenBy};
 use crate::s3;
 
@@ -38,15 +38,24 @@ pub async fn run_copies(server: &RegionServer, schedule: &Schedule) {
 
 async fn run_copy_loop(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
     let (mut last, mut wait) = (None, INITIAL_RETRY_DELAY);
+    let mut removal_failed_at = None::<Instant>;
     loop {
         let newest = newest_verified_backup(server, schedule).await;
-        let Some((owner, newest)) = newest.filter(|(_, name)| last.as_ref() != Some(name)) else {
+        let removes_again = removal_failed_at.is_some_and(|at| at.elapsed() >= MAX_RETRY_DELAY);
+        let is_due = |name: &String| removes_again || last.as_ref() != Some(name);
+        let Some((owner, newest)) = newest.filter(|(_, name)| is_due(name)) else {
             sleep(POLL_INTERVAL).await;
             continue;
         };
         match copy_and_prune(schedule, place, &owner, &newest).await {
             Ok(names) => {
-                tracing::info!(%place, name = newest, "backup copied");
+                if last.as_ref() != Some(&newest) {
+                    tracing::info!(%place, name = newest, "backup copied");
+                }
+                if let Some(error) = &names.removal_failure {
+                    report_removal_failure(place, error);
+                }
+                removal_failed_at = names.removal_failure.is_some().then(Instant::now);
                 place.record_listing(Ok(names));
                 (last, wait) = (Some(newest), INITIAL_RETRY_DELAY);
             }
@@ -62,7 +71,7 @@ async fn run_copy_loop(server: &RegionServer, schedule: &Schedule, place: &CopyD
 }
 
 /// Copies a backup and removes the cluster's oldest copies beyond the retention count. Returns the
-/// remaining copies.
+/// remaining copies. A removal that fails does not fail the copy.
 async fn copy_and_prune(
     schedule: &Schedule,
     place: &CopyDestination,
@@ -90,8 +99,14 @@ async fn copy_and_prune(
     }
     // Names begin with the time, so this sorts the oldest first.
     copies.owned.sort_unstable();
-    while copies.owned.len() > schedule.keep_count.max(1) && !is_newest(&copies.owned[0]) {
-        store.remove(&copies.owned.remove(0)).await?;
+    let counted = copies.owned.iter().filter(|name| !owner.is_held(name));
+    let excess = counted.clone().count().saturating_sub(schedule.keep_count.max(1));
+    let old = counted.take(excess).take_while(|old| !is_newest(old));
+    for old in old.cloned().collect::<Vec<_>>() {
+        match store.remove(&old).await {
+            Ok(()) => copies.owned.retain(|kept| *kept != old),
+            Err(error) => copies.removal_failure = Some(format!("{old}: {error}")),
+        }
     }
     Ok(copies)
 }

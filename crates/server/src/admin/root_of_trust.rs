@@ -340,6 +340,7 @@ impl RootOfTrust for AdminService {
                 age_ms: ages.newest.map(millis),
                 restored_age_ms: ages.newest_verified.map(millis),
                 failure: schedule.last_failure.load().as_deref().cloned().unwrap_or_default(),
+                removal_failure: schedule.last_removal_failure.load().as_deref().cloned(),
                 copies: schedule
                     .copy_destinations
                     .iter()
@@ -480,9 +481,14 @@ fn progress_to_proto(progress: UnsealProgress) -> proto::UnsealProgress {
 }
 
 fn copy_status_to_proto(
-    CopyStatus { location: place, newest_backup_age: age, failure }: CopyStatus,
+    CopyStatus { location: place, newest_backup_age: age, failure, removal_failure }: CopyStatus,
 ) -> proto::BackupCopies {
-    proto::BackupCopies { place, age_ms: age.map(millis), failure: failure.unwrap_or_default() }
+    proto::BackupCopies {
+        place,
+        age_ms: age.map(millis),
+        failure: failure.unwrap_or_default(),
+        removal_failure,
+    }
 }
 
 fn millis(time: Duration) -> u64 {
