@@ -333,6 +333,9 @@ async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
             "Answers": member.answers,
             "InMajority": member.in_majority,
             "StateDigest": member.state_digest,
+            "Version": member.software,
+            "Commit": member.commit,
+            "MaxClusterVersion": member.max_cluster_version,
         })
     };
     let rows: Vec<Value> = found.members.iter().map(row).collect();
@@ -346,6 +349,9 @@ async fn print_status(node: &NodeArguments, shown: OutputFormat) -> Result<()> {
         "Answers",
         "InMajority",
         "StateDigest",
+        "Version",
+        "Commit",
+        "MaxClusterVersion",
     ];
     if shown == OutputFormat::Json {
         let members = json!({ "Region": found.region, "Leader": found.leader, "Members": rows });

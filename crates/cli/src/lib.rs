@@ -54,7 +54,7 @@ use keystead_config::{FipsSettings, outbound_proxy_from_env, redact};
 use keystead_crypto::fips;
 use keystead_net::outbound::OutboundProxy;
 use keystead_region::watched::watched;
-use keystead_server::build_info;
+use keystead_types::build_info;
 use rustix::fs::Mode;
 use tokio::runtime::Builder;
 

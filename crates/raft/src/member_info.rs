@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future;
-use keystead_types::NodeId;
+use keystead_types::{NodeId, build_info};
 
 use crate::member::Member;
 use crate::node_core::Core;
@@ -16,6 +16,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 impl Core {
     pub(crate) fn member_info(&self) -> MemberInfo {
         MemberInfo {
+            software: build_info::VERSION.to_owned(),
+            commit: build_info::commit().to_owned(),
             max_cluster_version: self.max_cluster_version,
             is_short_of_space: self.disk.is_full(self.clock.monotonic()),
             has_diverged: self.divergence.has_diverged(),

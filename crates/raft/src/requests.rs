@@ -102,8 +102,11 @@ impl ProposeError {
 }
 
 /// The supported cluster version and the health that a member reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberInfo {
+    /// The version and the commit of the member's program. Both are empty before 0.4.0.
+    pub software: String,
+    pub commit: String,
     /// The highest cluster version that the member's software supports.
     pub max_cluster_version: u32,
     /// Whether the member's disk has too little free space for changes.

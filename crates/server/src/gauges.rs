@@ -7,9 +7,9 @@ use keystead_net::budget;
 use keystead_raft::{Role, Verdict};
 use metrics::{counter, gauge};
 
-use crate::build_info;
 use crate::readiness::{NotReady, Readiness};
 use crate::served_region::ServedRegion;
+use keystead_types::build_info;
 
 /// Sets the gauges to their current values. May block while it reads the free disk space.
 pub(crate) fn refresh(readiness: &Readiness) {

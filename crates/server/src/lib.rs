@@ -1,11 +1,10 @@
 //! The listeners that serve clients and operators, and the readiness check.
 //!
 //! A [`Frontend`] accepts requests in all protocols and passes each to the services of one
-//! [`ServedRegion`]. Only [`build_info`] is process-wide: Regions use no global state.
+//! [`ServedRegion`]. Regions use no global state.
 #![forbid(unsafe_code)]
 
 pub mod admin;
-pub mod build_info;
 mod explain;
 mod front;
 mod gauges;

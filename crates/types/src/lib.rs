@@ -5,6 +5,7 @@
 
 mod arn;
 mod aws_enums;
+pub mod build_info;
 mod iam;
 mod ids;
 mod network;

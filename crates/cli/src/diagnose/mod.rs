@@ -52,7 +52,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     };
     let mut report = json!({
         "Version": version,
-        "Commit": keystead_server::build_info::commit(),
+        "Commit": keystead_types::build_info::commit(),
         "Machine": machine::system_info(),
         "Settings": value_or_error(settings),
         "Node": value_or_error(node),

@@ -38,7 +38,7 @@ pub async fn ca_rotation_progress(region: &RegionServer) -> Result<CaRotationPro
     let authority = view.ca().ok_or(CaError::Missing)?;
     let said = region.node().member_infos().await.into_iter();
     let lagging = said.filter(|(_, said)| {
-        said.is_none_or(|said| said.ca_rotation_step < authority.ca_rotation_step)
+        said.as_ref().is_none_or(|said| said.ca_rotation_step < authority.ca_rotation_step)
     });
     let lagging = lagging.map(|(member, _)| member.name).collect();
     Ok(CaRotationProgress { is_last_step: !authority.is_rotating(), lagging_members: lagging })

@@ -295,9 +295,17 @@ impl Peer for GrpcPeer {
         let Told::Understands(answer) = self.send_multiplexed(asked, limit).await? else {
             return Err(mismatched_response_error());
         };
-        let proto::UnderstandsResponse { version, is_short_of_space, authority, has_diverged } =
-            answer;
+        let proto::UnderstandsResponse {
+            version,
+            is_short_of_space,
+            authority,
+            has_diverged,
+            software,
+            commit,
+        } = answer;
         Ok(MemberInfo {
+            software,
+            commit,
             max_cluster_version: version,
             is_short_of_space,
             has_diverged,

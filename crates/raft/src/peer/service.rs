@@ -100,12 +100,16 @@ impl PeerService {
             Asked::Understands(proto::UnderstandsRequest {}) => {
                 self.require_member(caller)?;
                 let MemberInfo {
+                    software,
+                    commit,
                     max_cluster_version: version,
                     is_short_of_space,
                     has_diverged,
                     ca_rotation_step: authority,
                 } = self.inbox.member_info();
                 let info = proto::UnderstandsResponse {
+                    software,
+                    commit,
                     version,
                     is_short_of_space,
                     authority,

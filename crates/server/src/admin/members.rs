@@ -3,7 +3,7 @@
 use keystead_admin_api::proto;
 use keystead_crypto::random;
 use keystead_lifecycle::cluster::{self, NodeKey};
-use keystead_raft::{MembershipChange, MembershipChangeError};
+use keystead_raft::{Member, MembershipChange, MembershipChangeError};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -14,12 +14,18 @@ use super::errors::{failed_precondition, internal};
 
 const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY_MS;
 
-pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
+pub(super) async fn list(region: &RegionServer) -> proto::MembersResponse {
+    let infos = region.node().member_infos().await;
+    let info = |of: &Member| infos.iter().find(|(member, _)| member == of)?.1.as_ref();
+    let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let status = region.node().status();
     let majority = status.last_state_comparison.as_ref().and_then(|last| last.majority_digest);
     let digests = status.last_state_comparison.map(|last| last.digests).unwrap_or_default();
     let digest = |id| digests.iter().find(|(member, _)| *member == id);
     let members = status.members.into_iter().map(|known| proto::Member {
+        software: info(&known.member).and_then(|info| given(&info.software)),
+        commit: info(&known.member).and_then(|info| given(&info.commit)),
+        max_cluster_version: info(&known.member).map(|info| info.max_cluster_version),
         in_majority: digest(known.id).zip(majority).map(|((_, own), majority)| *own == majority),
         state_digest: digest(known.id).map(|(_, digest)| digest.to_string()),
         leader: status.leader == Some(known.id),

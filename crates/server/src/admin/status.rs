@@ -10,8 +10,8 @@ use crate::readiness::Readiness;
 pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
     let regions = readiness.regions().unwrap_or_default();
     StatusResponse {
-        version: crate::build_info::VERSION.to_owned(),
-        commit: crate::build_info::commit().to_owned(),
+        version: keystead_types::build_info::VERSION.to_owned(),
+        commit: keystead_types::build_info::commit().to_owned(),
         fips_module: fips::module().map(str::to_owned),
         fips_refuses_unapproved: fips::refuses_unapproved(),
         regions: regions.iter().map(|region| region_status(&region.server)).collect(),
