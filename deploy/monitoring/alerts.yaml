@@ -152,6 +152,27 @@ groups:
             The leader's log names the node. Repair its time synchronisation: at five minutes it rejects the
             signatures of all clients.
 
+      - alert: KeysteadOtherIncarnation
+        expr: keystead_other_incarnations > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Nodes from before and after a recovery or a restore run side by side.
+          runbook: >-
+            `keystead status` names the incarnations. Stop the nodes of the one that you do not want,
+            keep their data directories, and add their keys with `keystead cluster salvage`.
+
+      - alert: KeysteadClockLeapt
+        # A cluster may be off for a long weekend.
+        expr: keystead_clock_leap_seconds > 5 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: The clock of the Region has leapt by {{ $value | humanizeDuration }}, which holds deletions.
+          runbook: >-
+            Check the clocks of all members. If the cluster was really off for so long, run
+            `keystead cluster confirm-time`. If the clocks are wrong, correct them, and run
+            `keystead cluster reset-time`.
+
       - alert: KeysteadCertificateExpires
         # One that was renewed in the last week is short-lived, and counts only in its last two hours.
         expr: >-

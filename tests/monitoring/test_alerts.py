@@ -43,6 +43,8 @@ HEALTHY = {
     'raft_sync_duration_seconds_bucket le="1"': "0+1000x30",
     'raft_sync_duration_seconds_bucket le="+Inf"': "0+1000x30",
     "raft_clock_offset_seconds": "0x30",
+    # The cluster was off for a weekend.
+    f"clock_leap_seconds {R}": "230000x30",
     'certificate_expiry_timestamp_seconds file="tls.crt"': "700000x30",
     'certificate_expiry_timestamp_seconds file="daily.crt"': "30000x5 90000x24",
     # People unseal this node.
@@ -66,6 +68,9 @@ FAULTS = [
     ("NodeNotReady", {"ready": "0x30"}),
     ("NodeSealed", {"ready": "0x30", "sealed": "1x30"}),
     ("NoLeader", {f"raft_has_leader {R}": "0x30"}),
+    ("HistoryForked", {f"history_forked {R}": "0x29 1"}),
+    ("OtherIncarnation", {f"other_incarnations {R}": "0x25 1x5"}),
+    ("ClockLeapt", {f"clock_leap_seconds {R}": "0x29 700000"}),
     ("StateDiverged", {f"state_diverged {R}": "0x29 1"}),
     ("StatesDiffer", {f"state_no_majority {R}": "0x29 1"}),
     ("MemberUnreachable", {f"raft_unreachable_members {R}": "1x30"}),

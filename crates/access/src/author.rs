@@ -50,6 +50,8 @@ impl Author<'_> {
         Command {
             request_id: request_id.into(),
             time_ms: 0,
+            leap_ms: 0,
+            set_back_ms: 0,
             principal: principal.author_arn(),
             user_id: principal.underlying_user_id().unwrap_or_default().to_owned(),
             access_key_id: self

@@ -7,7 +7,6 @@ use keystead_net::client_certificate::CertifiedRole;
 use keystead_policy::{Caller, Verdict};
 use keystead_region::region::RegionServer;
 use keystead_state::{Role, View};
-use keystead_types::UnixMillis;
 
 use crate::authorisation_query::Requester;
 use crate::condition_values::ConditionValues;
@@ -77,7 +76,7 @@ fn new_session(
         source_access_key: None,
         issued_at: now,
         // Use at least the role's revocation time, so that the new session is not seen as revoked.
-        replicated_issue_time: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
+        replicated_issue_time: view.session_clock().max(role.sessions_valid_after),
         expires_at: now.plus(SESSION_SECONDS * 1000),
         chained: false,
         source_identity: String::new(),

@@ -177,7 +177,7 @@ impl<'a> SessionBuilder<'a> {
             source_access_key: self.source_access_key,
             issued_at: self.now,
             // The replicated clock may be behind `valid_after`. The new session is not revoked.
-            replicated_issue_time: UnixMillis(self.view.clock().0.max(valid_after.0)),
+            replicated_issue_time: self.view.session_clock().max(valid_after),
             expires_at: self.now.plus(seconds * 1000),
             chained: false,
             source_identity: String::new(),

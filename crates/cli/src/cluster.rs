@@ -32,7 +32,7 @@ use crate::output::{self, OutputFormat, print_line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
-use crate::{backup, cluster_creation, repair, seal};
+use crate::{cluster_creation, cluster_time, recovery, repair, salvage, seal};
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -63,9 +63,15 @@ pub enum ClusterCommand {
     /// member.
     Join(JoinArguments),
     /// Recover the cluster from this node alone after the permanent loss of the majority.
-    Recover(backup::RecoverArguments),
+    Recover(recovery::RecoverArguments),
     /// Replace the state of a member that has diverged by the state of the majority.
     Repair(repair::RepairArguments),
+    /// List the keys and revocations that only a backup or an old data directory has, and add keys.
+    Salvage(salvage::SalvageArguments),
+    /// Confirm that the time of a leap of the clock has really passed, so that deletions go on.
+    ConfirmTime(cluster_time::TimeArguments),
+    /// Set the Region's clock back after the clocks of the members were ahead; all sessions end.
+    ResetTime(cluster_time::TimeArguments),
     /// Show the members of the cluster.
     Status(ShowNodeArguments),
     /// Promote a learner to voter.
@@ -136,8 +142,11 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             init(&config, account, apply.as_deref(), shares, passphrase).await
         }
         ClusterCommand::Create { config } => cluster_creation::run(&config).await,
-        ClusterCommand::Recover(arguments) => backup::recover(&arguments).await,
+        ClusterCommand::Recover(arguments) => recovery::recover(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
+        ClusterCommand::Salvage(arguments) => salvage::run(arguments).await,
+        ClusterCommand::ConfirmTime(arguments) => cluster_time::confirm_time(arguments).await,
+        ClusterCommand::ResetTime(arguments) => cluster_time::reset_time(arguments).await,
         ClusterCommand::Join(arguments) => join(arguments).await,
         ClusterCommand::Status(ShowNodeArguments { node, output }) => {
             print_status(&node, output).await

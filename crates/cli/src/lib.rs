@@ -9,6 +9,7 @@ mod bench;
 mod break_glass;
 mod cluster;
 mod cluster_creation;
+mod cluster_time;
 mod completions_and_man;
 mod config_check;
 mod console;

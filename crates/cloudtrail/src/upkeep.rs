@@ -93,8 +93,8 @@ impl CloudTrail {
         let mut failures = Failures::default();
         failures.note("index", self.with_store(Store::restore_indexes).await);
         loop {
-            // One wrong clock must not drop records.
-            let now = clock::now().min(self.region.view().clock()).seconds();
+            // Wrong clocks must not drop records.
+            let now = clock::now().min(self.region.view().certain_clock()).seconds();
             let maintained = self.with_store(move |store| {
                 let mut dropped = Vec::new();
                 Ok((store.maintain(now, |records| dropped.push(records)), dropped))

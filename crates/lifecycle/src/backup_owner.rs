@@ -10,6 +10,7 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use crate::backup::{Backup, parse_creation_time};
 use keystead_state::View;
@@ -25,6 +26,8 @@ pub(crate) struct BackupOwner {
     pub incarnation: Incarnation,
     pub node: NodeId,
     pub region: Region,
+    /// The end of a long leap of the clock that no operator has confirmed.
+    pub leap_end: Option<UnixMillis>,
 }
 
 /// The cluster that wrote a backup file.
@@ -41,7 +44,16 @@ impl BackupOwner {
     /// Returns the identity of `node`, or `None` if its state is not initialised yet.
     pub fn from_view(view: &View, node: NodeId) -> Option<Self> {
         let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
-        Some(Self { cluster, incarnation: view.incarnation(), node, region })
+        let leap_end = view.clock_leaps().end_of_first_long_leap();
+        Some(Self { cluster, incarnation: view.incarnation(), node, region, leap_end })
+    }
+
+    /// Whether a backup is from before a leap of the clock. Retention neither counts nor removes it.
+    pub fn is_held(&self, name: &str) -> bool {
+        // The clock that named the backup may differ a little from the Region's.
+        let end = self.leap_end.map(|end| end.0.saturating_sub(UnixMillis::DAY_MS));
+        let end = end.map(|end| SystemTime::UNIX_EPOCH + Duration::from_millis(end));
+        parse_creation_time(name).zip(end).is_some_and(|(made, end)| made < end)
     }
 
     /// Returns the file name for a backup that this node makes at `time`.
@@ -50,7 +62,7 @@ impl BackupOwner {
     }
 
     fn format_name(&self, time: &str) -> String {
-        let Self { cluster, incarnation, node, region } = self;
+        let Self { cluster, incarnation, node, region, .. } = self;
         format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
     }
 

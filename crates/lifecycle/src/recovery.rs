@@ -225,6 +225,8 @@ impl RecoverySource {
         let command = Command {
             principal: "system".into(),
             time_ms,
+            // No member has seen the time pass since the state was stored.
+            leap_ms: if ServerClock.test_offset_ms() == 0 { u64::MAX } else { 0 },
             audit,
             authorised_at: u64::MAX,
             version: required_version(&operation),

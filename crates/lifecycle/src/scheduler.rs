@@ -61,7 +61,8 @@ async fn due_work(
     // Use the time that a majority of the voters has reached, as this node's clock may be wrong.
     let now = server.node().majority_time();
     let mut work = Vec::new();
-    let keys = key_refs(view.keys_with_expired_material(now).take(MAX_KEYS_PER_EXPIRE));
+    let certain = view.clock_leaps().subtract_from(now);
+    let keys = key_refs(view.keys_with_expired_material(certain).take(MAX_KEYS_PER_EXPIRE));
     if !keys.is_empty() {
         work.push(command::Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
     }

@@ -58,8 +58,7 @@ async fn compare_clocks(core: Arc<Core>) {
             tracing::error!(
                 ahead_ms,
                 "the cluster's time stands still until the clocks of its nodes reach it: they were \
-                 wrong before. If the cluster holds nothing yet, create it again in an empty data \
-                 directory"
+                 wrong before. `keystead cluster reset-time` sets it back"
             );
         }
         was_ahead = is_ahead;

@@ -138,7 +138,7 @@ impl Core {
     /// milliseconds the replicated clock is ahead of this node's clock, or 0 if a clock is skewed.
     pub(crate) async fn compare_clocks(&self) -> u64 {
         let now = self.clock.boottime();
-        self.time.observe(self.view_publisher.view().clock(), self.clock.test_offset_ms(), now);
+        self.time.observe(self.replicated_clock(), self.clock.test_offset_ms(), now);
         let offset = metrics::gauge!("keystead_raft_clock_offset_seconds");
         if !self.is_leader() || self.is_stopping() {
             offset.set(0);

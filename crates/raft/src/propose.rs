@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::member::Member;
 use crate::node_core::Core;
 use crate::requests::ProposeError;
-use crate::time::TimeProposer;
+use crate::time::{ReplicatedClock, TimeProposer};
 use crate::traits::ConnectionPurpose;
 use crate::types::Proposal;
 
@@ -25,7 +25,7 @@ type TimeQuery = fn(
     &TimeProposer,
     (NodeId, UnixMillis),
     &[BTreeSet<u64>],
-    UnixMillis,
+    ReplicatedClock,
     u64,
     Instant,
 ) -> UnixMillis;
@@ -135,19 +135,28 @@ impl Core {
             return Err(ProposeError::DiskFull);
         }
         // A diverged node could compute a wrong outcome. `NoLeader` makes the caller retry.
-        if self.divergence.has_diverged() {
+        if self.out_of_service().is_some() {
             return Err(ProposeError::NoLeader { leader: None });
         }
-        command.time_ms = self.query_time(TimeProposer::next_time).0;
+        let clock = self.replicated_clock();
+        let time = self.query_time(clock, TimeProposer::next_time);
+        // The days that a test skips count as days that have passed.
+        let can_leap = self.clock.test_offset_ms() == 0;
+        (command.time_ms, command.set_back_ms) = (time.0, clock.set_back_ms);
+        command.leap_ms = if can_leap { self.time.leap_ms(time, self.clock.boottime()) } else { 0 };
         self.proposals.write(self.encrypt(&command)?, self.clock.monotonic() + limit).await
     }
 
     /// Returns the time that the clocks of a majority have reached, as far as this node knows.
     pub(crate) fn majority_time(&self) -> UnixMillis {
-        self.query_time(TimeProposer::majority_time)
+        self.query_time(self.replicated_clock(), TimeProposer::majority_time)
     }
 
-    fn query_time(&self, ask: TimeQuery) -> UnixMillis {
+    pub(crate) fn replicated_clock(&self) -> ReplicatedClock {
+        ReplicatedClock::of(&self.view_publisher.view())
+    }
+
+    fn query_time(&self, clock: ReplicatedClock, ask: TimeQuery) -> UnixMillis {
         let own = (self.node_id, self.clock.unix_millis());
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();

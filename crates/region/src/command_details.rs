@@ -27,6 +27,10 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
         |roots: &[SealedRootRecord]| Vec::from_iter(roots.iter().map(|root| root.seal_id.clone()));
     Some(match operation {
         Operation::RaiseVersion(op) => details.count("version", op.version.into()),
+        Operation::ConfirmTime(op) => {
+            details.text_if_any("through", &UnixMillis(op.through_ms).to_string())
+        }
+        Operation::ResetTime(op) => details.text_if_any("time", &UnixMillis(op.to_ms).to_string()),
         Operation::RotateDomainKey(op) => {
             details.count("epoch", op.domain_key.as_ref()?.epoch.into())
         }

@@ -114,6 +114,14 @@ fn describe_node() {
         "On the leader, the greatest offset of a voter's clock if it is above two seconds; else 0."
     );
     describe_gauge!(
+        "keystead_other_incarnations",
+        "Other incarnations of this cluster whose nodes this node has met in the last 20 seconds."
+    );
+    describe_gauge!(
+        "keystead_clock_leap_seconds",
+        "The longest leap of the Region's clock that no operator has confirmed, or 0."
+    );
+    describe_gauge!(
         "keystead_disk_full",
         "1 while the data directory has less free space than `storage.min_free`, else 0."
     );

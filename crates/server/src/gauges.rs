@@ -42,6 +42,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     let comparison = status.last_state_comparison.as_ref();
     let differing = comparison.map_or(0, |last| last.differing_members().count() as u64);
     let no_majority = comparison.is_some_and(|last| last.verdict() == Verdict::NoMajority);
+    let longest_leap_ms = view.clock_leaps().iter().map(|leap| leap.length_ms).max();
     for (name, value) in [
         ("keystead_raft_has_leader", u64::from(status.leader.is_some())),
         ("keystead_raft_is_leader", u64::from(status.role == Role::Leader)),
@@ -51,6 +52,7 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
         ("keystead_state_diverged", u64::from(status.diverged_at.is_some())),
         ("keystead_state_differing_members", differing),
         ("keystead_state_no_majority", u64::from(no_majority)),
+        ("keystead_clock_leap_seconds", longest_leap_ms.unwrap_or_default() / 1000),
         ("keystead_cluster_version", u64::from(view.cluster_version())),
         ("keystead_keys", view.key_count() as u64),
         ("keystead_disk_full", u64::from(status.disk_full)),

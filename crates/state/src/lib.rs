@@ -52,11 +52,11 @@ pub use key_events::{key_events, may_cause_key_events};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use loader::{LOAD_PHASES, ParsedRow, RowParser, ViewLoader};
 pub use model::{
-    AccessKey, Account, Alias, DiscardedChanges, DomainKey, Grant, GrantConstraints,
-    GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
-    MaterialState, MultiRegion, OidcProvider, Pairs, PeerStreams, Permissions, Policy,
-    PolicyVersion, RefusedOffer, RegionIdentity, RegionPeer, RelatedKeysSecret, Replica, Revision,
-    Role, RotationSchedule, User, WrappedRootKey, policy_size,
+    AccessKey, Account, Alias, ClockLeap, ClockLeaps, DiscardedChanges, DomainKey, Grant,
+    GrantConstraints, GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material,
+    MaterialRotation, MaterialState, MultiRegion, OidcProvider, Pairs, PeerStreams, Permissions,
+    Policy, PolicyVersion, RefusedOffer, RegionIdentity, RegionPeer, RelatedKeysSecret, Replica,
+    Revision, Role, RotationSchedule, User, WrappedRootKey, policy_size,
 };
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;

@@ -32,7 +32,7 @@ pub struct Session {
     pub source_access_key: Option<SourceAccessKey>,
     /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued_at: UnixMillis,
-    /// The issue time by the replicated clock only, for comparison with revocation times.
+    /// The issue time by `View::session_clock`, for comparison with revocation times.
     pub replicated_issue_time: UnixMillis,
     pub expires_at: UnixMillis,
     /// Whether another role session created this one (role chaining).

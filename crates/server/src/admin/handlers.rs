@@ -172,6 +172,37 @@ impl Admin for AdminService {
             .await
     }
 
+    async fn list_clock_leaps(
+        &self,
+        request: Request<proto::ListClockLeapsRequest>,
+    ) -> Result<Response<proto::ClockLeapsResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "ListClockLeaps", &input.region);
+        call.read(async {
+            Ok(clock::list_leaps(&self.region_after_barrier(&input.region).await?.1))
+        })
+        .await
+    }
+
+    async fn confirm_time(
+        &self,
+        request: Request<proto::ConfirmTimeRequest>,
+    ) -> Result<Response<proto::ConfirmTimeResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "ConfirmTime", &input.region);
+        call.change(async { clock::confirm(self.region(&input.region)?, input.through_ms).await })
+            .await
+    }
+
+    async fn reset_time(
+        &self,
+        request: Request<proto::ResetTimeRequest>,
+    ) -> Result<Response<proto::ResetTimeResponse>, Status> {
+        let input = request.get_ref();
+        let call = self.call(&request, "ResetTime", &input.region);
+        call.change(async { clock::reset(self.region(&input.region)?).await }).await
+    }
+
     async fn list_accounts(
         &self,
         request: Request<proto::ListAccountsRequest>,

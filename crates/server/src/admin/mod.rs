@@ -8,6 +8,7 @@
 mod accounts;
 mod audited;
 mod break_glass;
+mod clock;
 mod declared_state;
 mod errors;
 mod fail_over;

@@ -40,6 +40,7 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         keys: view.key_count() as u64,
         cluster_version: view.cluster_version(),
         clock_ms: view.clock().0,
+        leaps_ms: view.clock().0 - view.certain_clock().0,
         disk_full: status.disk_full,
         failure: status.failure,
         comparison: status

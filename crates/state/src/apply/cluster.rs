@@ -3,7 +3,7 @@
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
 use super::{FIRST_VERSION, OpResult, done};
-use crate::model::{AccessKey, Account, Cluster, StoredCa};
+use crate::model::{AccessKey, Account, ClockLeaps, Cluster, StoredCa};
 use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
@@ -29,6 +29,8 @@ pub(super) fn initialise(
         usage_tracked_since: None,
         incarnation: Incarnation::FIRST,
         used_join_tokens: Vec::new(),
+        clock_leaps: ClockLeaps::default(),
+        set_back_ms: 0,
     };
     next.put_cluster(cluster);
     next.put_domain_key(domain_key);

@@ -27,7 +27,7 @@ pub(super) fn record_report(next: &mut Transition<'_>, op: &proto::RecordErased)
 
 /// Removes expired `DeletedMaterial` records, then the reports that predate all remaining records.
 fn prune_expired(next: &mut Transition<'_>) {
-    let clock = next.view.clock;
+    let clock = next.view.certain_clock();
     let lost = next.view.erasures().deletions_after(0);
     let old = lost.take_while(|lost| lost.at.plus(DELETION_RECORD_RETENTION_MS) <= clock);
     let old: Vec<KeyId> = old.take(MAX_PRUNED_PER_COMMAND).map(|lost| lost.key).collect();

@@ -80,7 +80,7 @@ pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> 
     for id in ids {
         let Some(key) = next.key(&id) else { continue };
         let mut key = Key::clone(&key);
-        if key.remove_expired_material(next.view.clock) {
+        if key.remove_expired_material(next.view.certain_clock()) {
             key.rights_removed_at = next.index();
             next.put_key(key);
         }

@@ -175,7 +175,7 @@ pub(super) fn cancel_deletion(
     if !matches!(key.state, KeyState::PendingDeletion | KeyState::PendingReplicaDeletion) {
         return Err(Reason::KeyNotPendingDeletion.into());
     }
-    if key.is_deletion_due(next.view.clock) {
+    if next.view.is_deletion_due(&key) {
         // The deletion window has ended, so the key counts as deleted although it is still stored.
         return Err(Reason::KeyNotFound.into());
     }
@@ -189,7 +189,7 @@ pub(super) fn delete_due(next: &mut Transition<'_>, op: &proto::DeleteDueKeys) -
     // Parse all ids before the first deletion: a rejected command must change nothing.
     let ids = op.keys.iter().map(|key| parse_key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
-        if let Some(key) = next.key(&id).filter(|key| key.is_deletion_due(next.view.clock)) {
+        if let Some(key) = next.key(&id).filter(|key| next.view.is_deletion_due(key)) {
             next.remove_key(&key);
             regions::notify_replica_deleted(next, &key);
         }

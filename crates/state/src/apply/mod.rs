@@ -2,6 +2,7 @@
 
 mod aliases;
 mod audit;
+mod clock;
 mod cluster;
 mod erasures;
 mod execution;
@@ -73,7 +74,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     let uninitialised = (!view.is_initialised()).then(|| view.with_applied_index(index));
     let mut next = Transition::new(view, index);
     next.command_tag = request_results::short_request_id(command);
-    next.advance_clock(UnixMillis(command.time_ms));
+    clock::advance(&mut next, command);
     request_results::prune_expired(&mut next);
     let repeated = request_results::request_id(command);
     if let Some(outcome) = repeated.and_then(|id| next.view.first_outcome(&id)) {
@@ -161,6 +162,9 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::CreateAuditKeys(op) => audit::create_keys(next, op),
         Operation::AnchorAudit(op) => audit::anchor(next, op),
         Operation::ReleaseChanges(op) => audit::release(next, op),
+        Operation::ConfirmTime(op) => clock::confirm(next, op),
+        Operation::ResetTime(op) => clock::reset(next, op),
+        Operation::SalvageKey(op) => salvage::add_key(next, op),
         Operation::Tick(_) => Ok(done()),
         Operation::CreateUser(op) => iam::users::create(next, at, op),
         Operation::CreateGroup(op) => iam::groups::create(next, op),

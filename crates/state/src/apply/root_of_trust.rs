@@ -70,7 +70,8 @@ pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken
         return Err(Reason::JoinTokenExpired.into());
     }
     let mut used_join_tokens = cluster.used_join_tokens;
-    used_join_tokens.retain(|used| UnixMillis(used.expires_ms) > now);
+    // The clock may yet be set back over a leap.
+    used_join_tokens.retain(|used| UnixMillis(used.expires_ms) > next.view.certain_clock());
     if used_join_tokens.iter().any(|used| used.id == token.id) {
         return Err(Reason::JoinTokenUsed.into());
     }
@@ -98,10 +99,12 @@ pub(super) fn begin_incarnation(
     next.put_cluster(Cluster { incarnation, wrapped_root_keys: sealed_roots, ..cluster });
     iam::sessions::revoke_all(next);
     let reprieved = next.view.clock.plus(DELETION_GRACE_MS);
-    let due: Vec<_> = next.view.deletions_due(reprieved).collect();
+    let due: Vec<_> = next.view.deletion_dates_reached(reprieved).collect();
     for id in due {
         if let Some(key) = next.key(&id) {
-            next.put_key(Key { deletion_at: Some(reprieved), ..Key::clone(&key) });
+            // The new date may be beyond those that a leap postpones, so it includes the leaps.
+            let held = key.deletion_at.map(|date| next.view.clock_leaps().postpone(date));
+            next.put_key(Key { deletion_at: held.max(Some(reprieved)), ..Key::clone(&key) });
         }
     }
     Ok(done())

@@ -52,6 +52,8 @@ pub const FIRST_VERSION: u32 = 1;
 pub fn required_version(operation: &Operation) -> u32 {
     match operation {
         Operation::RaiseVersion(op) => op.version,
+        Operation::ConfirmTime(_) | Operation::ResetTime(_) => CLOCK_LEAP_VERSION,
+        Operation::SalvageKey(_) => SALVAGE_VERSION,
         Operation::FailOver(_) => FAILOVER_VERSION,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => IAM_LAST_USED_VERSION,

@@ -3,6 +3,7 @@
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 
+use super::ClockLeaps;
 use crate::proto::UsedJoinToken;
 
 /// The identity and settings of the cluster.
@@ -16,6 +17,9 @@ pub(crate) struct Cluster {
     pub(crate) usage_tracked_since: Option<UnixMillis>,
     pub(crate) incarnation: Incarnation,
     pub(crate) used_join_tokens: Vec<UsedJoinToken>,
+    pub(crate) clock_leaps: ClockLeaps,
+    /// By how much operators have set the replicated clock back, in all.
+    pub(crate) set_back_ms: u64,
 }
 
 /// A domain key, wrapped under the root key.

@@ -176,10 +176,6 @@ impl Key {
         self.current_material = place.and_then(|place| u32::try_from(place).ok());
     }
 
-    pub fn is_deletion_due(&self, clock: UnixMillis) -> bool {
-        self.deletion_at.is_some_and(|deletion_at| deletion_at <= clock)
-    }
-
     /// Returns the time of the next automatic rotation. Returns `None` for a key that is not
     /// enabled, a replica, or a primary whose newest key material has not reached all replicas.
     pub fn next_rotation_at(&self) -> Option<UnixMillis> {

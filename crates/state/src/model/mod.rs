@@ -2,6 +2,7 @@
 
 mod account;
 pub(crate) mod aws_policies;
+mod clock_leaps;
 mod cluster;
 mod grant;
 mod iam;
@@ -14,6 +15,7 @@ mod regions;
 mod related_keys;
 
 pub use account::{AccessKey, Account};
+pub use clock_leaps::{ClockLeap, ClockLeaps};
 pub(crate) use cluster::Cluster;
 pub use cluster::{DomainKey, StoredCa};
 pub use grant::{Grant, GrantConstraints, GrantPrincipal};

@@ -15,8 +15,8 @@ use keystead_types::{
 use prost::Message;
 
 use crate::model::{
-    AccessKey, Account, Alias, Cluster, DomainKey, Key, Material, MaterialRotation, MaterialState,
-    Pairs, Policy, RotationSchedule, StoredCa, WrappedRootKey,
+    AccessKey, Account, Alias, ClockLeap, Cluster, DomainKey, Key, Material, MaterialRotation,
+    MaterialState, Pairs, Policy, RotationSchedule, StoredCa, WrappedRootKey,
 };
 use crate::proto;
 
@@ -57,11 +57,22 @@ pub(crate) fn encode_cluster(cluster: &Cluster, clock: UnixMillis) -> Vec<u8> {
         losses_known: true,
         incarnation: cluster.incarnation.0,
         used_join_tokens: cluster.used_join_tokens.clone(),
+        set_back_ms: cluster.set_back_ms,
+        clock_leaps: Vec::from_iter(
+            cluster
+                .clock_leaps
+                .iter()
+                .map(|leap| proto::ClockLeapRecord { to_ms: leap.to.0, length_ms: leap.length_ms }),
+        ),
     }
     .encode_to_vec()
 }
 
 pub(crate) fn read_cluster(record: proto::ClusterRecord) -> Option<Cluster> {
+    let read_leap = |leap: &proto::ClockLeapRecord| ClockLeap {
+        to: UnixMillis(leap.to_ms),
+        length_ms: leap.length_ms,
+    };
     Some(Cluster {
         id: read_cluster_id(&record.cluster_id)?,
         region: record.region.parse().ok()?,
@@ -71,6 +82,8 @@ pub(crate) fn read_cluster(record: proto::ClusterRecord) -> Option<Cluster> {
         usage_tracked_since: record.uses_known_since_ms.map(UnixMillis),
         incarnation: Incarnation(record.incarnation),
         used_join_tokens: record.used_join_tokens,
+        clock_leaps: record.clock_leaps.iter().map(read_leap).collect(),
+        set_back_ms: record.set_back_ms,
     })
 }
 

@@ -82,7 +82,7 @@ impl<'v> Transition<'v> {
         self.view.cluster_hash = self.replace_row(rows::cluster(), self.view.cluster_hash, record);
     }
 
-    /// Moves the replicated clock forward, never back.
+    /// Moves the replicated clock forward. Only an operator sets it back.
     pub(crate) fn advance_clock(&mut self, time: UnixMillis) {
         if time > self.view.clock {
             self.view.clock = time;

@@ -126,8 +126,22 @@ impl View {
             .map(|(_, name)| name)
     }
 
-    /// Returns the keys whose deletion window has ended by `clock`, earliest first.
+    /// Returns the keys whose waiting period has certainly ended by `clock`, earliest first.
     pub fn deletions_due(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
+        self.keys_by_deletion_time
+            .iter()
+            .take_while(move |(date, _)| *date <= clock)
+            .filter(move |(date, _)| self.clock_leaps().postpone(*date) <= clock)
+            .map(|(_, id)| *id)
+    }
+
+    /// Whether the waiting period of a key has certainly ended.
+    pub(crate) fn is_deletion_due(&self, key: &Key) -> bool {
+        key.deletion_at.is_some_and(|date| self.clock_leaps().postpone(date) <= self.clock)
+    }
+
+    /// Returns the keys whose deletion date is `clock` or earlier, also if a leap holds them.
+    pub fn deletion_dates_reached(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
         self.keys_by_deletion_time
             .iter()
             .take_while(move |(due, _)| *due <= clock)

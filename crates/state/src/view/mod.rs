@@ -27,8 +27,8 @@ use crate::grant_index::GrantIndex;
 use crate::key_stores::KeyStores;
 use crate::large_map::{LargeMap, LargeSet};
 use crate::model::{
-    AccessKey, Account, Alias, Cluster, DomainKey, IdentityUse, Key, KeyUse, Policy, StoredCa,
-    WrappedRootKey,
+    AccessKey, Account, Alias, ClockLeaps, Cluster, DomainKey, IdentityUse, Key, KeyUse, Policy,
+    StoredCa, WrappedRootKey,
 };
 use crate::request_results::ResultChunk;
 
@@ -134,6 +134,28 @@ impl View {
     /// Returns the root key as wrapped by each seal.
     pub fn wrapped_root_keys(&self) -> &[WrappedRootKey] {
         self.cluster.as_ref().map_or(&[], |cluster| &cluster.wrapped_root_keys)
+    }
+
+    /// Returns the leaps of the replicated clock that no operator has confirmed.
+    pub fn clock_leaps(&self) -> &ClockLeaps {
+        static NONE: ClockLeaps = ClockLeaps::NONE;
+        self.cluster.as_ref().map_or(&NONE, |cluster| &cluster.clock_leaps)
+    }
+
+    /// Returns the replicated clock without its unconfirmed leaps, for work that cannot be undone.
+    pub fn certain_clock(&self) -> UnixMillis {
+        self.clock_leaps().subtract_from(self.clock)
+    }
+
+    /// Returns by how much operators have set the replicated clock back, in all.
+    pub fn clock_set_back_ms(&self) -> u64 {
+        self.cluster.as_ref().map_or(0, |cluster| cluster.set_back_ms)
+    }
+
+    /// Returns the replicated clock as if it had never been set back. It orders sessions and their
+    /// revocations.
+    pub fn session_clock(&self) -> UnixMillis {
+        self.clock.plus(self.clock_set_back_ms())
     }
 
     /// Returns the replicated clock.

@@ -293,6 +293,19 @@ fn key_row_tag() -> u8 {
 }
 
 #[test]
+fn a_leap_of_the_clock_holds_the_erasure_of_expired_material() {
+    let mut replica = node_with_key_pending_import();
+    replica.raise_version();
+    replica.run(import_operation(expiring_after(DAY, import(1, FIRST_MATERIAL))));
+    replica.leap(400 * DAY);
+    replica.run(expire_materials(&[1]));
+    assert_eq!(material_states(&replica), [(FIRST_MATERIAL, MaterialState::Current, true)]);
+    replica.confirm_time(replica.view.clock().0);
+    replica.run(expire_materials(&[1]));
+    assert_eq!(material_states(&replica), [(FIRST_MATERIAL, MaterialState::Current, false)]);
+}
+
+#[test]
 fn material_expires_by_the_replicated_clock() {
     let mut replica = node_with_key_pending_import();
     replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST_MATERIAL))));

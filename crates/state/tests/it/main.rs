@@ -4,6 +4,7 @@
 mod audit;
 mod aws_policies;
 mod ca_rotation;
+mod clock_leaps;
 mod common;
 mod erasures;
 mod iam_limits;

@@ -16,12 +16,13 @@ pub(crate) fn set_suspended(
     if account.suspended != op.suspended {
         if !op.suspended {
             // Move the clock up to the cutoff, or new sessions would count as ended too.
-            next.advance_clock(account.suspension_cutoff);
+            let cutoff = account.suspension_cutoff.0.saturating_sub(next.view.clock_set_back_ms());
+            next.advance_clock(UnixMillis(cutoff));
         } else {
             account.rights_removed_at = next.index();
             if next.view.cluster_version() >= SESSION_CUTOFF_VERSION {
                 // Add 1 so that a session issued in this millisecond also ends.
-                account.suspension_cutoff = UnixMillis(next.view.clock.0.saturating_add(1));
+                account.suspension_cutoff = next.view.session_clock().plus(1);
             }
         }
         account.suspended = op.suspended;

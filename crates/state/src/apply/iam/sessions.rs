@@ -11,7 +11,7 @@ use crate::transition::Transition;
 
 pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessions) -> OpResult {
     // Add 1 ms, so that a session that was issued in this millisecond is revoked too.
-    let from = UnixMillis(next.view.clock.0.saturating_add(1));
+    let from = next.view.session_clock().plus(1);
     match (op.user.as_str(), op.role.as_str()) {
         ("", "") => {
             let id = existing_account(next, op.account)?;
@@ -35,7 +35,7 @@ pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessi
 
 /// Revokes every session issued so far, in all accounts.
 pub(crate) fn revoke_all(next: &mut Transition<'_>) {
-    let from = UnixMillis(next.view.clock.0.saturating_add(1));
+    let from = next.view.session_clock().plus(1);
     let accounts: Vec<Account> = next.view.accounts().cloned().collect();
     for account in accounts {
         let users: Vec<_> = next.view.users_of(account.id, None).cloned().collect();

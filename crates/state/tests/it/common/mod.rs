@@ -31,6 +31,8 @@ pub fn command(time_ms: u64, operation: Operation) -> Command {
         audit: None,
         request_id: Vec::new(),
         time_ms,
+        leap_ms: 0,
+        set_back_ms: 0,
         principal: "arn:aws:iam::111122223333:root".into(),
         access_key_id: String::new(),
         authorised_at: 0,
@@ -336,6 +338,23 @@ impl TestNode {
     pub fn advance_clock(&mut self, millis: u64) {
         let time = self.view.clock().plus(millis).0;
         assert_eq!(self.apply_command(&command(time, tick())), done());
+    }
+
+    /// Raises the cluster version to that of this program.
+    pub fn raise_version(&mut self) {
+        let version = keystead_state::CLUSTER_VERSION;
+        let raise = Operation::RaiseVersion(proto::RaiseVersion { version });
+        assert_eq!(self.apply_command(&Command { version, ..command(0, raise) }), done());
+    }
+
+    /// Moves the replicated clock by a time that the leader has not seen pass.
+    pub fn leap(&mut self, leap_ms: u64) {
+        let time = self.view.clock().plus(leap_ms).0;
+        assert_eq!(self.apply_command(&Command { leap_ms, ..command(time, tick()) }), done());
+    }
+
+    pub fn confirm_time(&mut self, through_ms: u64) {
+        assert_eq!(self.run(Operation::ConfirmTime(proto::ConfirmTime { through_ms })), done());
     }
 
     pub fn rows(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
