@@ -102,6 +102,12 @@ fn status_fields(
     let snapshot = region.snapshot.as_ref();
     [
         ("ClusterId", "Cluster", json!(region.cluster_id)),
+        (
+            "Incarnation",
+            "Incarnation",
+            json!(Some(&region.incarnation).filter(|id| !id.is_empty())),
+        ),
+        ("OtherIncarnations", "Other incarnations", json!(region.other_incarnations)),
         ("NodeId", "Node", json!(region.node_id)),
         ("Role", "Role", json!(role)),
         ("Leader", "Leader", json!(region.leader)),

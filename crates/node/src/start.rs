@@ -163,9 +163,14 @@ impl<'a> StartingNode<'a> {
                 });
             }
             let identity = Arc::new(cluster::ensure_identity(region, &config.data_dir).await?);
+            // A sole voter calls the seeds before it listens, and their answers must not be late.
+            if !region.node().leads_as_sole_voter() {
+                identity.announce_process();
+            }
             transport.set_identity(identity.clone());
             let seeds = &config.cluster.seeds;
             cluster::check_for_rollback(region, &identity, &config.data_dir, seeds).await?;
+            identity.announce_process();
             let (renewed, own, folder) =
                 (region.clone(), identity.clone(), config.data_dir.clone());
             tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
@@ -188,6 +193,11 @@ impl<'a> StartingNode<'a> {
                 MemberJoinHandler::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
+            let own = region.clone();
+            let listener = listener.refusing_copies(move |id| {
+                let mut members = own.node().status().members.into_iter();
+                members.find(|known| known.id == id).map(|known| known.member.address)
+            });
             let serving = listener.serve(
                 identity,
                 region.node().peer_request_handler(),

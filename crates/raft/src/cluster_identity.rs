@@ -46,6 +46,17 @@ impl ClusterIdentity {
             _ => None,
         }
     }
+
+    /// Returns the incarnation in a certificate, if it names exactly one node of this cluster.
+    pub(crate) fn incarnation_of(self, certificate: &CertificateDer<'_>) -> Option<Incarnation> {
+        let [labels] = &node_dns_labels(certificate, &cluster_dns_suffix(self.cluster))?[..] else {
+            return None;
+        };
+        match labels.split_once('.') {
+            Some((_, incarnation)) => u64::from_str_radix(incarnation, 16).ok().map(Incarnation),
+            None => Some(Incarnation::FIRST),
+        }
+    }
 }
 
 /// Returns the DNS name by which other Regions identify members of this cluster.

@@ -38,6 +38,10 @@ pub struct Status {
     pub disk_full: bool,
     /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,
+    /// Set once the node knows that members have different histories.
+    pub fork: Option<Fork>,
+    /// The other incarnations of this cluster whose nodes this node has met lately.
+    pub other_incarnations: Vec<Incarnation>,
     pub last_state_comparison: Option<Comparison>,
     /// All members, this node among them.
     pub members: Vec<MemberStatus>,
@@ -80,6 +84,8 @@ impl Node {
             failure: core.health.failure().map(|reason| reason.to_string()),
             disk_full: core.disk.is_full(core.clock.monotonic()),
             diverged_at: core.divergence.mark().map(|mark| mark.index),
+            fork: self.fork().cloned(),
+            other_incarnations: self.transport.other_incarnations(),
             last_state_comparison: core.divergence.last_comparison.load().as_deref().cloned(),
             members,
         }

@@ -49,6 +49,8 @@ fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
         ("keystead_raft_term", status.term),
         ("keystead_raft_voters", voters.count() as u64),
         ("keystead_raft_unreachable_members", unreachable.count() as u64),
+        ("keystead_history_forked", u64::from(status.fork.is_some())),
+        ("keystead_other_incarnations", status.other_incarnations.len() as u64),
         ("keystead_state_diverged", u64::from(status.diverged_at.is_some())),
         ("keystead_state_differing_members", differing),
         ("keystead_state_no_majority", u64::from(no_majority)),

@@ -83,6 +83,10 @@ impl fmt::Debug for GrpcTransport {
 }
 
 impl Transport for GrpcTransport {
+    fn other_incarnations(&self) -> Vec<Incarnation> {
+        self.identity.load().as_ref().map(|own| own.other_incarnations()).unwrap_or_default()
+    }
+
     fn peer(
         &self,
         node_id: Option<NodeId>,

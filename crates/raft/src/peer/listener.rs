@@ -1,5 +1,8 @@
 //! The listener for members (mutual TLS) and for joining nodes (TLS with a separate server name).
 
+mod copies;
+mod strangers;
+
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::io;
@@ -11,26 +14,32 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use futures::{Stream, stream};
+use keystead_types::NodeId;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
+use self::copies::CopyCheck;
+use self::strangers::Strangers;
 use super::join::{self, JoinHandler, JoinSecret, JoinService};
 use super::last_addresses::LastAddresses;
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
 use super::service::{CallerNodeId, PeerService};
+use super::tls::ProcessId;
 use super::{MAX_MESSAGE_BYTES, NodeTlsIdentity};
 use crate::inbox::Inbox;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The limit on open connections: a few for each member and each joining node.
+/// How long a join connection may stay open. A joining node opens one for each call.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limit on open connections of members: a few for each.
 const MAX_CONNECTIONS: usize = 256;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// Rejections with the same address and error kind are logged at most once in this interval.
@@ -48,25 +57,46 @@ pub struct PeerListener {
     listener: TcpListener,
     address: SocketAddr,
     last_addresses: Arc<LastAddresses>,
+    copies: Option<Arc<CopyCheck>>,
 }
 
 /// A connection that has completed its TLS handshake.
 pub(super) struct TlsConnection<C> {
     stream: TlsStream<TcpStream>,
     caller: C,
+    slot: Slot,
+}
+
+/// What entitles a connection to stay open.
+enum Slot {
+    Member {
+        _permit: OwnedSemaphorePermit,
+    },
+    /// The connection fails when the stranger's task drops the sender.
+    Stranger(oneshot::Receiver<()>),
 }
 
 impl PeerListener {
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        Ok(Self { listener, address, last_addresses: Arc::default() })
+        Ok(Self { listener, address, last_addresses: Arc::default(), copies: None })
     }
 
     /// Notes the IP address of each member that connects.
     #[must_use]
     pub fn with_last_addresses(self, last_addresses: Arc<LastAddresses>) -> Self {
         Self { last_addresses, ..self }
+    }
+
+    /// Refuses a process that runs on a copy of a member's data directory. `recorded_address` returns
+    /// a member's address in the membership.
+    #[must_use]
+    pub fn refusing_copies(
+        self,
+        recorded_address: impl Fn(NodeId) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        Self { copies: Some(Arc::new(CopyCheck::new(Box::new(recorded_address)))), ..self }
     }
 
     /// Returns the local address, with the port that was assigned.
@@ -121,21 +151,32 @@ impl PeerListener {
         let (peers, peer_streams) = mpsc::channel(BACKLOG);
         let (joiners, join_streams) = mpsc::channel(BACKLOG);
         let last_addresses = Arc::clone(&self.last_addresses);
-        let router =
-            Arc::new(ConnectionRouter { identity, join_config, last_addresses, peers, joiners });
+        let member_slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let router = Arc::new(ConnectionRouter {
+            identity,
+            join_config,
+            last_addresses,
+            copies: self.copies.clone(),
+            member_slots,
+            peers,
+            joiners,
+        });
         let refused = Arc::new(RejectionLog::default());
         let accepting = async {
-            let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+            let mut strangers = Strangers::default();
             loop {
-                let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
                 match self.listener.accept().await {
                     Ok((stream, from)) => {
-                        let (router, refused) = (Arc::clone(&router), Arc::clone(&refused));
-                        tokio::spawn(async move {
-                            if let Err(error) = router.route(stream, slot).await {
-                                refused.log(from.ip(), &error);
+                        let (router, log) = (Arc::clone(&router), Arc::clone(&refused));
+                        let task = tokio::spawn(async move {
+                            if let Err(error) = router.route(stream).await {
+                                log.log(from.ip(), &error);
                             }
                         });
+                        if let Some(closed) = strangers.add(from.ip(), task) {
+                            let why = "too many connections are not authenticated";
+                            refused.log(closed, &io::Error::new(io::ErrorKind::QuotaExceeded, why));
+                        }
                     }
                     Err(error) => {
                         tracing::warn!(%error, "a connection of a peer could not be accepted");
@@ -153,8 +194,6 @@ impl PeerListener {
         tokio::join!(accepting, peers, serve_joiners(secret, host, join_streams));
     }
 }
-
-type ConnectionPermit = tokio::sync::OwnedSemaphorePermit;
 
 /// Rate-limits the logging of rejections: members of another cluster retry several times a second,
 /// indefinitely.
@@ -184,14 +223,18 @@ struct ConnectionRouter {
     identity: Option<Arc<NodeTlsIdentity>>,
     join_config: Arc<ServerConfig>,
     last_addresses: Arc<LastAddresses>,
-    peers: mpsc::Sender<(TlsConnection<CallerNodeId>, ConnectionPermit)>,
-    joiners: mpsc::Sender<(TlsConnection<join::ChannelBinding>, ConnectionPermit)>,
+    copies: Option<Arc<CopyCheck>>,
+    member_slots: Arc<Semaphore>,
+    peers: mpsc::Sender<TlsConnection<CallerNodeId>>,
+    joiners: mpsc::Sender<TlsConnection<join::ChannelBinding>>,
 }
 
 impl ConnectionRouter {
+    /// Returns when the connection is a member's, or has ended.
+    ///
     /// # Errors
-    /// The handshake failed, or the certificate is not a member's.
-    async fn route(&self, stream: TcpStream, slot: ConnectionPermit) -> io::Result<()> {
+    /// The handshake failed, the certificate is not a member's, or the caller is a copy.
+    async fn route(&self, stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
         let hello = with_timeout(HANDSHAKE_TIMEOUT, hello).await?;
@@ -200,25 +243,36 @@ impl ConnectionRouter {
             let config = Arc::clone(&self.join_config);
             let stream = with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(config)).await?;
             let caller = join::ChannelBinding::from_connection(stream.get_ref().1)?;
-            return self
-                .joiners
-                .send((TlsConnection { stream, caller }, slot))
-                .await
-                .map_err(|_| listener_closed());
+            let (mut keep_open, slot) = oneshot::channel();
+            let connection = TlsConnection { stream, caller, slot: Slot::Stranger(slot) };
+            let serving = async {
+                self.joiners.send(connection).await.map_err(|_| listener_closed())?;
+                keep_open.closed().await;
+                Ok(())
+            };
+            return with_timeout(JOIN_TIMEOUT, serving).await;
         }
         // Members still call the node that had this address before its disk was replaced.
         let Some(identity) = &self.identity else { return Ok(()) };
+        let process = ProcessId::of_caller(&hello.client_hello());
+        let only_asks = ProcessId::is_asked_for(&hello.client_hello());
         let stream =
             with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(identity.server_config())).await?;
-        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let caller = certificate.and_then(|found| identity.cluster_identity().node_id_of(found));
-        let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
+        let caller = identity.member_of(stream.get_ref().1)?;
+        if only_asks {
+            return Ok(());
+        }
+        if let (Some(copies), Some(process)) = (&self.copies, process)
+            && copies.is_copy(caller, process, identity).await
+        {
+            let why = format!("the caller runs on a copy of the data directory of node {caller}");
+            return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
+        }
         self.last_addresses.set(caller, stream.get_ref().0.peer_addr()?.ip());
-        let caller = CallerNodeId(caller);
-        self.peers
-            .send((TlsConnection { stream, caller }, slot))
-            .await
-            .map_err(|_| listener_closed())
+        let permit = Arc::clone(&self.member_slots).acquire_owned().await;
+        let slot = Slot::Member { _permit: permit.map_err(|_| listener_closed())? };
+        let connection = TlsConnection { stream, caller: CallerNodeId(caller), slot };
+        self.peers.send(connection).await.map_err(|_| listener_closed())
     }
 }
 
@@ -233,10 +287,7 @@ async fn with_timeout<T>(
     timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn serve_peers(
-    inbox: Inbox,
-    streams: mpsc::Receiver<(TlsConnection<CallerNodeId>, ConnectionPermit)>,
-) {
+async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<TlsConnection<CallerNodeId>>) {
     let service = PeerServer::new(PeerService::new(inbox))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
@@ -254,7 +305,7 @@ async fn serve_peers(
 async fn serve_joiners(
     secret: Option<JoinSecret>,
     host: Arc<dyn JoinHandler>,
-    streams: mpsc::Receiver<(TlsConnection<join::ChannelBinding>, ConnectionPermit)>,
+    streams: mpsc::Receiver<TlsConnection<join::ChannelBinding>>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
         .max_decoding_message_size(MAX_JOIN_BYTES as usize);
@@ -270,52 +321,55 @@ async fn serve_joiners(
 }
 
 fn incoming<C: Clone + Send + Sync + 'static>(
-    streams: mpsc::Receiver<(TlsConnection<C>, ConnectionPermit)>,
-) -> impl Stream<Item = io::Result<LimitedConnection<C>>> {
-    stream::unfold(streams, |mut streams| async move {
-        let (connection, slot) = streams.recv().await?;
-        Some((Ok(LimitedConnection { connection, _slot: slot }), streams))
-    })
+    streams: mpsc::Receiver<TlsConnection<C>>,
+) -> impl Stream<Item = io::Result<TlsConnection<C>>> {
+    stream::unfold(streams, |mut streams| async move { Some((Ok(streams.recv().await?), streams)) })
 }
 
-/// A connection that holds one of the `MAX_CONNECTIONS` slots.
-struct LimitedConnection<C> {
-    connection: TlsConnection<C>,
-    _slot: ConnectionPermit,
-}
-
-impl<C: Clone + Send + Sync + 'static> Connected for LimitedConnection<C> {
-    type ConnectInfo = C;
-
-    fn connect_info(&self) -> C {
-        self.connection.caller.clone()
+impl<C> TlsConnection<C> {
+    /// Returns the stream, unless the connection has lost its slot. That loss wakes the task.
+    fn open_stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
+        if let Slot::Stranger(lost) = &mut self.slot
+            && (lost.is_terminated() || Pin::new(lost).poll(cx).is_ready())
+        {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(Pin::new(&mut self.stream))
     }
 }
 
-impl<C: Unpin> AsyncRead for LimitedConnection<C> {
+impl<C: Clone + Send + Sync + 'static> Connected for TlsConnection<C> {
+    type ConnectInfo = C;
+
+    fn connect_info(&self) -> C {
+        self.caller.clone()
+    }
+}
+
+impl<C: Unpin> AsyncRead for TlsConnection<C> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.connection.stream).poll_read(cx, buffer)
+        self.open_stream(cx)?.poll_read(cx, buffer)
     }
 }
 
-impl<C: Unpin> AsyncWrite for LimitedConnection<C> {
+impl<C: Unpin> AsyncWrite for TlsConnection<C> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.connection.stream).poll_write(cx, bytes)
+        self.open_stream(cx)?.poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.connection.stream).poll_flush(cx)
+        self.open_stream(cx)?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.connection.stream).poll_shutdown(cx)
+        self.open_stream(cx)?.poll_shutdown(cx)
     }
 }

@@ -12,6 +12,7 @@ pub mod join;
 mod last_addresses;
 mod listener;
 mod multiplexer;
+mod other_incarnations;
 mod seeds;
 mod service;
 mod snapshot_stream;

@@ -75,11 +75,13 @@ pub(super) async fn connect_to_any_member(
     address: impl ToSocketAddrs,
     identity: &NodeTlsIdentity,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let name = identity.server_name(None);
+    let name = identity.server_name();
     let name = name.ok_or_else(|| io::Error::other("a cluster without a name"))?;
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    TlsConnector::from(identity.client_config()).connect(name, stream).await
+    let stream = TlsConnector::from(identity.client_config()).connect(name, stream).await?;
+    identity.member_of(stream.get_ref().1)?;
+    Ok(stream)
 }
 
 /// Connects to an address, and fails unless `node` responds. The node id is checked only after the
@@ -90,11 +92,10 @@ pub(super) async fn connect_to_node(
     identity: &NodeTlsIdentity,
 ) -> io::Result<TlsStream<TcpStream>> {
     let stream = connect_to_any_member(address, identity).await?;
-    let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    match certificate.and_then(|certificate| identity.cluster_identity().node_id_of(certificate)) {
-        Some(found) if found == node => Ok(stream),
-        _ => Err(io::Error::other("another member answers there")),
+    if identity.member_of(stream.get_ref().1)? != node {
+        return Err(io::Error::other("another member answers there"));
     }
+    Ok(stream)
 }
 
 #[cfg(test)]

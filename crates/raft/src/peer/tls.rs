@@ -6,11 +6,13 @@
 //! include the incarnation, so members of earlier incarnations are rejected. Certificates then
 //! also have the member name without the incarnation, because other Regions know only that name.
 
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
-use keystead_crypto::fips;
-use keystead_types::{ClusterId, NodeId};
+use keystead_crypto::{fips, random};
+use keystead_types::{ClusterId, Incarnation, NodeId};
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::{self, kx_group};
@@ -20,11 +22,13 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, ResolvesServerCert, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{
-    CertificateError, ClientConfig, RootCertStore, ServerConfig, SignatureScheme, version,
+    CertificateError, ClientConfig, CommonState, RootCertStore, ServerConfig, SignatureScheme,
+    version,
 };
 
+use super::other_incarnations::OtherIncarnations;
 use crate::cluster_identity::{
-    ClusterIdentity, cluster_dns_suffix, node_dns_labels, parse_node_id,
+    ClusterIdentity, cluster_dns_suffix, member_dns_name, node_dns_labels, parse_node_id,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -45,10 +49,41 @@ pub enum IdentityError {
     InvalidCa(#[from] VerifierBuilderError),
 }
 
+/// A random id that tells a process from another with the same certificate.
+///
+/// It travels as an ALPN protocol name beside `h2`, so a release that does not know it ignores it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ProcessId([u8; 16]);
+
+/// A caller offers this name with its own id. No server selects it.
+const ANNOUNCEMENT_PREFIX: &[u8] = b"keystead-from/";
+/// A server selects this name only if the id is its own.
+const QUESTION_PREFIX: &[u8] = b"keystead-is/";
+
+impl ProcessId {
+    /// Returns the id that a caller has announced, if any.
+    pub(super) fn of_caller(hello: &ClientHello<'_>) -> Option<Self> {
+        let id = hello.alpn()?.find_map(|name| name.strip_prefix(ANNOUNCEMENT_PREFIX))?;
+        id.try_into().ok().map(Self)
+    }
+
+    /// Whether the caller only asks which process this is.
+    pub(super) fn is_asked_for(hello: &ClientHello<'_>) -> bool {
+        hello.alpn().is_some_and(|mut names| names.any(|name| name.starts_with(QUESTION_PREFIX)))
+    }
+
+    pub(super) fn question(self) -> Vec<u8> {
+        [QUESTION_PREFIX, &self.0].concat()
+    }
+}
+
 /// A node's certificate, its private key, and the CAs that it trusts.
 pub struct NodeTlsIdentity {
     cluster_identity: ClusterIdentity,
     node: NodeId,
+    process: ProcessId,
+    announces_process: AtomicBool,
+    other_incarnations: OtherIncarnations,
     configs: ArcSwap<TlsConfigs>,
     resolver: Arc<CertResolver>,
     key: PrivateKeyDer<'static>,
@@ -61,11 +96,17 @@ struct TlsConfigs {
 }
 
 impl TlsConfigs {
-    fn new(roots: RootCertStore, resolver: &Arc<CertResolver>) -> Result<Self, IdentityError> {
+    fn new(
+        roots: RootCertStore,
+        resolver: &Arc<CertResolver>,
+        process: ProcessId,
+    ) -> Result<Self, IdentityError> {
         let roots = Arc::new(roots);
         let verifier = member_verifier(roots.clone())?;
+        let mut server = server_config((verifier, provider()), resolver.clone())?;
+        server.alpn_protocols.insert(0, process.question());
         Ok(Self {
-            server: Arc::new(server_config((verifier, provider()), resolver.clone())?),
+            server: Arc::new(server),
             client: Arc::new(client_config((roots, provider()), resolver.clone())?),
         })
     }
@@ -129,8 +170,20 @@ impl NodeTlsIdentity {
         check_signed_by_ca(&*member_verifier(Arc::new(roots.clone()))?, &certificate)?;
         let resolver =
             Arc::new(CertResolver(ArcSwap::new(CertResolver::certified_key(certificate, &key)?)));
-        let configs = ArcSwap::from_pointee(TlsConfigs::new(roots, &resolver)?);
-        Ok(Self { cluster_identity, node, configs, resolver, key })
+        let process =
+            ProcessId(random::bytes().map_err(|_| rustls::Error::FailedToGetRandomBytes)?);
+        let configs = ArcSwap::from_pointee(TlsConfigs::new(roots, &resolver, process)?);
+        let announces_process = AtomicBool::new(false);
+        Ok(Self {
+            cluster_identity,
+            node,
+            process,
+            announces_process,
+            other_incarnations: OtherIncarnations::default(),
+            configs,
+            resolver,
+            key,
+        })
     }
 
     /// Returns the client configuration for members of another cluster, whose CA certificate is
@@ -173,17 +226,13 @@ impl NodeTlsIdentity {
     /// See [`IdentityError`]. The previous CAs stay trusted.
     pub fn set_trusted_cas(&self, authorities: &[&[u8]]) -> Result<(), IdentityError> {
         let roots = root_store(authorities.iter().map(|one| CertificateDer::from(*one)))?;
-        self.configs.store(Arc::new(TlsConfigs::new(roots, &self.resolver)?));
+        self.configs.store(Arc::new(TlsConfigs::new(roots, &self.resolver, self.process)?));
         Ok(())
     }
 
     /// Returns the node's private key, as PKCS#8.
     pub fn private_key(&self) -> &[u8] {
         self.key.secret_der()
-    }
-
-    pub(super) fn cluster_identity(&self) -> ClusterIdentity {
-        self.cluster_identity
     }
 
     pub fn node_id(&self) -> NodeId {
@@ -194,18 +243,55 @@ impl NodeTlsIdentity {
         Arc::clone(&self.configs.load().server)
     }
 
+    /// Names this process on all new connections, so that members can refuse a copy. They check the
+    /// name at this node's recorded address, which delays a process that does not answer there yet.
+    pub fn announce_process(&self) {
+        self.announces_process.store(true, Ordering::Relaxed);
+    }
+
     pub(super) fn client_config(&self) -> Arc<ClientConfig> {
+        if self.announces_process.load(Ordering::Relaxed) {
+            return self.client_config_offering([ANNOUNCEMENT_PREFIX, &self.process.0].concat());
+        }
         Arc::clone(&self.configs.load().client)
     }
 
-    /// Returns the DNS name to expect in the certificate of `node`, or of any member for `None`.
-    pub(super) fn server_name(&self, node: Option<NodeId>) -> Option<ServerName<'static>> {
-        let cluster_identity = self.cluster_identity;
-        let name = node.map_or_else(
-            || cluster_identity.incarnation_member_dns_name(),
-            |node| cluster_identity.node_dns_name(node),
-        );
-        ServerName::try_from(name).ok()
+    /// Returns the configuration of a handshake that asks a member whether it is `process`.
+    pub(super) fn asking_config(&self, process: ProcessId) -> Arc<ClientConfig> {
+        self.client_config_offering(process.question())
+    }
+
+    fn client_config_offering(&self, protocol: Vec<u8>) -> Arc<ClientConfig> {
+        let mut config = ClientConfig::clone(&self.configs.load().client);
+        config.alpn_protocols.push(protocol);
+        Arc::new(config)
+    }
+
+    /// Returns the name that the members of all incarnations have. `member_of` tells them apart.
+    pub(super) fn server_name(&self) -> Option<ServerName<'static>> {
+        ServerName::try_from(member_dns_name(self.cluster_identity.cluster)).ok()
+    }
+
+    /// Returns the node at the other end of a connection whose handshake is complete.
+    ///
+    /// # Errors
+    /// It is no node of this incarnation.
+    pub(super) fn member_of(&self, session: &CommonState) -> io::Result<NodeId> {
+        let own = self.cluster_identity;
+        let certificate = session.peer_certificates().and_then(<[_]>::first);
+        if let Some(node) = certificate.and_then(|found| own.node_id_of(found)) {
+            return Ok(node);
+        }
+        let incarnation = certificate.and_then(|found| own.incarnation_of(found));
+        let Some(other) = incarnation.filter(|found| *found != own.incarnation) else {
+            return Err(io::Error::other("the certificate names no node"));
+        };
+        self.other_incarnations.note(other);
+        Err(io::Error::other(format!("the node belongs to incarnation {other} of this cluster")))
+    }
+
+    pub(super) fn other_incarnations(&self) -> Vec<Incarnation> {
+        self.other_incarnations.list()
     }
 }
 

@@ -61,6 +61,11 @@ pub trait Transport: Send + Sync + fmt::Debug + 'static {
         address: &str,
         link: ConnectionPurpose,
     ) -> Box<dyn Peer>;
+
+    /// Returns the other incarnations of this cluster whose nodes this node has met lately.
+    fn other_incarnations(&self) -> Vec<Incarnation> {
+        Vec::new()
+    }
 }
 
 /// A node did not respond. It may or may not have received the request.

@@ -49,6 +49,9 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
             .map(|last| last.verdict().as_str().to_owned()),
         compared: status.last_state_comparison.map(|last| last.index),
         diverged: status.diverged_at,
+        incarnation: status.cluster_identity.incarnation.to_string(),
+        other_incarnations: status.other_incarnations.iter().map(ToString::to_string).collect(),
+        forked: status.fork.map(|fork| fork.witness),
     }
 }
 
