@@ -42,6 +42,15 @@ groups:
             The node reaches no majority. Start the missing members with their disks, and check the network on port
             9471. Use `keystead cluster recover` only if a majority of the disks is lost for good.
 
+      - alert: KeysteadHistoryForked
+        expr: keystead_history_forked == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Disks were rolled back, and members have different histories. {{ $labels.instance }} serves no requests.
+          runbook: >-
+            Keep every data directory. Compare the members' files `diverged-*.backup` with `keystead backup compare`.
+            Stop all members, and run `keystead cluster recover` on the one whose history shall go on.
+
       - alert: KeysteadStateDiverged
         expr: keystead_state_diverged == 1
         labels: {severity: critical}

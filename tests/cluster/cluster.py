@@ -176,6 +176,10 @@ class Member(Server):
         [region] = json.loads(self.done("status", "--output", "json"))["Regions"]
         return region
 
+    def situations(self):
+        report = json.loads(self.done("diagnose", "--log", "/dev/null"))
+        return [found["Name"] for found in report["Node"]["Situations"]]
+
     def members(self):
         """What it says of the members, by node id."""
         status = json.loads(self.done("cluster", "status", "--output", "json"))

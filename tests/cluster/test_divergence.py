@@ -157,6 +157,19 @@ def test_a_diverged_member_stays_out_of_service_but_keeps_the_quorum():
         await_all_agree(cluster)
 
 
+def test_a_recovery_from_a_diverged_member_needs_a_choice():
+    with running() as cluster:
+        secret, (*_, bad) = Secret(cluster), cluster.nodes
+        secret.change_policy(bad, USER)
+        bad.launch()
+        await_comparison(bad, "diverged")
+        cluster.stop()
+        done = bad.run("cluster", "recover", "--yes")
+        assert done.returncode == 1 and "differs from the majority's" in done.stderr
+        bad.done("cluster", "recover", "--choose-this-state", "--yes")
+        assert secret.decrypt(bad.start()) == "OK"
+
+
 @pytest.mark.slow
 def test_without_a_majority_the_operator_chooses():
     with running() as cluster:

@@ -20,6 +20,7 @@ HEALTHY = {
     "sealed": "0x30",
     f"raft_has_leader {R}": "1x29 0",
     f"raft_unreachable_members {R}": "0x27 1x2",
+    f"history_forked {R}": "0x30",
     f"state_diverged {R}": "0x30",
     f"state_no_majority {R}": "0x30",
     f"raft_term {R}": "1x20 2 3 4x7",

@@ -29,10 +29,12 @@ mod login;
 mod migrate;
 mod output;
 mod output_file;
+mod recovery;
 mod region;
 mod repair;
 mod report;
 mod root_key;
+mod salvage;
 mod seal;
 mod secret;
 mod server;
@@ -118,7 +120,7 @@ enum Command {
     Apply(apply::ApplyArguments),
     /// Show the status of a node.
     Status(arguments::ShowNodeArguments),
-    /// Print a report about a node on this machine for a bug report, without secrets.
+    /// Name the situation of a node on this machine and the next step; print a report without secrets.
     Diagnose(diagnose::DiagnoseArguments),
     /// Explain whether a principal may perform an action on a key.
     Explain(explain::ExplainArguments),

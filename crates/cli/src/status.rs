@@ -120,6 +120,7 @@ fn status_fields(
         ("StateComparison", "State comparison", json!(region.comparison)),
         ("ComparedIndex", "Compared at", json!(region.compared)),
         ("DivergedIndex", "Diverged at", json!(region.diverged)),
+        ("ForkWitness", "Fork shown by", json!(region.forked)),
         ("Accounts", "Accounts", json!(region.accounts)),
         ("Keys", "Keys", json!(region.keys)),
         ("ClusterVersion", "Cluster version", json!(region.cluster_version)),

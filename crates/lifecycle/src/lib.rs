@@ -21,6 +21,7 @@ pub mod restore_check;
 pub mod rewrap;
 mod rotation;
 pub mod s3;
+pub mod salvage;
 pub mod scheduled_backups;
 pub mod scheduler;
 pub mod seals;

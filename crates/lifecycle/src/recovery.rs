@@ -21,12 +21,13 @@ use keystead_crypto::keyring::Keyring;
 use keystead_crypto::seal::{self, Seal, WrappedRootKey};
 use keystead_crypto::{CryptoError, random};
 use keystead_raft::peer::join;
-use keystead_raft::traits::Store;
+use keystead_raft::traits::{Clock, Column, Store};
 use keystead_raft::{
-    Member, NodeMetadata, NodeMetadataError, OpenError, RocksStore, SnapshotStore, offline,
+    DiskVerdict, Member, NodeMetadata, NodeMetadataError, OpenError, RocksStore, RolledBack,
+    SnapshotStore, offline,
 };
 use keystead_region::change_record::ChangeRecord;
-use keystead_region::clock;
+use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
 use keystead_state::proto::{self, Command, command, outcome};
 use keystead_state::{UnknownCommand, View, apply, required_version};
@@ -78,6 +79,7 @@ pub struct RecoverySource {
     keyring: Arc<Keyring>,
     /// The known addresses of the other members.
     other_member_addresses: Vec<String>,
+    doubts: offline::Doubts,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,7 +117,14 @@ impl RecoverySource {
             found.last_log_term,
             found.other_member_addresses,
         );
-        Ok(Self { view, committed_index, term, keyring, other_member_addresses: others })
+        Ok(Self {
+            view,
+            committed_index,
+            term,
+            keyring,
+            other_member_addresses: others,
+            doubts: found.doubts,
+        })
     }
 
     pub fn from_backup<R: Read>(
@@ -130,11 +139,16 @@ impl RecoverySource {
             term,
             keyring: Arc::new(keyring),
             other_member_addresses: Vec::new(),
+            doubts: offline::Doubts::default(),
         })
     }
 
     pub fn view(&self) -> &View {
         &self.view
+    }
+
+    pub(crate) fn keyring(&self) -> &Keyring {
+        &self.keyring
     }
 
     /// Returns the addresses at which members of the old cluster still run. Tries `seeds` and the
@@ -152,6 +166,25 @@ impl RecoverySource {
                 join_all(serves).await.contains(&true).then_some(address)
             });
             join_all(asked).await.into_iter().flatten().collect()
+        })
+    }
+
+    /// Says what the node had recorded against its own state.
+    pub fn doubt(&self) -> Option<String> {
+        let offline::Doubts { verdict, diverged_at } = &self.doubts;
+        Some(match (verdict, diverged_at) {
+            (Some(DiskVerdict::RolledBack(RolledBack { acknowledged, present })), _) => format!(
+                "the disk of this node was rolled back from log entry {acknowledged} to {present}"
+            ),
+            (Some(DiskVerdict::Forked(_)), _) => "the members have different histories, and the \
+            other one may have keys and revocations that this node lacks"
+                .to_owned(),
+            (None, Some(index)) => {
+                format!(
+                    "the state of this node differs from the majority's since log entry {index}"
+                )
+            }
+            (None, None) => return None,
         })
     }
 
@@ -239,6 +272,17 @@ impl RecoverySource {
             _ => Ok(()),
         }
     }
+}
+
+/// Reads what a stopped node has recorded against its own state, and changes nothing. Returns `None`
+/// if the directory belongs to no cluster.
+pub fn read_doubts(folder: &Path) -> Result<Option<offline::Doubts>, RecoveryError> {
+    let database = folder.join(DATABASE_DIR);
+    if !database.try_exists()? {
+        return Ok(None);
+    }
+    let store: Arc<dyn Store> = Arc::new(RocksStore::read_column(&database, Column::RaftMeta)?);
+    Ok(NodeMetadata::read(&*store)?.map(|_| offline::Doubts::read(&store)).transpose()?)
 }
 
 /// Lists the old data in `folder` that was set aside by a recovery or by a divergence repair.

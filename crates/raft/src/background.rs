@@ -1,5 +1,5 @@
 //! The background tasks of a node: barrier rounds, clock and disk checks, snapshots, rollback
-//! detection and state comparisons.
+//! detection, and comparisons of states and of histories.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a diverged or disk-full node waits for another leader before it stands for election.
 const UNHEALTHY_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// An error is logged if the replicated clock is this far ahead of all voters' clocks. That happens
-/// after wrong clocks are corrected, because the replicated clock never goes back.
+/// after wrong clocks are corrected, because only an operator sets the replicated clock back.
 const MAX_TIME_AHEAD_MS: u64 = 60_000;
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -45,6 +45,7 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
         tokio::spawn(run_rollback_detection(Arc::clone(core))),
         tokio::spawn(compare_states(Arc::clone(core))),
+        tokio::spawn(compare_histories(Arc::clone(core))),
     ]
 }
 
@@ -83,6 +84,10 @@ async fn avoid_leading_if_unhealthy(core: Arc<Core>) {
 
 async fn compare_states(core: Arc<Core>) {
     core.compare_states_forever().await;
+}
+
+async fn compare_histories(core: Arc<Core>) {
+    core.compare_histories_forever().await;
 }
 
 async fn log_leader_changes(core: Arc<Core>) {

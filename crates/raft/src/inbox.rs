@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::{ClusterId, NodeId};
@@ -21,8 +21,8 @@ use crate::commit_index_guard;
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
-    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
-    NotLeader, ProposeError, Unavailable,
+    AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,
+    MembershipStatus, NextRootKey, NotLeader, ProposeError, Unavailable,
 };
 use crate::traits::{AppendRequests, LeadershipConfirmation, NoAnswer, PeerSnapshot};
 use crate::types::{Proposal, TypeConfig, Vote};
@@ -65,7 +65,8 @@ impl Inbox {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Answer<AppendEntriesResponse<TypeConfig>> {
-        self.0.rollback_guard.ensure_verified()?;
+        self.0.check_against_new_leader(&request).await;
+        self.0.admit_entries(&request)?;
         self.0.was_reached.store(true, Ordering::Relaxed);
         self.0
             .raft
@@ -80,9 +81,17 @@ impl Inbox {
         requests: AppendRequests,
     ) -> BoxStream<'static, Answer<StreamAppendResult<TypeConfig>>> {
         if let Err(error) = self.0.rollback_guard.ensure_verified() {
-            return futures::stream::iter([Err(error)]).boxed();
+            return stream::iter([Err(error)]).boxed();
         }
         self.0.was_reached.store(true, Ordering::Relaxed);
+        // The stream ends at a refused request, and the leader opens a new one.
+        let core = Arc::clone(&self.0);
+        let requests = stream::unfold((core, requests), |(core, mut requests)| async move {
+            let request = requests.next().await?;
+            core.check_against_new_leader(&request).await;
+            core.admit_entries(&request).ok()?;
+            Some((request, (core, requests)))
+        });
         let answers =
             self.0.raft.stream_append(requests.map(commit_index_guard::strip_later_leader_commit));
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()
@@ -116,13 +125,14 @@ impl Inbox {
     /// Installs a complete snapshot.
     ///
     /// # Errors
-    /// The node has stopped, or cannot archive its diverged state.
+    /// The node has stopped, has another history, or cannot archive its diverged state.
     pub async fn install_snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
     ) -> Answer<SnapshotResponse<TypeConfig>> {
         self.0.rollback_guard.ensure_verified()?;
+        self.0.admit_snapshot(&vote, &snapshot.meta).await?;
         if self.0.divergence.has_diverged() {
             self.0.archive_state().await?;
         }
@@ -156,6 +166,7 @@ impl Inbox {
         vote: Option<Vote>,
         limit: Duration,
     ) -> Answer<Result<u64, NotLeader>> {
+        self.0.rollback_guard.ensure_not_forked()?;
         if !self.0.is_leader() {
             return Ok(Err(NotLeader { leader: self.0.leader().map(|(id, _)| id) }));
         }
@@ -178,6 +189,11 @@ impl Inbox {
     /// Returns the digest that the state had at a log index, if this node knows it.
     pub async fn state_digest(&self, index: u64) -> Option<StateDigest> {
         self.0.digest_at(index).await
+    }
+
+    /// Reports this node's history. `has_forked` says whether the caller knows of a fork.
+    pub async fn history(&self, has_forked: bool) -> Answer<HistoryReport> {
+        self.0.history_report(has_forked).await
     }
 
     /// Returns a snapshot of the current state that includes the given log index.

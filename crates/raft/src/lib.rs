@@ -17,11 +17,14 @@ mod cluster_identity;
 mod codec;
 mod commit_index_guard;
 mod disk;
+mod disk_verdict;
 mod divergence;
 mod enrol;
 mod erase;
 mod failpoint;
 mod health;
+mod history;
+mod history_comparison;
 mod inbox;
 mod leadership;
 mod log;
@@ -31,6 +34,7 @@ mod member_info;
 mod member_service;
 mod membership;
 mod network;
+mod new_leader;
 mod node;
 mod node_core;
 mod node_metadata;
@@ -60,8 +64,10 @@ mod store;
 mod time;
 pub mod traits;
 mod types;
+mod unreachable_leader;
 
 pub use disk::{DiskGuard, DiskSpace, MinFreeSpace};
+pub use disk_verdict::{DiskVerdict, Fork, RolledBack};
 pub use divergence::{Comparison, Verdict};
 pub use erase::EraseError;
 #[cfg(feature = "failpoints")]
@@ -74,8 +80,8 @@ pub use node_metadata::{FORMAT_VERSION, NodeMetadata, NodeMetadataError};
 pub use options::{NodeOptions, ReadConsistency, Timings};
 pub use repair::{RepairError, RepairReport};
 pub use requests::{
-    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
-    NotLeader, ProposeError, Unavailable,
+    AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,
+    MembershipStatus, NextRootKey, NotLeader, ProposeError, Unavailable,
 };
 #[cfg(feature = "testkit")]
 pub use runtime::{SeedableRuntime, seed_openraft_rng};

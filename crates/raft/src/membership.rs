@@ -248,7 +248,7 @@ impl Core {
         Some(matched)
     }
 
-    async fn transfer_leadership_to(
+    pub(crate) async fn transfer_leadership_to(
         &self,
         to: Option<NodeId>,
     ) -> Result<MembershipStatus, MembershipChangeError> {
@@ -373,7 +373,9 @@ fn not_a_member(id: NodeId) -> MembershipChangeError {
 }
 
 fn removed_error<T>(id: NodeId) -> Result<T, MembershipChangeError> {
-    refused(format!("node {id} was removed from its cluster; empty its data directory to join"))
+    refused(format!(
+        "node {id} was removed from its cluster; move its data directory aside to join"
+    ))
 }
 
 fn refused<T>(why: String) -> Result<T, MembershipChangeError> {

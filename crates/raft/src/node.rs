@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use futures::future::{self, BoxFuture};
+use futures::future::BoxFuture;
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Command, Outcome, View};
@@ -15,12 +15,14 @@ use keystead_types::{ClusterId, NodeId, UnixMillis};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::background;
 use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
+use crate::disk_verdict::{DiskVerdict, RolledBack};
 use crate::divergence::Divergence;
 use crate::erase::{self, EraseError};
 use crate::health::Health;
@@ -30,6 +32,7 @@ use crate::log::LogStore;
 use crate::machine::{Machine, MachineDropSignal};
 use crate::member::Member;
 use crate::network::NetworkFactory;
+use crate::new_leader::LeaderCheck;
 use crate::node_core::Core;
 use crate::options::{NodeOptions, ReadConsistency};
 use crate::peer_cache::PeerCache;
@@ -38,8 +41,9 @@ use crate::requests::{MemberInfo, MembershipStatus, ProposeError, Unavailable};
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
 use crate::time::TimeProposer;
-use crate::traits::{Clock, ConnectionPurpose, NoAnswer, Store, Transport};
+use crate::traits::{Clock, ConnectionPurpose, Store, Transport};
 use crate::types::TypeConfig;
+use crate::unreachable_leader::FailedCalls;
 
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a cluster's only voter may take to apply its log when it starts.
@@ -55,6 +59,9 @@ pub enum StartError {
     Storage(#[from] io::Error),
     #[error("the state belongs to cluster {found}, the data directory to {expected}")]
     StateOfOtherCluster { found: ClusterId, expected: ClusterId },
+    /// An earlier run has found that.
+    #[error("{0}")]
+    RolledBack(RolledBack),
     #[error("the timings cannot be used: {0}")]
     InvalidTimings(String),
     /// Raft did not start or did not recover.
@@ -75,8 +82,6 @@ pub enum InitialiseError {
 
 pub struct Node {
     pub(crate) core: Arc<Core>,
-    log: LogStore,
-    store: Arc<dyn Store>,
     pub(crate) transport: Arc<dyn Transport>,
     read_consistency: ReadConsistency,
     tasks: Vec<JoinHandle<()>>,
@@ -91,6 +96,7 @@ impl Node {
     pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let NodeOptions { metadata: format, store, keyring, clock, transport, .. } = options;
+            let rollback_guard = restore_verdict(&*store)?;
             let health = Health::new();
             let codec = Codec::new(keyring, format.cluster_id);
             let config = options.timings.to_raft_config(format.cluster_id);
@@ -109,7 +115,7 @@ impl Node {
             let log = open_log(&store, &health, &clock).await?;
             snapshots.discard_if_before(log.purged_index().unwrap_or_default())?;
 
-            let replacer = machine.replacer();
+            let (replacer, history) = (machine.replacer(), machine.history());
             let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
             let network = NetworkFactory::new(Arc::clone(&transport), Arc::clone(&divergence));
             let started =
@@ -149,8 +155,13 @@ impl Node {
                 stopping: AtomicBool::new(false),
                 was_reached: AtomicBool::new(false),
                 acked_indexes: AckTable::load(Arc::clone(&store))?,
-                rollback_guard: RollbackGuard::default(),
-                log: log.clone(),
+                rollback_guard,
+                history,
+                fork_suspected: Notify::new(),
+                failed_calls: FailedCalls::default(),
+                leader_check: LeaderCheck::default(),
+                store,
+                log,
                 root_key_receiver: Mutex::default(),
                 member_service: OnceLock::new(),
             });
@@ -158,15 +169,7 @@ impl Node {
                 (background::spawn(&core, &options.timings), options.read_consistency);
             tasks.push(tokio::spawn(writing));
             let state_machine_stop_signal = Mutex::new(Some(ended));
-            Ok(Self {
-                core,
-                log,
-                store,
-                transport,
-                read_consistency: reads,
-                tasks,
-                state_machine_stop_signal,
-            })
+            Ok(Self { core, transport, read_consistency: reads, tasks, state_machine_stop_signal })
         })
     }
 
@@ -201,7 +204,7 @@ impl Node {
     /// [`ReadConsistency::Bounded`], the View may be out of date by up to the configured duration.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let ReadConsistency::Bounded(bound) = self.read_consistency
-            && !self.core.divergence.has_diverged()
+            && self.core.out_of_service().is_none()
             && let Some(age) = self.core.view_rounds.confirmation_age(&*self.core.clock)
         {
             if age > bound / 2 {
@@ -216,8 +219,8 @@ impl Node {
 
     /// Like [`Node::barrier`], but never returns an outdated View, even if reads are `Bounded`.
     pub async fn strict_barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
-        if self.core.divergence.has_diverged() {
-            return Err(Unavailable::Diverged);
+        if let Some(reason) = self.core.out_of_service() {
+            return Err(reason);
         }
         if self.core.leads_as_sole_voter() {
             return Ok(self.view());
@@ -265,9 +268,9 @@ impl Node {
         self.core.was_reached.load(Ordering::Relaxed) || self.core.is_leader()
     }
 
-    /// Whether this node believes that it is the leader. Always false if its state has diverged.
+    /// Whether this node believes that it is the leader. Always false if it is out of service.
     pub fn is_leader(&self) -> bool {
-        self.core.is_leader() && !self.core.divergence.has_diverged()
+        self.core.is_leader() && self.core.out_of_service().is_none()
     }
 
     /// Returns the latest time that a majority of the voters' clocks has reached. For the leader.
@@ -321,7 +324,7 @@ impl Node {
     /// that covers the index, purges the log, and rewrites the store. Data that was deleted later
     /// may remain. The call is safe to repeat.
     pub fn erase_through(&self, through: u64) -> BoxFuture<'_, Result<(), EraseError>> {
-        Box::pin(erase::erase_through(&self.core, &self.log, &self.store, through))
+        Box::pin(erase::erase_through(&self.core, &self.core.log, &self.core.store, through))
     }
 
     /// Returns the address at which other members reach this node.
@@ -407,7 +410,7 @@ impl Node {
             if let Some(ended) = ended {
                 ended.wait(SHUTDOWN_TIMEOUT).await;
             }
-            let (log, store) = (self.log.clone(), Arc::clone(&self.store));
+            let (log, store) = (self.core.log.clone(), Arc::clone(&self.core.store));
             let health = self.core.health.clone();
             run_maybe_blocking(store.is_blocking(), move || {
                 log.stop();
@@ -422,27 +425,6 @@ impl Node {
             task.abort();
         }
     }
-
-    /// Detects a rolled-back disk: asks the `seeds` (configured addresses) which log index this
-    /// node had acknowledged. The stored membership is not enough, as it may lack newer members.
-    ///
-    /// # Errors
-    /// The disk was rolled back, and the node has stopped permanently.
-    pub fn check_disk_rollback_with_seeds<'a>(
-        &'a self,
-        seeds: &'a [String],
-    ) -> BoxFuture<'a, Result<(), NoAnswer>> {
-        Box::pin(async move {
-            let others = seeds.iter().filter(|seed| **seed != self.core.own_member.address);
-            let asked = others.map(|seed| {
-                let peer = self.transport.peer(None, seed, ConnectionPurpose::Forwarding);
-                async move { peer.ack_report(SEED_TIMEOUT).await.ok() }
-            });
-            let reports = future::join_all(asked).await.into_iter().flatten();
-            self.core
-                .check_rollback(reports.map(|known| known.acked_index).max().unwrap_or_default())
-        })
-    }
 }
 
 impl Drop for Node {
@@ -450,6 +432,17 @@ impl Drop for Node {
         // The tasks would otherwise keep `Core` alive.
         self.abort_tasks();
     }
+}
+
+/// Applies what an earlier run has found out about this disk.
+fn restore_verdict(store: &dyn Store) -> Result<RollbackGuard, StartError> {
+    let guard = RollbackGuard::default();
+    match DiskVerdict::read(store)? {
+        Some(DiskVerdict::RolledBack(verdict)) => return Err(StartError::RolledBack(verdict)),
+        Some(DiskVerdict::Forked(fork)) => _ = guard.mark_forked(fork),
+        None => {}
+    }
+    Ok(guard)
 }
 
 async fn open_log(
@@ -489,6 +482,3 @@ async fn replay_log_if_sole_voter(
     let recovered = raft.wait_for_recovery(Some(LOG_REPLAY_TIMEOUT)).await;
     recovered.map(|_| ()).map_err(|error| failed(&error))
 }
-
-/// How long a seed may take to respond, including the time to connect.
-const SEED_TIMEOUT: Duration = Duration::from_secs(2);

@@ -11,16 +11,19 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, Raft, ServerState};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::codec::Codec;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
 use crate::health::Health;
+use crate::history::History;
 use crate::leadership::SettledLeadership;
 use crate::log::LogStore;
 use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
 use crate::member::Member;
+use crate::new_leader::LeaderCheck;
 use crate::peer::ClusterIdentity;
 use crate::peer_cache::PeerCache;
 use crate::proposal_queue::ProposalQueue;
@@ -29,8 +32,9 @@ use crate::requests::Unavailable;
 use crate::rollback_state::{AckTable, RollbackGuard};
 use crate::rounds::RoundQueue;
 use crate::time::TimeProposer;
-use crate::traits::{Archive, Clock, Entropy, MemberService};
+use crate::traits::{Archive, Clock, Entropy, MemberService, Store};
 use crate::types::{StoredMembership, TypeConfig};
+use crate::unreachable_leader::FailedCalls;
 
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,
@@ -67,6 +71,12 @@ pub(crate) struct Core {
     /// The log index that each member has acknowledged.
     pub(crate) acked_indexes: AckTable,
     pub(crate) rollback_guard: RollbackGuard,
+    pub(crate) history: Arc<History>,
+    /// Starts the next comparison of histories early.
+    pub(crate) fork_suspected: Notify,
+    pub(crate) leader_check: LeaderCheck,
+    pub(crate) failed_calls: FailedCalls,
+    pub(crate) store: Arc<dyn Store>,
     pub(crate) log: LogStore,
     /// The one-time keys for decrypting the message that carries the next root key.
     pub(crate) root_key_receiver: Mutex<Option<ReceiverKeys>>,
@@ -76,6 +86,14 @@ pub(crate) struct Core {
 impl Core {
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
+    }
+
+    /// Returns why this node serves no requests until an operator acts, if it does not.
+    pub(crate) fn out_of_service(&self) -> Option<Unavailable> {
+        if self.rollback_guard.fork().is_some() {
+            return Some(Unavailable::Forked);
+        }
+        self.divergence.has_diverged().then_some(Unavailable::Diverged)
     }
 
     /// Returns the effective membership of this node.
@@ -128,6 +146,9 @@ impl Core {
 
     /// On the leader, returns an index that includes everything acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Unavailable> {
+        if self.rollback_guard.fork().is_some() {
+            return Err(Unavailable::Forked);
+        }
         match self.leads_as_sole_voter().then(|| self.view_publisher.applied_index()).flatten() {
             Some(applied) => Ok(applied),
             None => self.read_index_rounds.wait_for_round(deadline).await,

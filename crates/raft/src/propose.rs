@@ -39,6 +39,9 @@ impl Core {
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
         }
+        if self.has_forked() {
+            return Err(ProposeError::Forked);
+        }
         if self.divergence.has_diverged() {
             return Err(ProposeError::Diverged);
         }
@@ -160,8 +163,7 @@ impl Core {
         let own = (self.node_id, self.clock.unix_millis());
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();
-        let (floor, shift) = (self.view_publisher.view().clock(), self.clock.test_offset_ms());
-        ask(&self.time, own, voters, floor, shift, self.clock.boottime())
+        ask(&self.time, own, voters, clock, self.clock.test_offset_ms(), self.clock.boottime())
     }
 
     fn encrypt(&self, command: &Command) -> Result<Proposal, ProposeError> {

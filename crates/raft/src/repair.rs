@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use keystead_types::NodeId;
 use tokio::time::timeout;
 
+use crate::disk_verdict::Fork;
 use crate::divergence::Verdict;
 use crate::node::Node;
 use crate::node_core::Core;
@@ -34,6 +35,9 @@ pub enum RepairError {
     /// The source is this node, or is not a member.
     #[error("the state must come from another member of the cluster")]
     InvalidSource,
+    /// A repair would discard one of the two histories.
+    #[error("{0}")]
+    Forked(Fork),
     #[error("the disk of this node is full")]
     DiskFull,
     #[error("a repair of this node is already running")]
@@ -96,6 +100,10 @@ impl Core {
     async fn repair(&self, source: Option<NodeId>) -> Result<RepairReport, RepairError> {
         let _repairing =
             self.divergence.repair_lock.try_lock().map_err(|_| RepairError::AlreadyRunning)?;
+        self.compare_histories().await;
+        if let Some(fork) = self.rollback_guard.fork() {
+            return Err(RepairError::Forked(fork.clone()));
+        }
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(RepairError::DiskFull);
         }

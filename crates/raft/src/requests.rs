@@ -3,8 +3,9 @@
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_types::NodeId;
 
+use crate::history::Landmark;
 use crate::member::Member;
-use crate::types::{LogId, StoredMembership};
+use crate::types::{LogId, StoredMembership, Vote};
 
 /// The reason why a read barrier failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -18,6 +19,8 @@ pub enum Unavailable {
     Stopped,
     #[error("the state of this node differs from the majority's")]
     Diverged,
+    #[error("disks of the cluster were rolled back, and an operator must choose its history")]
+    Forked,
 }
 
 /// The node that received the request is not the leader, or has no quorum.
@@ -90,6 +93,9 @@ pub enum ProposeError {
     /// The state of the node differs from the majority's. Nothing was proposed.
     #[error("the state of this node differs from the majority's")]
     Diverged,
+    /// The members have different histories. Nothing was proposed.
+    #[error("{}", Unavailable::Forked)]
+    Forked,
     /// The command could not be encrypted. Nothing was proposed.
     #[error("the command could not be sealed")]
     EncryptionFailed,
@@ -128,6 +134,18 @@ pub struct AckReport {
     pub last_log_id: Option<LogId>,
     /// The member's effective membership.
     pub membership: StoredMembership,
+}
+
+/// What a member says about the entries that it has applied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HistoryReport {
+    /// The latest landmarks, and then the last applied entry.
+    pub(crate) landmarks: Vec<Landmark>,
+    /// If the member leads: its vote, and the index of its last log entry.
+    pub(crate) leadership: Option<(Vote, u64)>,
+    pub(crate) has_forked: bool,
+    /// Whether the member's calls to its leader have failed for some seconds.
+    pub(crate) cannot_call_leader: bool,
 }
 
 /// The new root key of a rotation, as sent to one member.

@@ -5,7 +5,8 @@
 //!
 //! 1. Each second, the leader sends these indexes to all members, which store them on disk.
 //! 2. A starting node accepts no entries and grants no votes. It asks the others for its own index.
-//! 3. If a member reports an index beyond the node's log, the node stops permanently.
+//! 3. If a member reports an index beyond the node's log, the node records that, and never starts
+//!    again on this disk.
 //! 4. Otherwise the node takes part once the leader or a majority (itself included) has reported.
 //!
 //! This detects a rollback only if a responding member knows that the lost entries were
@@ -15,6 +16,9 @@
 //! that member has had time to be elected. The node also does not vote in any term that a member
 //! reported, or in an earlier term, because it may have forgotten a vote that it cast there.
 //!
+//! A majority that is rolled back together may pass this check. `crate::history_comparison` finds it
+//! when another member appears.
+//!
 //! A node also detects by itself that its disk lost the last entries while the process was down
 //! (`crate::log::ack_watermark`). That local check may miss the loss after a power failure.
 
@@ -22,12 +26,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
-use futures::future;
+use futures::future::{self, BoxFuture};
 use keystead_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::sleep;
 
+use crate::disk_verdict::{DiskVerdict, RolledBack};
 use crate::member::Member;
+use crate::node::Node;
 use crate::node_core::Core;
 use crate::requests::AckReport;
 use crate::traits::{ConnectionPurpose, NoAnswer};
@@ -38,6 +44,31 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long a starting node holds back in elections, so that a member with a longer log can win.
 const LONGER_LOG_HEAD_START: Duration = Duration::from_secs(3);
+/// How long a seed may take to respond, including the time to connect.
+const SEED_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Node {
+    /// Detects a rolled-back disk: asks the `seeds` (configured addresses) which log index this
+    /// node had acknowledged. The stored membership is not enough, as it may lack newer members.
+    ///
+    /// # Errors
+    /// The disk was rolled back, and the node has stopped permanently.
+    pub fn check_disk_rollback_with_seeds<'a>(
+        &'a self,
+        seeds: &'a [String],
+    ) -> BoxFuture<'a, Result<(), NoAnswer>> {
+        Box::pin(async move {
+            let others = seeds.iter().filter(|seed| **seed != self.core.own_member.address);
+            let asked = others.map(|seed| {
+                let peer = self.transport.peer(None, seed, ConnectionPurpose::Forwarding);
+                async move { peer.ack_report(SEED_TIMEOUT).await.ok() }
+            });
+            let reports = future::join_all(asked).await.into_iter().flatten();
+            self.core
+                .check_rollback(reports.map(|known| known.acked_index).max().unwrap_or_default())
+        })
+    }
+}
 
 impl Core {
     /// Reports the highest index that the member `of` has acknowledged, as far as this node knows.
@@ -64,7 +95,7 @@ impl Core {
     }
 
     /// Reads the membership from Raft's state, because the metrics may lag behind the disk.
-    async fn effective_membership(&self) -> Result<StoredMembership, NoAnswer> {
+    pub(crate) async fn effective_membership(&self) -> Result<StoredMembership, NoAnswer> {
         let found = self
             .raft
             .with_raft_state(|state| StoredMembership::clone(state.membership_state.effective()));
@@ -84,32 +115,51 @@ impl Core {
         acknowledged: &BTreeMap<u64, u64>,
         term: u64,
     ) -> Result<(), NoAnswer> {
-        self.acked_indexes.record(acknowledged).map_err(|error| NoAnswer(error.to_string()))?;
+        self.rollback_guard.ensure_not_forked()?;
         let own = acknowledged.get(&self.node_id.0).copied().unwrap_or_default();
-        self.check_rollback(own)?;
-        if !self.rollback_guard.is_verified() {
+        if own > self.last_index() {
+            return self.check_claim_of_rollback(acknowledged, own).await;
+        }
+        self.acked_indexes.record(acknowledged).map_err(|error| NoAnswer(error.to_string()))?;
+        if !self.rollback_guard.is_verified() && self.rollback_guard.has_compared() {
             self.start_participating(term, None).await?;
         }
         Ok(())
     }
 
-    /// Stops this node if its log and its state both end before the index `acknowledged`.
-    pub(crate) fn check_rollback(&self, acknowledged: u64) -> Result<(), NoAnswer> {
-        let own = self
-            .log
-            .last_log_id()
-            .map_or(0, |log_id| log_id.index)
-            .max(self.view_publisher.applied_index().unwrap_or_default());
-        if acknowledged <= own {
+    /// A leader says that this node has lost entries. It may be the leader of a copy of the cluster,
+    /// so this node asks its members. It cannot if its disk is older than some of them.
+    async fn check_claim_of_rollback(
+        &self,
+        acknowledged: &BTreeMap<u64, u64>,
+        own: u64,
+    ) -> Result<(), NoAnswer> {
+        let membership = self.effective_membership().await?;
+        if acknowledged.keys().any(|id| membership.membership().get_node(id).is_none()) {
+            return self.check_rollback(own);
+        }
+        self.check_with_members(&membership).await?;
+        Err(NoAnswer("no member confirms that this node has lost entries".to_owned()))
+    }
+
+    /// Returns the index at which the log or the state ends, whichever is later.
+    fn last_index(&self) -> u64 {
+        let logged = self.log.last_log_id().map_or(0, |log_id| log_id.index);
+        logged.max(self.view_publisher.applied_index().unwrap_or_default())
+    }
+
+    /// Stops this node for good if its log and its state both end before the index `acknowledged`.
+    fn check_rollback(&self, acknowledged: u64) -> Result<(), NoAnswer> {
+        let verdict = RolledBack { acknowledged, present: self.last_index() };
+        // A node that knows of a fork keeps running, so that other members can learn of it.
+        if acknowledged <= verdict.present || self.has_forked() {
             return Ok(());
         }
-        let text = format!(
-            "it had acknowledged the log up to entry {acknowledged}, but has it only up to {own}; \
-            empty the data directory to let the node join again"
-        );
-        let error = io::Error::other(text.clone());
-        self.health.fail("the disk of this node was rolled back", error);
-        Err(NoAnswer(text))
+        if let Err(error) = DiskVerdict::RolledBack(verdict).write(&*self.store) {
+            tracing::error!(%error, "cannot record the rollback: do not start this node again");
+        }
+        self.health.fail(RolledBack::WHAT, io::Error::other(verdict.details()));
+        Err(NoAnswer(verdict.details()))
     }
 
     /// Lets this node take part in consensus, and raises its term to at least `term`. If its log
@@ -125,7 +175,7 @@ impl Core {
         {
             sleep(RETRY_DELAY).await;
         }
-        self.raft.runtime_config().elect(true);
+        self.raft.runtime_config().elect(!self.has_forked());
         Ok(())
     }
 
@@ -165,6 +215,7 @@ impl Core {
     pub(crate) async fn wait_for_rollback_check(&self) {
         let mut membership = StoredMembership::default();
         while !self.rollback_guard.is_verified()
+            && !self.has_forked()
             && !self.is_stopping()
             && self.health.failure().is_none()
         {
@@ -182,13 +233,7 @@ impl Core {
         if own.log_id() >= membership.log_id() {
             *membership = own;
         }
-        let others = membership.nodes().filter(|(id, _)| **id != self.node_id.0);
-        let asked = others.map(|(id, member)| self.request_ack_report(NodeId(*id), member));
-        let reports: BTreeMap<u64, AckReport> =
-            future::join_all(asked).await.into_iter().flatten().collect();
-        self.check_rollback(
-            reports.values().map(|known| known.acked_index).max().unwrap_or_default(),
-        )?;
+        let reports = self.check_with_members(membership).await?;
         let newest =
             reports.values().map(|known| &known.membership).max_by_key(|known| *known.log_id());
         if let Some(newest) = newest.filter(|newest| newest.log_id() > membership.log_id()) {
@@ -203,6 +248,37 @@ impl Core {
         let longest = reports.values().filter_map(|known| known.last_log_id).max();
         let term = reports.values().map(|known| known.term).max().unwrap_or_default();
         self.start_participating(term, longest).await
+    }
+
+    /// Asks the members for their histories, and for what this node has acknowledged.
+    ///
+    /// # Errors
+    /// The history has forked, or this disk was rolled back.
+    async fn check_with_members(
+        &self,
+        membership: &StoredMembership,
+    ) -> Result<BTreeMap<u64, AckReport>, NoAnswer> {
+        let others = membership.nodes().filter(|(id, _)| **id != self.node_id.0);
+        let asked = others.map(|(id, member)| self.request_ack_report(NodeId(*id), member));
+        let (reports, _) = future::join(future::join_all(asked), self.compare_histories()).await;
+        let reports: BTreeMap<u64, AckReport> = reports.into_iter().flatten().collect();
+        self.rollback_guard.ensure_not_forked()?;
+        self.check_rollback(reports.values().map(|one| one.acked_index).max().unwrap_or_default())?;
+        self.rollback_guard.mark_compared();
+        Ok(reports)
+    }
+
+    /// Like `check_with_members`, for one member. Returns whether it has answered.
+    pub(crate) async fn check_with_member(&self, id: NodeId, member: &Member) -> bool {
+        let asked = self.request_ack_report(id, member);
+        let (Some((_, report)), _) = future::join(asked, self.compare_with(id, member)).await
+        else {
+            sleep(RETRY_DELAY).await;
+            return false;
+        };
+        // The verdict stops this node.
+        let _ = self.check_rollback(report.acked_index);
+        true
     }
 
     async fn request_ack_report(&self, id: NodeId, member: &Member) -> Option<(u64, AckReport)> {

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use keystead_types::NodeId;
 use prost::Message;
 use tokio::time::Instant;
 
+use crate::disk_verdict::Fork;
 use crate::traits::{Batch, Column, NoAnswer, Store};
 use crate::types::{LogId, Vote};
 
@@ -72,10 +73,14 @@ impl AckTable {
     }
 }
 
-/// Keeps a starting node out of consensus until its disk is known not to be rolled back.
+/// Keeps a starting node out of consensus until its disk is known not to be rolled back, and any node
+/// once it knows of a fork.
 #[derive(Debug, Default)]
 pub(crate) struct RollbackGuard {
     is_verified: AtomicBool,
+    /// Whether this node has asked the members for their histories since its start.
+    has_compared: AtomicBool,
+    fork: OnceLock<Fork>,
     /// The highest term known at the rollback check. The node votes only in later terms.
     highest_term_at_check: AtomicU64,
     /// The last entry of the longest log that a member reported at the rollback check, and a
@@ -84,12 +89,34 @@ pub(crate) struct RollbackGuard {
 }
 
 impl RollbackGuard {
-    /// Whether the node is known to have every entry that it acknowledged.
+    /// Whether the node is known to have every entry that it acknowledged, and knows of no fork.
     pub(crate) fn is_verified(&self) -> bool {
-        self.is_verified.load(Ordering::Acquire)
+        self.is_verified.load(Ordering::Acquire) && self.fork().is_none()
+    }
+
+    pub(crate) fn fork(&self) -> Option<&Fork> {
+        self.fork.get()
+    }
+
+    /// Returns false if a fork was known before.
+    pub(crate) fn mark_forked(&self, fork: Fork) -> bool {
+        self.fork.set(fork).is_ok()
+    }
+
+    pub(crate) fn has_compared(&self) -> bool {
+        self.has_compared.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn mark_compared(&self) {
+        self.has_compared.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn ensure_not_forked(&self) -> Result<(), NoAnswer> {
+        self.fork().map_or(Ok(()), |fork| Err(NoAnswer(fork.to_string())))
     }
 
     pub(crate) fn ensure_verified(&self) -> Result<(), NoAnswer> {
+        self.ensure_not_forked()?;
         let text =
             "this node has just started, and nobody has confirmed yet that it forgot nothing";
         if self.is_verified() { Ok(()) } else { Err(NoAnswer(text.to_owned())) }

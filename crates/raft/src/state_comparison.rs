@@ -63,7 +63,12 @@ impl Core {
         });
         let (index, members) =
             (comparison.index, self.member_names(comparison.differing_members()));
+        if has_changed && !members.is_empty() {
+            // After a fork, the states differ although each member has applied its log correctly.
+            self.compare_histories().await;
+        }
         match verdict {
+            _ if self.has_forked() => {}
             Verdict::Diverged if !self.divergence.has_diverged() => {
                 self.stop_serving(DivergenceMark { index, digest: comparison.own_digest }).await;
             }

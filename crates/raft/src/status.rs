@@ -1,9 +1,10 @@
 //! The status that a node reports about itself and the other members.
 
-use keystead_types::NodeId;
+use keystead_types::{Incarnation, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
+use crate::disk_verdict::Fork;
 use crate::divergence::Comparison;
 use crate::member::Member;
 use crate::node::Node;
@@ -89,6 +90,16 @@ impl Node {
             last_state_comparison: core.divergence.last_comparison.load().as_deref().cloned(),
             members,
         }
+    }
+
+    /// Returns the evidence, if this node knows that members have different histories.
+    pub fn fork(&self) -> Option<&Fork> {
+        self.core.rollback_guard.fork()
+    }
+
+    /// Whether this node serves no requests until an operator acts.
+    pub fn is_out_of_service(&self) -> bool {
+        self.core.out_of_service().is_some()
     }
 
     fn members(&self) -> Vec<MemberStatus> {

@@ -3,7 +3,7 @@
 use keystead_audit::Parameters;
 use keystead_state::proto::SealedRootRecord;
 use keystead_state::proto::command::Operation;
-use keystead_types::NodeId;
+use keystead_types::{KeyId, NodeId, UnixMillis};
 
 /// Returns the name of the event for a command that a node proposes on its own. What happens to
 /// keys is found by `apply`, and bookkeeping has no event.
@@ -33,6 +33,11 @@ pub(crate) fn details(operation: &Operation) -> Option<Parameters> {
         Operation::ResetTime(op) => details.text_if_any("time", &UnixMillis(op.to_ms).to_string()),
         Operation::RotateDomainKey(op) => {
             details.count("epoch", op.domain_key.as_ref()?.epoch.into())
+        }
+        Operation::SalvageKey(op) => {
+            let key = op.key.as_ref()?;
+            let id = KeyId::new(key.id.as_slice().try_into().ok()?, key.multi_region);
+            details.text_if_any("keyId", &id.to_string())
         }
         Operation::AdvanceAuthority(op) => details.count("step", op.step),
         Operation::UseJoinToken(op) => {

@@ -93,6 +93,10 @@ fn describe_node() {
         "Members that do not answer the leader; 0 on other nodes."
     );
     describe_gauge!(
+        "keystead_history_forked",
+        "1 once the node knows that disks were rolled back and members have different histories, else 0."
+    );
+    describe_gauge!(
         "keystead_state_diverged",
         "1 from when the node finds that its state differs from the majority's until it is repaired, else 0."
     );
@@ -109,17 +113,17 @@ fn describe_node() {
         "Comparisons of the members' states, by result (`agrees`, `unconfirmed`, `no_majority`, `diverged`)."
     );
     describe_gauge!(
-        "keystead_raft_clock_offset_seconds",
-        Unit::Seconds,
-        "On the leader, the greatest offset of a voter's clock if it is above two seconds; else 0."
-    );
-    describe_gauge!(
         "keystead_other_incarnations",
         "Other incarnations of this cluster whose nodes this node has met in the last 20 seconds."
     );
     describe_gauge!(
         "keystead_clock_leap_seconds",
         "The longest leap of the Region's clock that no operator has confirmed, or 0."
+    );
+    describe_gauge!(
+        "keystead_raft_clock_offset_seconds",
+        Unit::Seconds,
+        "On the leader, the greatest offset of a voter's clock if it is above two seconds; else 0."
     );
     describe_gauge!(
         "keystead_disk_full",

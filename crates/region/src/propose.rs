@@ -133,6 +133,7 @@ impl RegionServer {
         match self.node().propose(command).await {
             Ok((outcome, index)) => Ok(AppliedCommand { outcome, index }),
             Err(ProposeError::Diverged) => Err(unavailable_error(&Unavailable::Diverged)),
+            Err(ProposeError::Forked) => Err(unavailable_error(&Unavailable::Forked)),
             Err(ProposeError::DiskFull) => {
                 let text = "This node is short of disk space and takes no changes.";
                 Err(Error::new(ErrorCode::KMSInternalException, text))

@@ -182,7 +182,9 @@ impl RegionServer {
 pub(crate) fn unavailable_error(error: &Unavailable) -> Error {
     let text = format!("The request was not carried out: {error}.");
     match error {
-        Unavailable::Diverged => Error::new(ErrorCode::ServiceUnavailableException, text),
+        Unavailable::Diverged | Unavailable::Forked => {
+            Error::new(ErrorCode::ServiceUnavailableException, text)
+        }
         _ => Error::new(ErrorCode::KMSInternalException, text),
     }
 }

@@ -46,6 +46,8 @@ pub(crate) enum NotReady {
     Removed(Region),
     #[error("{0}'s state on this node differs from the majority's; run `keystead cluster repair`")]
     Diverged(Region),
+    #[error("{0}")]
+    Forked(keystead_raft::Fork),
     /// The process is shutting down, and will never accept new requests again.
     #[error("shutting down")]
     Draining,
@@ -133,6 +135,9 @@ impl Readiness {
         }
         for served in self.regions().ok_or_else(|| self.not_started_reason())? {
             let ServedRegion { server: region, enrolment, .. } = &**served;
+            if let Some(fork) = region.node().fork() {
+                return Err(NotReady::Forked(fork.clone()));
+            }
             if enrolment.was_removed() {
                 return Err(NotReady::Removed(region.name().clone()));
             }

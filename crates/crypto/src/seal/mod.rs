@@ -112,8 +112,8 @@ pub enum SealError {
     /// The root key was wrapped by another seal.
     #[error(
         "wrong seal: here the root key is sealed by {sealed_by}, not by {tried}. If a seal was \
-        replaced while this node was down, configure the old one, too, or empty the data directory \
-        and let the node join again"
+        replaced while this node was down, configure the old one, too, or move the data directory \
+        aside and let the node join again"
     )]
     WrongSeal {
         /// The seals that wrapped the root key.

@@ -69,7 +69,7 @@ pub fn enrol_until_removed<'a>(
         }
         enrolment.removed.store(true, Ordering::Relaxed);
         tracing::error!(
-            "this node was removed from its cluster; empty its data directory to let it join again"
+            "this node was removed from its cluster; move its data directory aside to let it join again"
         );
     })
 }

@@ -147,7 +147,7 @@ impl Watermark {
         };
         let text = format!(
             "the disk of this node lost data: it had acknowledged {what}. If other members of the \
-             cluster serve, empty the data directory to let the node join again; otherwise \
+             cluster serve, move the data directory aside to let the node join again; otherwise \
              `keystead cluster recover` continues with what is left"
         );
         Err(io::Error::new(io::ErrorKind::InvalidData, text))

@@ -19,11 +19,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use ack_watermark::{Watermark, WatermarkStore};
 use cache::Cache;
 use flusher::{Flusher, SyncWaiter};
-use openraft::LogState;
 use openraft::storage::RaftLogStorage;
+use openraft::{LogState, RaftLogReader};
 
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
+use crate::history::Landmark;
 use crate::proto_codec::ProtoCodec;
 use crate::traits::{Batch, Clock, Column, Order, Store};
 use crate::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
@@ -99,6 +100,12 @@ impl LogStore {
     /// Returns the id of the last entry, even if that entry was purged.
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.shared.lock().last
+    }
+
+    /// Returns the entry at an index, unless it is purged or cannot be read.
+    pub(crate) async fn landmark_at(&self, index: u64) -> Option<Landmark> {
+        let mut reader = LogReader::new(Arc::clone(&self.shared));
+        reader.try_get_log_entries(index..=index).await.ok()?.first().map(Landmark::of_entry)
     }
 
     /// Returns the vote. It changes before this node grants a later one, or follows a later leader.

@@ -20,7 +20,7 @@ const INSTALL_MARKER_ROW: [u8; 1] = [0x05];
 
 const INSTALL_MARKER_VALUE: [u8; 1] = [1];
 
-const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: empty the data directory, and the node \
+const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: move the data directory aside, and the node \
                     joins again";
 
 pub(super) struct Installation {

@@ -32,6 +32,7 @@ use crate::blocking::run_maybe_blocking;
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
+use crate::history::{History, Landmark};
 use crate::node_metadata;
 use crate::removed_members::RemovedMembers;
 use crate::snapshot_data::SnapshotData;
@@ -57,6 +58,7 @@ pub(crate) struct Machine {
     publisher: Arc<ViewPublisher>,
     position: AppliedPosition,
     removed_members: Arc<RemovedMembers>,
+    history: Arc<History>,
     /// Read-locked while the state is changed or snapshotted. A [`StateReplacer`] write-locks it.
     replace_lock: Arc<RwLock<()>>,
     // Nothing is ever sent: the receiver only detects that the machine was dropped.
@@ -112,6 +114,7 @@ impl Machine {
         .await?;
         let publisher = Arc::new(ViewPublisher::new(view, position.last_log_id));
         let removed_members = Arc::new(RemovedMembers::load(&*store)?);
+        let history = Arc::new(History::load(&*store, position.last_log_id)?);
         let (alive, ended) = oneshot::channel();
         let machine = Self {
             store,
@@ -121,6 +124,7 @@ impl Machine {
             publisher,
             position,
             removed_members,
+            history,
             replace_lock: Arc::default(),
             _alive: alive,
         };
@@ -147,6 +151,10 @@ impl Machine {
         Arc::clone(&self.removed_members)
     }
 
+    pub(crate) fn history(&self) -> Arc<History> {
+        Arc::clone(&self.history)
+    }
+
     /// Writes one batch, publishes the View, and responds to the proposers, in this order.
     fn write_batch(&mut self, pending: PendingBatch) -> io::Result<()> {
         if pending.replies.is_empty() {
@@ -155,6 +163,7 @@ impl Machine {
         let mut batch = Batch::default();
         pending.changes.write_to(&mut batch, &self.codec)?;
         rows::write_position(&mut batch, &pending.position);
+        self.history.record(&mut batch, &pending.entries);
         for former in &pending.replaced_memberships {
             self.removed_members.record_removals(&mut batch, former, &pending.position.membership);
         }
@@ -184,6 +193,7 @@ impl Machine {
             changes: PendingRowChanges::default(),
             replies: Vec::new(),
             digests: Vec::new(),
+            entries: Vec::new(),
             replaced_memberships: Vec::new(),
         }
     }
@@ -196,6 +206,7 @@ struct PendingBatch {
     changes: PendingRowChanges,
     replies: Vec<(Option<ApplyResponder<TypeConfig>>, EntryOutcome)>,
     digests: Vec<(u64, StateDigest)>,
+    entries: Vec<Landmark>,
     /// The memberships that entries of this batch replaced.
     replaced_memberships: Vec<StoredMembership>,
 }
@@ -210,7 +221,7 @@ impl PendingBatch {
         entry: Entry,
         responder: Option<ApplyResponder<TypeConfig>>,
     ) -> io::Result<()> {
-        let index = entry.log_id.index;
+        let (index, landmark) = (entry.log_id.index, Landmark::of_entry(&entry));
         let reply = match entry.payload {
             EntryPayload::Normal(proposal) => {
                 let applied = apply_command(&mut self.view, codec, index, &proposal)?;
@@ -227,6 +238,7 @@ impl PendingBatch {
         };
         self.position.last_log_id = Some(entry.log_id);
         self.replies.push((responder, reply));
+        self.entries.push(landmark);
         self.digests.push((index, self.view.digest()));
         // If this fails, the entry is still written: the next start needs its wrapped root keys.
         Ok(codec.switch_root_key(self.view.wrapped_root_keys())?)
@@ -323,6 +335,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             &self.position.membership,
             &meta.last_membership,
         );
+        self.history.record(&mut batch, meta.last_log_id.map(Landmark::of_log_id).as_slice());
         self.health.run_critical("writing who has left", || self.store.write(batch))?;
         self.position = AppliedPosition {
             last_log_id: meta.last_log_id,

@@ -14,6 +14,8 @@ use openraft::vote::RaftLeaderId;
 use super::snapshot::SnapshotStore;
 use super::{AppliedPosition, apply_command, install, load, rows};
 use crate::codec::Codec;
+use crate::disk_verdict::DiskVerdict;
+use crate::divergence::Divergence;
 use crate::health::Health;
 use crate::log;
 use crate::member::Member;
@@ -31,6 +33,23 @@ pub struct StoredState {
     pub known_committed_index: u64,
     pub last_log_term: u64,
     pub other_member_addresses: Vec<String>,
+    pub doubts: Doubts,
+}
+
+/// What a node has recorded against its own state.
+#[derive(Debug, Default)]
+pub struct Doubts {
+    pub verdict: Option<DiskVerdict>,
+    /// The log index at which the node found that its state differs from the majority's.
+    pub diverged_at: Option<u64>,
+}
+
+impl Doubts {
+    /// Needs only the column `RaftMeta`, and no seal.
+    pub fn read(store: &Arc<dyn Store>) -> io::Result<Self> {
+        let diverged_at = Divergence::load(Arc::clone(store))?.mark().map(|mark| mark.index);
+        Ok(Self { verdict: DiskVerdict::read(&**store)?, diverged_at })
+    }
 }
 
 /// Reads the stored state and replays the log on it. If the disk has a newer snapshot, installs
@@ -74,6 +93,7 @@ pub fn read(
         known_committed_index,
         last_log_term: last.map_or(0, |log_id| log_id.leader_id.term),
         other_member_addresses: addresses,
+        doubts: Doubts::read(store)?,
     })
 }
 

@@ -14,7 +14,7 @@ use futures::{FutureExt, Stream, StreamExt, TryFutureExt, stream};
 use hyper_util::rt::TokioIo;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
-use keystead_types::{NodeId, UnixMillis};
+use keystead_types::{Incarnation, NodeId, UnixMillis};
 use openraft::errors::{NetworkError, Unreachable};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
@@ -35,8 +35,8 @@ use super::{
     MAX_MESSAGE_BYTES, NodeTlsIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream,
 };
 use crate::requests::{
-    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
-    NotLeader, ProposeError,
+    AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,
+    MembershipStatus, NextRootKey, NotLeader, ProposeError,
 };
 use crate::snapshot_data::IncomingSnapshot;
 use crate::traits::{
@@ -328,6 +328,14 @@ impl Peer for GrpcPeer {
         };
         let bytes = answer.digest.map(|bytes| bytes[..].try_into()).transpose();
         Ok(bytes.map_err(|_| convert::malformed("a digest"))?.map(StateDigest::from_bytes))
+    }
+
+    async fn history(&self, has_forked: bool, limit: Duration) -> Result<HistoryReport, NoAnswer> {
+        let asked = Asked::History(proto::HistoryRequest { has_forked });
+        let Told::History(answer) = self.send_multiplexed(asked, limit).await? else {
+            return Err(mismatched_response_error());
+        };
+        Ok(convert::decode_history_report(answer)?)
     }
 
     async fn fetch_snapshot(

@@ -16,7 +16,8 @@ use super::proto;
 use crate::member::Member;
 use crate::proto_codec::ProtoCodec;
 use crate::requests::{
-    AckReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader, ProposeError,
+    AckReport, HistoryReport, MembershipChange, MembershipChangeError, MembershipStatus, NotLeader,
+    ProposeError,
 };
 use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
 
@@ -191,6 +192,28 @@ pub(super) fn decode_ack_report(answer: proto::TestifyResponse) -> io::Result<Ac
     Ok(AckReport { acked_index: acknowledged, term, last_log_id: decode_log_id(last)?, membership })
 }
 
+pub(super) fn encode_history_report(report: &HistoryReport) -> proto::HistoryResponse {
+    let HistoryReport { landmarks, leadership, has_forked, cannot_call_leader } = report;
+    proto::HistoryResponse {
+        landmarks: to_bytes(landmarks),
+        leads: leadership.as_ref().map(|(vote, _)| to_bytes(vote)),
+        last_index: leadership.map_or(0, |(_, index)| index),
+        has_forked: *has_forked,
+        cannot_call_leader: *cannot_call_leader,
+    }
+}
+
+pub(super) fn decode_history_report(answer: proto::HistoryResponse) -> io::Result<HistoryReport> {
+    let proto::HistoryResponse { landmarks, leads, last_index, has_forked, cannot_call_leader } =
+        answer;
+    Ok(HistoryReport {
+        landmarks: ProtoCodec::decode(landmarks, "history of a peer")?,
+        leadership: leads.map(decode_vote).transpose()?.map(|vote| (vote, last_index)),
+        has_forked,
+        cannot_call_leader,
+    })
+}
+
 pub(super) fn encode_transfer_request(
     request: &TransferLeaderRequest<TypeConfig>,
 ) -> proto::TransferLeaderRequest {
@@ -257,7 +280,9 @@ pub(super) fn encode_propose_response(
             Result::Applied(proto::Applied { outcome: outcome.encode_to_vec().into(), index })
         }
         Err(ProposeError::NoLeader { leader }) => Result::NoLeader(encode_no_leader(leader)),
-        Err(ProposeError::Diverged) => Result::NoLeader(encode_no_leader(None)),
+        Err(ProposeError::Diverged | ProposeError::Forked) => {
+            Result::NoLeader(encode_no_leader(None))
+        }
         Err(ProposeError::Timeout) => Result::Failure(proto::Failure::Timeout.into()),
         Err(ProposeError::Stopped) => Result::Failure(proto::Failure::Stopped.into()),
         Err(ProposeError::DiskFull) => Result::Failure(proto::Failure::DiskFull.into()),

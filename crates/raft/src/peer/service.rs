@@ -123,6 +123,11 @@ impl PeerService {
                 let digest = digest.map(|digest| Bytes::copy_from_slice(&digest.to_bytes()));
                 Ok(Told::Digest(proto::DigestResponse { digest }))
             }
+            Asked::History(proto::HistoryRequest { has_forked }) => {
+                self.require_member(caller)?;
+                let report = self.inbox.history(has_forked).await.map_err(unavailable)?;
+                Ok(Told::History(convert::encode_history_report(&report)))
+            }
             Asked::Testify(proto::TestifyRequest {}) => {
                 let known = self.inbox.ack_report(caller).await.map_err(unavailable)?;
                 Ok(Told::Testify(convert::encode_ack_report(&known)))

@@ -13,6 +13,7 @@ use rocksdb::{
     ReadOptions, WriteBatch,
 };
 
+use super::MemStore;
 use super::rewrite;
 use super::watermark_file::WatermarkFile;
 use crate::store::rocks_helpers::{cf_handle, io_error};
@@ -57,6 +58,24 @@ impl RocksStore {
         let watermark = WatermarkFile::open(&path.join(WATERMARK_FILE))
             .map_err(|error| failed(error.to_string()))?;
         Ok(Self { path: path.to_owned(), db, watermark })
+    }
+
+    /// Copies one column into memory. This takes no lock and writes nothing, so a node may start.
+    pub fn read_column(path: &Path, column: Column) -> Result<MemStore, OpenError> {
+        let failed =
+            |error: io::Error| OpenError::Io { path: path.to_owned(), reason: error.to_string() };
+        let options =
+            database_options().map_err(|error| failed(io::Error::other(error.to_string())))?;
+        let names = Column::ALL.map(Column::name);
+        let db = DB::open_cf_for_read_only(&options, path, names, false);
+        let db = db.map_err(|error| open_error(path, &error))?;
+        let (copy, mut batch) = (MemStore::new(), Batch::default());
+        for row in db.iterator_cf(cf_handle(&db, column).map_err(failed)?, IteratorMode::Start) {
+            let (key, value) = row.map_err(|error| open_error(path, &error))?;
+            batch.put(column, key.into_vec(), value.into_vec());
+        }
+        copy.write(batch).map_err(failed)?;
+        Ok(copy)
     }
 
     fn with_db<T>(&self, run: impl FnOnce(&DB) -> io::Result<T>) -> io::Result<T> {

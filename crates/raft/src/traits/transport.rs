@@ -12,11 +12,11 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_state::{Outcome, StateDigest};
-use keystead_types::{NodeId, UnixMillis};
+use keystead_types::{Incarnation, NodeId, UnixMillis};
 
 use crate::requests::{
-    AckReport, MemberInfo, MembershipChange, MembershipChangeError, MembershipStatus, NextRootKey,
-    NotLeader, ProposeError,
+    AckReport, HistoryReport, MemberInfo, MembershipChange, MembershipChangeError,
+    MembershipStatus, NextRootKey, NotLeader, ProposeError,
 };
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{Snapshot, TypeConfig};
@@ -151,6 +151,9 @@ pub trait Peer: Send + Sync + 'static {
         index: u64,
         limit: Duration,
     ) -> Result<Option<StateDigest>, NoAnswer>;
+
+    /// Asks a member for its history. `has_forked` says whether this node knows of a fork.
+    async fn history(&self, has_forked: bool, limit: Duration) -> Result<HistoryReport, NoAnswer>;
 
     /// Fetches a snapshot of a member's current state into `incoming`. The snapshot must include
     /// the log index `at_least`.
@@ -311,6 +314,14 @@ impl Peer for UnreachablePeer {
         _index: u64,
         _limit: Duration,
     ) -> Result<Option<StateDigest>, NoAnswer> {
+        Err(NoAnswer(self.error_text()))
+    }
+
+    async fn history(
+        &self,
+        _has_forked: bool,
+        _limit: Duration,
+    ) -> Result<HistoryReport, NoAnswer> {
         Err(NoAnswer(self.error_text()))
     }
 

@@ -13,8 +13,8 @@ use tonic::{Request, Response, Status};
 
 use super::service::AdminService;
 use super::{
-    accounts, audited, declared_state, fail_over, members, regions, repair, services, status,
-    withdraw,
+    accounts, audited, clock, declared_state, fail_over, members, regions, repair, services,
+    status, withdraw,
 };
 
 #[tonic::async_trait]
@@ -34,7 +34,7 @@ impl Admin for AdminService {
     ) -> Result<Response<proto::MembersResponse>, Status> {
         let input = request.get_ref();
         let call = self.call(&request, "Members", &input.region);
-        call.read(async { Ok(members::list(self.region(&input.region)?)) }).await
+        call.read(async { Ok(members::list(self.region(&input.region)?).await) }).await
     }
 
     async fn rotate_authority(

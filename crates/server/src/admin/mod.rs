@@ -19,6 +19,7 @@ mod operator_tls;
 mod regions;
 mod repair;
 mod root_of_trust;
+mod salvage;
 mod service;
 mod services;
 mod status;

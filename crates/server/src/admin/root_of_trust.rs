@@ -25,9 +25,9 @@ use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::audited::describe_result;
-use super::break_glass;
-use super::errors::failed_precondition;
+use super::errors::{change_failed, seal_change_failed};
 use super::service::AdminService;
+use super::{break_glass, salvage};
 use crate::served_region::ServedRegion;
 
 /// How long a call tries to open the seals if it needs the result only to add warnings.
@@ -132,7 +132,7 @@ impl RootOfTrust for AdminService {
             let made =
                 seals::add_seal(region, parse_new_seal(kind)?, self.automatic_seals(), prepared)
                     .await;
-            let made = made.map_err(failed_precondition)?;
+            let made = made.map_err(seal_change_failed)?;
             Ok(proto::AddSealResponse {
                 seal: made.id,
                 shares: made.shares.iter().map(|share| share.to_text().to_string()).collect(),
@@ -159,7 +159,7 @@ impl RootOfTrust for AdminService {
                 &**self.served_region(&region)?;
             seals::confirm_seal(region, prepared, &seal, &shares)
                 .await
-                .map_err(failed_precondition)?;
+                .map_err(seal_change_failed)?;
             let warnings = self.seal_warnings(region).await?;
             Ok(proto::ConfirmSealResponse { warnings })
         })
@@ -191,7 +191,7 @@ impl RootOfTrust for AdminService {
                 )
                 .await?;
             }
-            seals::remove_seals(region, seals).await.map_err(failed_precondition)?;
+            seals::remove_seals(region, seals).await.map_err(seal_change_failed)?;
             let warnings = self.seal_warnings(region).await?;
             Ok(proto::RemoveSealsResponse { warnings, unproven: false })
         })
@@ -232,7 +232,7 @@ impl RootOfTrust for AdminService {
         let call = self.call(&request, "RotateDomainKey", &input.region);
         call.change(async {
             let region = self.region(&input.region)?;
-            rewrap::rotate_domain_key(region).await.map_err(failed_precondition)?;
+            rewrap::rotate_domain_key(region).await.map_err(change_failed)?;
             Ok(proto::RotateDomainKeyResponse {})
         })
         .await
@@ -255,7 +255,7 @@ impl RootOfTrust for AdminService {
                 &**self.served_region(&region)?;
             let next =
                 seals::prepare_root_key(server, prepared, manual, self.automatic_seals()).await;
-            let (next, shares) = next.map_err(failed_precondition)?;
+            let (next, shares) = next.map_err(seal_change_failed)?;
             Ok(proto::PrepareRootResponse {
                 id: next.id.clone(),
                 seals: next.wrapped_root_keys.iter().map(|root| root.seal_id.clone()).collect(),
@@ -277,7 +277,7 @@ impl RootOfTrust for AdminService {
             let ServedRegion { server, prepared_seal_changes: prepared, .. } =
                 &**self.served_region(&region)?;
             let untold =
-                seals::rotate_root_key(server, prepared, &id).await.map_err(failed_precondition)?;
+                seals::rotate_root_key(server, prepared, &id).await.map_err(seal_change_failed)?;
             let untold = untold.iter().map(ToString::to_string).collect();
             Ok(proto::RotateRootResponse { untold })
         })

@@ -161,9 +161,13 @@ impl Service for Frontend {
                     let answering = pin!(self.route(head, body, &info));
                     let mut response =
                         self.scheduler.run(&info.throttle_connection, answering).await;
-                    // If this node's state has diverged, make the client reconnect. Load balancers
+                    if info.throttle_connection.has_account() {
+                        response.extensions_mut().insert(KnownCaller);
+                    }
+                    // If this node is out of service, make the client reconnect. Load balancers
                     // route only new connections away from an unhealthy node.
-                    if self.regions().iter().any(|region| region.server.node().has_diverged()) {
+                    if self.regions().iter().any(|region| region.server.node().is_out_of_service())
+                    {
                         response.extensions_mut().insert(CloseConnection);
                     }
                     response

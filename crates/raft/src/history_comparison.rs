@@ -1,0 +1,184 @@
+//! Members compare their histories (`crate::history`), and all stop serving if there are two.
+//!
+//! Each side of a fork may have acknowledged changes that the other lacks, and no majority can say
+//! which one is right: the majority may be the disks that were rolled back. So a node that finds a
+//! fork, or hears of one, leaves consensus for good and keeps its state. An operator decides.
+//!
+//! A node believes only answers from the addresses of its members. A copy of the cluster has the
+//! same certificates and soon another history, and its requests must not stop the original.
+
+use std::time::Duration;
+
+use futures::future;
+use keystead_types::NodeId;
+use openraft::ServerState;
+use tokio::time::{sleep, timeout};
+
+use crate::disk_verdict::{DiskVerdict, Fork};
+use crate::history::Landmark;
+use crate::member::Member;
+use crate::node_core::Core;
+use crate::requests::HistoryReport;
+use crate::traits::{ConnectionPurpose, NoAnswer};
+use crate::types::{AppendRequest, SnapshotMeta, Vote};
+
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two comparisons, however often one is asked for.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often the sender of a snapshot is asked. Releases before 0.4.0 never answer.
+const ATTEMPTS_BEFORE_SNAPSHOT: usize = 3;
+
+impl Core {
+    /// Answers a member. If that member knows of a fork, this node asks back at once.
+    pub(crate) async fn history_report(&self, has_forked: bool) -> Result<HistoryReport, NoAnswer> {
+        if has_forked {
+            self.fork_suspected.notify_one();
+        }
+        let mut landmarks = self.history.latest();
+        // After a start, only the log has the id of the last command.
+        if let Some(last) = landmarks.last_mut().filter(|last| last.proposal.is_none()) {
+            *last = self.log.landmark_at(last.log_id.index).await.unwrap_or(*last);
+        }
+        let leadership = self.raft.with_raft_state(|state| {
+            let last_index = state.log_ids.last().map_or(0, |last| last.index);
+            (state.server_state == ServerState::Leader).then_some((*state.vote_ref(), last_index))
+        });
+        let leadership = leadership.await.map_err(|error| NoAnswer(error.to_string()))?;
+        let (has_forked, cannot_call_leader) = (self.has_forked(), self.cannot_call_leader());
+        Ok(HistoryReport { landmarks, leadership, has_forked, cannot_call_leader })
+    }
+
+    pub(crate) async fn compare_histories_forever(&self) {
+        if let Some(fork) = self.rollback_guard.fork() {
+            self.report_fork(fork).await;
+        }
+        loop {
+            sleep(MIN_INTERVAL).await;
+            // The timeout is the usual case.
+            let _ = timeout(COMPARISON_INTERVAL, self.fork_suspected.notified()).await;
+            let answers = self.compare_histories().await;
+            let those = |holds: fn(&Option<HistoryReport>) -> bool| -> Vec<NodeId> {
+                answers.iter().filter(|(_, report)| holds(report)).map(|(id, _)| *id).collect()
+            };
+            self.note_silent_members(&those(Option::is_none));
+            let complaining = those(|one| one.as_ref().is_some_and(|one| one.cannot_call_leader));
+            self.hand_over_if_unreachable(&complaining).await;
+        }
+    }
+
+    /// Compares this node's history with that of each member that answers, and returns the answers.
+    pub(crate) async fn compare_histories(&self) -> Vec<(NodeId, Option<HistoryReport>)> {
+        let Ok(membership) = self.effective_membership().await else { return Vec::new() };
+        let others = membership.nodes().filter(|(id, _)| **id != self.node_id.0);
+        let asked = others.map(|(id, member)| async move {
+            (NodeId(*id), self.compare_with(NodeId(*id), member).await)
+        });
+        future::join_all(asked).await
+    }
+
+    /// Returns the member's answer, if there is one.
+    pub(crate) async fn compare_with(&self, id: NodeId, member: &Member) -> Option<HistoryReport> {
+        // In this order, and before the question: a leader from `vote` on has the entry `applied`.
+        let (applied, vote) = (self.history.last(), self.log.vote());
+        let peer = self.peers.get(id, member, ConnectionPurpose::Forwarding);
+        let report = peer.history(self.has_forked(), REQUEST_TIMEOUT).await.ok()?;
+        let leads_without_entry =
+            report.leadership.zip(applied).is_some_and(|(leader, applied)| {
+                is_at_least(&leader.0, vote) && leader.1 < applied.log_id.index
+            });
+        if report.has_forked || leads_without_entry || self.contradicts(&report.landmarks).await {
+            let witness = self.member_names([id].into_iter());
+            self.leave_consensus(Fork { witness }).await;
+        }
+        Some(report)
+    }
+
+    async fn contradicts(&self, landmarks: &[Landmark]) -> bool {
+        if self.history.contradicts(landmarks.iter().copied()) {
+            return true;
+        }
+        // A machine that resumes with its memory forks without an election. Only the log shows that.
+        let applied = self.history.last().map(|last| last.log_id.index);
+        let Some(theirs) = landmarks.last().filter(|last| Some(last.log_id.index) <= applied)
+        else {
+            return false;
+        };
+        self.log.landmark_at(theirs.log_id.index).await.is_some_and(|own| own.contradicts(theirs))
+    }
+
+    /// Refuses entries that would replace applied ones, and everything while this node takes no part.
+    pub(crate) fn admit_entries(&self, request: &AppendRequest) -> Result<(), NoAnswer> {
+        let entries = request.entries.iter().map(Landmark::of_entry);
+        let previous = request.prev_log_id.map(Landmark::of_log_id);
+        self.admit(&request.vote, previous.into_iter().chain(entries))
+    }
+
+    /// Refuses a snapshot of another history: it would replace keys that only this node may have.
+    pub(crate) async fn admit_snapshot(
+        &self,
+        vote: &Vote,
+        meta: &SnapshotMeta,
+    ) -> Result<(), NoAnswer> {
+        let leader = NodeId(vote.leader_id.node_id);
+        let own = self.membership();
+        let known = [&*own, &meta.last_membership].map(|one| one.membership().get_node(&leader.0));
+        if let Some(member) = known[0].or(known[1]).filter(|_| self.history.last().is_some()) {
+            for _ in 0..ATTEMPTS_BEFORE_SNAPSHOT {
+                if self.compare_with(leader, member).await.is_some() {
+                    break;
+                }
+            }
+        }
+        self.admit(vote, meta.last_log_id.map(Landmark::of_log_id))
+    }
+
+    fn admit(
+        &self,
+        leader: &Vote,
+        entries: impl IntoIterator<Item = Landmark>,
+    ) -> Result<(), NoAnswer> {
+        self.rollback_guard.ensure_verified()?;
+        if let Some(failure) = self.health.failure() {
+            return Err(NoAnswer(failure.to_string()));
+        }
+        // A deposed leader may have entries that were never committed. Raft refuses that leader.
+        if self.history.contradicts(entries) && is_at_least(leader, self.log.vote()) {
+            self.fork_suspected.notify_one();
+            return Err(NoAnswer(
+                "this node has applied other entries at these indexes".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn has_forked(&self) -> bool {
+        self.rollback_guard.fork().is_some()
+    }
+
+    async fn leave_consensus(&self, fork: Fork) {
+        if !self.rollback_guard.mark_forked(fork.clone()) {
+            return;
+        }
+        self.raft.runtime_config().elect(false);
+        if let Err(error) = DiskVerdict::Forked(fork.clone()).write(&*self.store) {
+            self.health.fail("recording that the history has forked", error);
+        }
+        self.fork_suspected.notify_one();
+        self.report_fork(&fork).await;
+    }
+
+    /// Also writes the state to a backup file, unless that is there.
+    async fn report_fork(&self, fork: &Fork) {
+        self.raft.runtime_config().heartbeat(false);
+        tracing::error!(reason = %fork, "this node serves no requests");
+        if let Err(error) = self.archive_state().await {
+            tracing::warn!(%error, "cannot keep a copy of this node's state");
+        }
+    }
+}
+
+/// Whether `leader` is the leader of `own`, or a later one.
+pub(crate) fn is_at_least(leader: &Vote, own: Option<Vote>) -> bool {
+    own.is_none_or(|own| leader.leader_id >= own.leader_id)
+}

@@ -1,0 +1,70 @@
+//! A follower checks its disk against a new leader before it lets that leader's requests in.
+//!
+//! A node may have passed its check at the start (`crate::rollback_detection`) while this leader was
+//! out of reach. The leader's first requests would then hand Raft a commit index of another history,
+//! or show the leader a log that has shrunk. Raft assumes that neither happens.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use keystead_types::NodeId;
+use tokio::time::{Instant, timeout_at};
+
+use crate::history_comparison::is_at_least;
+use crate::node_core::Core;
+use crate::types::{AppendRequest, Vote};
+
+/// How long a leader that does not answer is kept waiting.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The latest leader, and until when its requests wait for the check.
+#[derive(Debug, Default)]
+pub(crate) struct LeaderCheck(Mutex<Option<(Vote, Option<Instant>)>>);
+
+impl LeaderCheck {
+    /// Returns the deadline of the check, unless that is done. The first call begins the check.
+    fn deadline(&self, leader: Vote, now: Instant) -> Option<Instant> {
+        let mut latest = self.lock();
+        if latest.is_none_or(|(known, _)| known != leader) {
+            *latest = Some((leader, Some(now + PATIENCE)));
+        }
+        latest.and_then(|(_, deadline)| deadline).filter(|deadline| now < *deadline)
+    }
+
+    fn is_done(&self, leader: Vote) -> bool {
+        *self.lock() == Some((leader, None))
+    }
+
+    fn finish(&self, leader: Vote) {
+        *self.lock() = Some((leader, None));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<(Vote, Option<Instant>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Core {
+    /// Returns when the request may go on to `admit_entries`, which knows the result.
+    pub(crate) async fn check_against_new_leader(&self, request: &AppendRequest) {
+        let vote = request.vote;
+        if self.leader_check.is_done(vote)
+            || !self.rollback_guard.is_verified()
+            || !is_at_least(&vote, self.log.vote())
+        {
+            return;
+        }
+        let Some(deadline) = self.leader_check.deadline(vote, self.clock.monotonic()) else {
+            return self.leader_check.finish(vote);
+        };
+        let (id, membership) = (NodeId(vote.leader_id.node_id), self.membership());
+        // After most elections, the leader goes on where this log ends.
+        let continues_log = request.prev_log_id == self.log.last_log_id();
+        if let Some(leader) = membership.membership().get_node(&id.0).filter(|_| !continues_log) {
+            // Boxed, so that the future of each later request stays small.
+            let check = Box::pin(async { while !self.check_with_member(id, leader).await {} });
+            let _ = timeout_at(deadline, check).await;
+        }
+        self.leader_check.finish(vote);
+    }
+}
