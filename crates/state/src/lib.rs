@@ -29,7 +29,9 @@ mod reason;
 mod records;
 mod redacted;
 mod request_results;
+mod revocations;
 mod rows;
+pub mod salvage;
 mod stored;
 mod transition;
 mod view;
@@ -61,6 +63,7 @@ pub use model::{
 pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
 pub use records::UnreadableState;
+pub use revocations::Revocation;
 pub use rows::{ROW_TAGS, RowChange};
 pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 

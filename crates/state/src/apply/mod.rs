@@ -19,6 +19,7 @@ mod regions;
 mod request_results;
 mod root_of_trust;
 mod rotation;
+mod salvage;
 mod tags;
 mod versions;
 
@@ -26,7 +27,6 @@ use execution::{
     OpResult, Refusal, customer_key_unless_stale, done, key_unless_stale, parse_key_id,
     refuse_pending_deletion,
 };
-use keystead_types::UnixMillis;
 use versions::FIRST_VERSION;
 
 use crate::key_events::may_cause_key_events;

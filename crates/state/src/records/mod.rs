@@ -209,11 +209,19 @@ pub(crate) fn read_access_key(record: proto::CredentialRecord) -> Option<AccessK
 }
 
 pub(crate) fn encode_policy(policy: &Policy) -> Vec<u8> {
+    policy_record(policy).encode_to_vec()
+}
+
+pub(crate) fn policy_record(policy: &Policy) -> proto::PolicyRecord {
     let (text, principals) = (policy.text.clone(), policy.principal_ids.clone());
-    proto::PolicyRecord { text, principals, trust: policy.is_trust_policy() }.encode_to_vec()
+    proto::PolicyRecord { text, principals, trust: policy.is_trust_policy() }
 }
 
 pub(crate) fn encode_key(key: &Key) -> Vec<u8> {
+    key_record(key).encode_to_vec()
+}
+
+pub(crate) fn key_record(key: &Key) -> proto::KeyRecord {
     proto::KeyRecord {
         id: key.id.bytes().to_vec(),
         multi_region: key.id.is_multi_region(),
@@ -240,7 +248,6 @@ pub(crate) fn encode_key(key: &Key) -> Vec<u8> {
         tags_changed_at: key.tags_changed_at,
         rotation: key.rotation.as_deref().map(rotation_record),
     }
-    .encode_to_vec()
 }
 
 pub(crate) fn read_key(record: proto::KeyRecord, policy: Arc<Policy>) -> Option<Key> {

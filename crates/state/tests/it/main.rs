@@ -29,5 +29,6 @@ mod retries;
 mod rights;
 mod roles;
 mod rotation;
+mod salvage;
 mod services;
 mod versions;

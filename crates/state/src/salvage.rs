@@ -1,0 +1,140 @@
+//! Finds the keys and the key material that another history of the cluster has, and this one lacks.
+//!
+//! The other history is one side of a fork, a member from before a recovery, or just an old backup.
+//! `apply` uses [`Obstacle`] and [`missing_materials`], so their results are part of cluster version 11.
+
+use std::fmt;
+use std::sync::Arc;
+
+use keystead_types::{KeyState, UnixMillis};
+
+use crate::limits::DELETION_RECORD_RETENTION_MS;
+use crate::model::{Key, Material};
+use crate::proto::{self, Reason};
+use crate::records;
+use crate::view::View;
+
+/// A key of the other history that this one lacks, or of which it lacks key material.
+#[derive(Debug, Clone)]
+pub struct Loss {
+    pub key: Arc<Key>,
+    pub is_whole_key: bool,
+    pub missing_materials: usize,
+    /// Whether somebody may have wanted the key or its material gone.
+    pub may_be_deleted: bool,
+    pub obstacle: Option<Obstacle>,
+}
+
+/// Why a key or its material cannot be added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    NoAccount,
+    NoKeyStore,
+    /// The protocol between Regions decides which material related keys have.
+    RelatedKeys,
+    /// The key has other material, and its ciphertexts or signatures do not name their material.
+    OtherMaterial,
+}
+
+impl Obstacle {
+    pub(crate) fn find(view: &View, theirs: &Key) -> Option<Self> {
+        let ours = view.key(&theirs.id).map(|key| &**key);
+        let has_relatives = |key: &Key| {
+            key.as_replica().is_some() || key.as_primary().is_some_and(|it| !it.replicas.is_empty())
+        };
+        let kind = |key: &Key| (key.account, key.spec, key.usage, key.origin);
+        let lacks_store = theirs
+            .backing_key
+            .as_ref()
+            .is_some_and(|it| view.key_stores().get(&it.store_id).is_none());
+        let conflicts = |ours: &Key| {
+            let is_unknown = |one: &Material| ours.materials.iter().all(|own| own.id != one.id);
+            let adds = !ours.materials.is_empty() && theirs.materials.iter().any(is_unknown);
+            kind(ours) != kind(theirs) || (adds && !ours.can_rotate())
+        };
+        if view.account(theirs.account).is_none() {
+            Some(Self::NoAccount)
+        } else if ours.into_iter().chain([theirs]).any(has_relatives) {
+            Some(Self::RelatedKeys)
+        } else if ours.is_none() && lacks_store {
+            Some(Self::NoKeyStore)
+        } else {
+            ours.is_some_and(conflicts).then_some(Self::OtherMaterial)
+        }
+    }
+
+    pub(crate) fn reason(self) -> Reason {
+        match self {
+            Self::NoAccount => Reason::AccountNotFound,
+            Self::NoKeyStore | Self::RelatedKeys => Reason::Malformed,
+            Self::OtherMaterial => Reason::MaterialMismatch,
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoAccount => "its account is missing: create it first",
+            Self::NoKeyStore => "its custom key store is missing",
+            Self::RelatedKeys => "it has related keys in other Regions, which have its material",
+            Self::OtherMaterial => "the cluster has imported other material into it",
+        })
+    }
+}
+
+/// Returns the material of `theirs` that may have been used, has not expired, and is not in `ours`.
+pub(crate) fn missing_materials<'k>(
+    ours: Option<&'k Key>,
+    theirs: &'k Key,
+    now: UnixMillis,
+) -> impl Iterator<Item = &'k Material> {
+    let own = ours.map_or(&[][..], |key| &key.materials);
+    theirs.materials.iter().filter(move |one| {
+        one.is_present()
+            && one.is_permanent()
+            && one.expires.is_none_or(|at| now < at)
+            && !own.iter().any(|own| own.id == one.id && own.is_present())
+    })
+}
+
+impl View {
+    /// Returns what `other` has and this state lacks, by account and key id.
+    pub fn losses(&self, other: &Self) -> Vec<Loss> {
+        // This state may have forgotten a deletion since then.
+        let is_too_old = other.clock().plus(DELETION_RECORD_RETENTION_MS) <= self.clock();
+        let loss = |key: &Arc<Key>| {
+            let ours = self.key(&key.id).map(|key| &**key);
+            let missing: Vec<_> = missing_materials(ours, key, self.clock()).collect();
+            let may_be_deleted = self.erasures().last_deletion(&key.id).is_some()
+                || match ours {
+                    Some(ours) => {
+                        ours.materials.iter().any(|own| missing.iter().any(|one| one.id == own.id))
+                    }
+                    None => is_too_old || is_doomed(key),
+                };
+            (ours.is_none() || !missing.is_empty()).then(|| Loss {
+                key: Arc::clone(key),
+                is_whole_key: ours.is_none(),
+                missing_materials: missing.len(),
+                may_be_deleted,
+                obstacle: Obstacle::find(self, key),
+            })
+        };
+        other.all_keys(None).filter_map(loss).collect()
+    }
+
+    /// Returns the command that adds a key of `other`, whose material must be wrapped for this state.
+    pub fn salvage_command(&self, other: &Self, key: &Key) -> proto::SalvageKey {
+        proto::SalvageKey {
+            key: Some(records::key_record(key)),
+            policy: Some(records::policy_record(&key.policy)),
+            aliases: other.aliases_of_key(key.id).map(ToString::to_string).collect(),
+            compared_at: self.applied_index(),
+        }
+    }
+}
+
+pub(crate) fn is_doomed(key: &Key) -> bool {
+    matches!(key.state, KeyState::PendingDeletion | KeyState::PendingReplicaDeletion)
+}
