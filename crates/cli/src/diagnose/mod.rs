@@ -1,9 +1,10 @@
-//! `keystead diagnose`: one JSON document about a node, for a bug report. The node may be down or
-//! hang, so each part has a timeout and fails independently.
+//! `keystead diagnose`: the situation of a node, and one JSON document about it for a bug report. The
+//! node may be down or hang, so each part has a timeout and fails independently.
 
 mod log;
 mod machine;
 mod program;
+mod situation;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::output;
+use crate::secret::eprint_line;
 use crate::server::ConfigArguments;
 use program::{stdout_of, within_timeout};
 
@@ -59,7 +61,13 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         "Log": value_or_error(log),
     });
     scrub(&mut report, &redacted);
-    output::print_object(true, &report)
+    output::print_object(true, &report)?;
+    for found in report["Node"]["Situations"].as_array().into_iter().flatten() {
+        let [name, meaning, next] =
+            ["Name", "Meaning", "Next"].map(|part| found[part].as_str().unwrap_or_default());
+        eprint_line(&format!("{name}: {meaning}\n  Next: {next}"));
+    }
+    Ok(())
 }
 
 async fn node_report(config: &Config) -> Value {
@@ -73,10 +81,13 @@ async fn node_report(config: &Config) -> Value {
         fetch_page(config.monitoring_addr, "/readyz"),
         fetch_page(config.monitoring_addr, "/metrics"),
     );
+    let status = value_or_error(status);
+    let situations = situation::find(&status, &config.data_dir, keystead_region::clock::now());
     json!({
+        "Situations": situations.into_iter().map(situation::Situation::to_json).collect::<Value>(),
         "Warnings": config.warnings(),
         "Files": machine::describe_files(config),
-        "Status": value_or_error(status),
+        "Status": status,
         "Cluster": value_or_error(cluster),
         "Seals": value_or_error(seals),
         "RootKey": value_or_error(root),

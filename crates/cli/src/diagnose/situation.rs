@@ -1,0 +1,157 @@
+//! Names the situations that a node is in, each with the next safe step.
+
+use std::path::Path;
+
+use keystead_lifecycle::recovery::{RecoveryError, read_doubts};
+use keystead_raft::{DiskVerdict, OpenError};
+use keystead_types::UnixMillis;
+use serde_json::{Value, json};
+
+/// A cluster that was off for a weekend needs nobody. The alert has the same limit.
+const LONG_LEAP_SECONDS: u64 = 5 * 86_400;
+const MAX_CLOCK_AHEAD_MS: u64 = 60_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Situation {
+    Serving,
+    Starting,
+    Sealed,
+    NoQuorum,
+    NotReady,
+    DiskFull,
+    RolledBack,
+    Forked,
+    Diverged,
+    OtherIncarnation,
+    ClockLeapt,
+    ClockAhead,
+    Empty,
+    Damaged,
+    NoAnswer,
+    Unknown,
+}
+
+impl Situation {
+    /// Returns what is the case, and what to do.
+    pub fn describe(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Serving => ("The node serves, and knows of no fault.", "Nothing."),
+            Self::Starting => ("The node is starting.", "Wait, and read its log."),
+            Self::Sealed => ("The node waits for a seal.", "Run `keystead unseal`."),
+            Self::NoQuorum => (
+                "The node knows no leader.",
+                "Start the missing members with their disks. Only if the disks of a majority are \
+                 lost, stop all members and run `keystead cluster recover` on the one with the \
+                 highest `Last log entry` in `keystead status`.",
+            ),
+            Self::NotReady => ("The node serves no requests.", "`keystead status` says why."),
+            Self::DiskFull => (
+                "The node takes no changes, because its disk is almost full.",
+                "Free some space, but delete nothing in the data directory.",
+            ),
+            Self::RolledBack => (
+                "The disk of this node was rolled back, and the node refuses to start on it.",
+                "If a majority of the members serves, move the data directory aside and start the \
+                 node. Otherwise stop all members, and run `keystead cluster recover` on one that \
+                 was not rolled back.",
+            ),
+            Self::Forked => (
+                "The members have different histories, and each may have the only copy of a key.",
+                "Keep every data directory. Stop all members, and run `keystead cluster recover \
+                 --choose-this-state` on one that was not rolled back. Then add the keys of the \
+                 others with `keystead cluster salvage`.",
+            ),
+            Self::Diverged => (
+                "The state of this node differs from the majority's.",
+                "Run `keystead cluster repair` while the node runs. It keeps a copy of this state.",
+            ),
+            Self::OtherIncarnation => (
+                "Nodes from before and after a recovery or a restore run side by side.",
+                "`keystead status` names the incarnations. Stop the nodes of the one that you do \
+                 not want, and add their keys with `keystead cluster salvage`.",
+            ),
+            Self::ClockLeapt => (
+                "The Region's clock has leapt, which holds deletions.",
+                "If the cluster was really off for so long, run `keystead cluster confirm-time`. \
+                 Otherwise correct the clocks, and run `keystead cluster reset-time`.",
+            ),
+            Self::ClockAhead => (
+                "The Region's clock is ahead of this machine's.",
+                "Correct the clocks of all members. If it is still ahead, run `keystead cluster \
+                 reset-time`.",
+            ),
+            Self::Empty => (
+                "The data directory belongs to no cluster.",
+                "Check that the right disk is mounted. If other members serve, start the node to \
+                 let it join. If all disks are lost, run `keystead backup restore`.",
+            ),
+            Self::Damaged => (
+                "The database of this node is damaged.",
+                "Move the data directory aside. If other members serve, start the node to let it \
+                 join. Otherwise run `keystead backup restore`.",
+            ),
+            Self::NoAnswer => (
+                "The node is stopped or hangs. It has recorded no fault of its disk.",
+                "Start it with `keystead server`, which checks the disk and asks the members.",
+            ),
+            Self::Unknown => (
+                "The node does not answer, and its data directory cannot be read.",
+                "Repeat this as the user that runs the node.",
+            ),
+        }
+    }
+
+    pub fn to_json(self) -> Value {
+        let (meaning, next) = self.describe();
+        json!({ "Name": format!("{self:?}"), "Meaning": meaning, "Next": next })
+    }
+}
+
+/// `status` is the output of `keystead status`. The gravest situation comes first.
+pub fn find(status: &Value, data_dir: &Path, now: UnixMillis) -> Vec<Situation> {
+    if let Some(region) = status["Regions"].get(0) {
+        return of_running_node(region, !status["NotReady"].is_null(), now);
+    }
+    let waits = match status["Sealed"].as_bool() {
+        Some(true) => Some(Situation::Sealed),
+        Some(false) => Some(Situation::Starting),
+        None => None,
+    };
+    let found: Vec<_> = of_disk(data_dir).into_iter().chain(waits).collect();
+    if found.is_empty() { vec![Situation::NoAnswer] } else { found }
+}
+
+fn of_running_node(region: &Value, is_not_ready: bool, now: UnixMillis) -> Vec<Situation> {
+    let has = |name: &str| !region[name].is_null();
+    let clock = region["Clock"].as_str().and_then(|text| text.parse::<UnixMillis>().ok());
+    let is_ahead = clock > Some(now.plus(MAX_CLOCK_AHEAD_MS));
+    let has_leapt = region["UnconfirmedSeconds"].as_u64() > Some(LONG_LEAP_SECONDS);
+    let has_other_incarnation = region["OtherIncarnations"].get(0).is_some();
+    // The advice for a lost quorum would begin yet another incarnation.
+    let is_explained = has("ForkWitness") || has_other_incarnation;
+    let found = [
+        (has("ForkWitness"), Situation::Forked),
+        (has_other_incarnation, Situation::OtherIncarnation),
+        (has("DivergedIndex") && !has("ForkWitness"), Situation::Diverged),
+        (is_not_ready && !has("Leader") && !is_explained, Situation::NoQuorum),
+        (is_ahead, Situation::ClockAhead),
+        (has_leapt && !is_ahead, Situation::ClockLeapt),
+        (region["DiskFull"] == true, Situation::DiskFull),
+    ];
+    let found: Vec<_> = found.into_iter().filter_map(|(holds, one)| holds.then_some(one)).collect();
+    let otherwise = if is_not_ready { Situation::NotReady } else { Situation::Serving };
+    if found.is_empty() { vec![otherwise] } else { found }
+}
+
+fn of_disk(data_dir: &Path) -> Option<Situation> {
+    match read_doubts(data_dir) {
+        Ok(Some(doubts)) => match doubts.verdict {
+            Some(DiskVerdict::RolledBack(_)) => Some(Situation::RolledBack),
+            Some(DiskVerdict::Forked(_)) => Some(Situation::Forked),
+            None => doubts.diverged_at.map(|_| Situation::Diverged),
+        },
+        Ok(None) => Some(Situation::Empty),
+        Err(RecoveryError::Store(OpenError::Damaged { .. })) => Some(Situation::Damaged),
+        Err(_) => Some(Situation::Unknown),
+    }
+}
