@@ -35,6 +35,16 @@ const REQUIRED_EVENTS: [&str; 18] = [
     "storms",
 ];
 
+/// The events that must occur with `--disasters`.
+const REQUIRED_DISASTERS: [&str; 6] = [
+    "Regions serving",
+    "Regions stopped",
+    "changes acknowledged",
+    "disks rolled back",
+    "early deletions proposed",
+    "rollbacks found out",
+];
+
 /// Runs with fewer seeds than this are not checked for `REQUIRED_EVENTS`.
 const MIN_SEEDS_FOR_COVERAGE: u64 = 20;
 
@@ -47,12 +57,21 @@ pub struct Options {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Number of faults per seed.
-    #[arg(long, default_value_t = 30)]
-    steps: usize,
+    /// Number of faults per seed; default: 30, or 6 disasters.
+    #[arg(long)]
+    steps: Option<usize>,
+    /// Roll back any set of disks, and let any set of clocks go wrong.
+    #[arg(long)]
+    disasters: bool,
     /// Print every event of the simulation.
     #[arg(long)]
     trace: bool,
+}
+
+impl Options {
+    fn steps(&self) -> usize {
+        self.steps.unwrap_or(if self.disasters { 6 } else { 30 })
+    }
 }
 
 /// Runs the seeds, as many at a time as there are processors.
@@ -65,7 +84,9 @@ pub fn run(options: &Options) -> Result<CheckReport> {
         for (what, count) in &report.counts {
             *counts.entry(what).or_default() += count;
         }
-        let again = format!("--seed {} --seeds 1 --steps {} --trace", report.seed, options.steps);
+        let (seed, steps) = (report.seed, options.steps());
+        let kind = if options.disasters { " --disasters" } else { "" };
+        let again = format!("--seed {seed} --seeds 1 --steps {steps} --trace{kind}");
         for violation in &report.violations {
             outcome.add_violation(format!(
                 "seed {}: {violation}. Again: keystead-harness sim {again}",
@@ -73,7 +94,8 @@ pub fn run(options: &Options) -> Result<CheckReport> {
             ));
         }
     }
-    for what in REQUIRED_EVENTS.into_iter().filter(|_| options.seeds >= MIN_SEEDS_FOR_COVERAGE) {
+    let required = if options.disasters { &REQUIRED_DISASTERS[..] } else { &REQUIRED_EVENTS };
+    for what in required.iter().filter(|_| options.seeds >= MIN_SEEDS_FOR_COVERAGE) {
         outcome.require(counts.get(what) > Some(&0), || format!("nothing shown: no {what}"));
     }
     let summaries: Vec<String> =
@@ -104,7 +126,8 @@ fn run_all_seeds(options: &Options) -> Result<Vec<Report>> {
 }
 
 fn run_seed(seed: u64, options: &Options) -> Result<Report> {
-    let report = sim::run(seed, options.steps)?;
+    let run = if options.disasters { sim::disaster::run } else { sim::run };
+    let report = run(seed, options.steps())?;
     if options.trace {
         let mut output = io::stdout().lock();
         for line in &report.trace {

@@ -38,6 +38,11 @@ impl Disk {
         self.store.after_damage(rng.usize(1..MAX_LOST_BATCHES))
     }
 
+    /// Returns all that was written, as a snapshot of a frozen file system has it.
+    pub(super) fn contents(&self) -> SimStore {
+        self.store.after_crash(self.store.unsynced_batch_count())
+    }
+
     pub(super) fn fail_next_sync(&self) {
         self.store.fail_nth_sync(1);
     }

@@ -44,6 +44,12 @@ struct State {
     disk_damaged: bool,
 }
 
+/// A snapshot of a host's disk.
+pub(super) struct DiskImage {
+    store: SimStore,
+    snapshots: Option<SnapshotStore>,
+}
+
 /// A node between one start and the next crash.
 #[derive(Clone)]
 pub(super) struct RunningNode {
@@ -173,6 +179,27 @@ impl Host {
         state.disk = empty_disk(&mut state.rng);
         state.snapshots = None;
         state.disk_damaged = false;
+        true
+    }
+
+    pub(super) fn take_image(&self) -> DiskImage {
+        let state = self.lock();
+        let snapshots = match &state.running {
+            Some((running, _)) => Some(running.node.snapshots_after_crash()),
+            None => state.snapshots.as_ref().map(SnapshotStore::after_crash),
+        };
+        DiskImage { store: state.disk.contents(), snapshots }
+    }
+
+    /// Replaces the disk by an image of it. Returns `false`, and does nothing, while a node is
+    /// running or starting.
+    pub(super) fn put_back(&self, image: &DiskImage) -> bool {
+        let mut state = self.lock();
+        if state.starting || state.running.is_some() {
+            return false;
+        }
+        state.disk = Arc::new(Disk::new(image.store.after_crash(0), state.rng.fork()));
+        state.snapshots = image.snapshots.as_ref().map(SnapshotStore::after_crash);
         true
     }
 

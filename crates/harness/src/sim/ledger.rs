@@ -140,6 +140,9 @@ impl Ledger {
         now: UnixMillis,
     ) {
         self.check_leader(host, boot_id, status);
+        if let Some(fork) = &status.fork {
+            self.record_violation(format!("a false alarm of host {host}: {fork}"));
+        }
         if let Some(comparison) = &status.last_state_comparison {
             if comparison.digests.len() > 1 {
                 self.divergence_checks.insert((host, comparison.index));

@@ -15,6 +15,7 @@
 mod clients;
 mod clock;
 mod commands;
+pub mod disaster;
 mod disk;
 mod fault_schedule;
 mod faults;

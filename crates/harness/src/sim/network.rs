@@ -1,6 +1,6 @@
 //! The simulated network: reachability, delays and message loss.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -30,6 +30,8 @@ struct State {
     inboxes: BTreeMap<HostId, Inbox>,
     // For each (sender, receiver), the number of active faults that drop its messages.
     cuts: BTreeMap<(HostId, HostId), u32>,
+    /// The hosts that no request reaches. The responses to their own requests do.
+    closed_ports: BTreeSet<HostId>,
     active_degradations: u32,
     messages_per_link: BTreeMap<(HostId, HostId, ConnectionPurpose), u64>,
     snapshot_count: u64,
@@ -97,6 +99,16 @@ impl Network {
         if let Some(cuts) = self.lock().cuts.get_mut(&(from, to)) {
             *cuts = cuts.saturating_sub(1);
         }
+    }
+
+    /// Lets connections of a host open in one direction only, or in both again.
+    pub(super) fn set_port_closed(&self, host: HostId, is_closed: bool) {
+        let closed = &mut self.lock().closed_ports;
+        let _ = if is_closed { closed.insert(host) } else { closed.remove(&host) };
+    }
+
+    pub(super) fn is_port_closed(&self, host: HostId) -> bool {
+        self.lock().closed_ports.contains(&host)
     }
 
     /// Makes messages slow and lossy until [`Network::restore_links`].

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use fastrand::Rng;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -44,9 +44,13 @@ pub struct Report {
 /// # Errors
 /// The Region could not be bootstrapped, before any fault was injected.
 pub fn run(seed: u64, steps: usize) -> Result<Report> {
+    new_runtime(seed)?.block_on(simulate(seed, steps))
+}
+
+/// Returns a runtime with a paused clock, and seeds the election timeouts of this thread.
+pub(super) fn new_runtime(seed: u64) -> Result<Runtime> {
     keystead_raft::seed_openraft_rng(derive_seed(seed, &[3]));
-    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    runtime.block_on(simulate(seed, steps))
+    Ok(Builder::new_current_thread().enable_time().start_paused(true).build()?)
 }
 
 async fn simulate(seed: u64, steps: usize) -> Result<Report> {
@@ -208,7 +212,7 @@ async fn check_convergence(world: &World) {
     }
 }
 
-fn build_report(world: &World) -> Report {
+pub(super) fn build_report(world: &World) -> Report {
     let (mut counts, trace, trace_digest) = world.trace_summary();
     let ledger = world.ledger();
     counts.insert("terms with a leader", ledger.term_count() as u64);

@@ -16,8 +16,8 @@ use keystead_raft::traits::{
     Transport, Vote, VoteRequest, VoteResponse,
 };
 use keystead_raft::{
-    AckReport, Inbox, IncomingSnapshot, MemberInfo, MembershipChange, MembershipChangeError,
-    MembershipStatus, NextRootKey, NotLeader, ProposeError, SnapshotData,
+    AckReport, HistoryReport, Inbox, IncomingSnapshot, MemberInfo, MembershipChange,
+    MembershipChangeError, MembershipStatus, NextRootKey, NotLeader, ProposeError, SnapshotData,
 };
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::NodeId;
@@ -80,7 +80,10 @@ impl Route {
     async fn deliver_request(&self) -> Result<(Inbox, BootId), DeliveryError> {
         let delivery = self.network.next_delivery(self.from.0, self.to, self.purpose);
         sleep(delivery.delay).await;
-        if delivery.lost || !self.network.can_reach(self.from, self.to) {
+        if delivery.lost
+            || self.network.is_port_closed(self.to)
+            || !self.network.can_reach(self.from, self.to)
+        {
             return Err(DeliveryError::Dropped);
         }
         self.network.inbox(self.to, self.node_id).ok_or(DeliveryError::Refused)
@@ -104,7 +107,9 @@ impl Route {
         let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
         let delivery = self.network.next_delivery(from.0, to.0, self.purpose);
         sleep(if delivery.lost { delivery.delay + RESEND_AFTER } else { delivery.delay }).await;
-        self.network.can_reach(from, to.0) && self.network.is_current_boot(to.0, to.1)
+        !self.network.is_port_closed(self.to)
+            && self.network.can_reach(from, to.0)
+            && self.network.is_current_boot(to.0, to.1)
     }
 
     /// Sends a request and waits for the response. Delivery continues if the caller cancels.
@@ -243,6 +248,10 @@ impl Peer for SimPeer {
         self.route
             .call(limit, move |inbox| async move { Ok(inbox.state_digest(index).await) })
             .await
+    }
+
+    async fn history(&self, has_forked: bool, limit: Duration) -> Result<HistoryReport, NoAnswer> {
+        self.route.call(limit, move |inbox| async move { inbox.history(has_forked).await }).await
     }
 
     async fn fetch_snapshot(
