@@ -13,7 +13,12 @@ use super::read::SettingsReader;
 pub fn read_seals(read: &SettingsReader) -> Result<AutomaticSeals> {
     let files = read.string_list("seal", "path")?.into_iter().filter(|path| !path.is_empty());
     let files = files.map(PathBuf::from).collect();
-    Ok(AutomaticSeals { files, pkcs11: read_pkcs11_key(read)?, kms: read_kms_key(read)? })
+    Ok(AutomaticSeals {
+        files,
+        copied_from: read.path("seal", "copied_from")?,
+        pkcs11: read_pkcs11_key(read)?,
+        kms: read_kms_key(read)?,
+    })
 }
 
 fn read_pkcs11_key(read: &SettingsReader) -> Result<Option<Pkcs11Key>> {

@@ -72,6 +72,7 @@ pub const SETTINGS: &[Setting] = &[
     ),
     ("admin", "key", "PEM file with its private key"),
     ("seal", "path", "seal files: 32 bytes each, mode 0400"),
+    ("seal", "copied_from", "directory from which each start copies the seal files, to watch it"),
     ("seal", "pkcs11_module", "library of a PKCS#11 token (HSM)"),
     ("seal", "pkcs11_token", "label of the token"),
     ("seal", "pkcs11_key", "label of an AES key in the token"),

@@ -35,6 +35,15 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     Ok(Seal::new(SealKind::File, Vec::new(), key)?)
 }
 
+/// Returns the seal that a copy of this file would be. The copy gets its own owner and mode.
+pub fn open_source(path: &Path) -> Option<Seal> {
+    fs::metadata(path).ok().filter(|file| file.is_file() && file.len() == KEY_LEN)?;
+    let failed = |cause| SealError::File { path: path.to_owned(), cause };
+    let mut file = File::open(path).ok()?;
+    let key = Key32::fill_with(|key| file.read_exact(key).map_err(failed)).ok()?;
+    Seal::new(SealKind::File, Vec::new(), key).ok()
+}
+
 /// Like [`open`], for a file that is about to be used as a seal for the first time. Also rejects a
 /// key that does not look random, because a file of zeros or text would give no protection.
 pub fn open_for_new_seal(path: &Path) -> Result<Seal, SealError> {

@@ -1,6 +1,6 @@
 //! Seals that open without an operator: seal files, a PKCS#11 token or another KMS.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use keystead_crypto::seal::{Seal, SealError, SealKind, WrappedRootKey, file};
 use keystead_hsm::{Pkcs11Error, Pkcs11Key};
@@ -12,6 +12,8 @@ use super::kms::KmsKey;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AutomaticSeals {
     pub files: Vec<PathBuf>,
+    /// The directory whose files of the same names replace `files` before each start.
+    pub copied_from: Option<PathBuf>,
     pub pkcs11: Option<Pkcs11Key>,
     pub kms: Option<KmsKey>,
 }
@@ -48,10 +50,17 @@ impl AutomaticSeals {
         files.chain(self.providers().flat_map(|provider| provider.open_each(roots)))
     }
 
-    /// Counts the seal files that can unwrap one of `roots`.
+    /// Counts the seal files that can unwrap one of `roots`, and still can after they are copied anew.
     pub(super) fn count_usable_files(&self, roots: &[WrappedRootKey]) -> usize {
-        let seals = self.files.iter().filter_map(|path| file::open(path).ok());
-        seals.filter(|seal| roots.iter().any(|root| seal.matches(root))).count()
+        let fits = |seal: Seal| roots.iter().any(|root| seal.matches(root));
+        let source_fits = |path: &Path| {
+            let source = self.copied_from.as_ref().zip(path.file_name());
+            source.is_none_or(|(dir, name)| file::open_source(&dir.join(name)).is_some_and(fits))
+        };
+        self.files
+            .iter()
+            .filter(|path| file::open(path).is_ok_and(fits) && source_fits(path))
+            .count()
     }
 
     /// Returns the seals that open, and the errors of those that do not.
