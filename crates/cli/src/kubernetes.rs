@@ -13,6 +13,7 @@ use keystead_gateways::kubernetes::{ClientCredentials, FailoverClient, Plugin, s
 use keystead_node::signals::{ShutdownSignals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
+use crate::kubernetes_secrets::{self, CreateSecretsArguments};
 use crate::logging;
 use crate::output::print_line;
 use crate::secret::harden_process;
@@ -22,6 +23,8 @@ use crate::secret::harden_process;
 pub enum KubernetesCommand {
     /// Serve the KMS v2 plugin API to the API server on this machine.
     Kms(KmsArguments),
+    /// In a pod, generate the missing Secrets of a trial. The Helm chart runs this.
+    CreateSecrets(CreateSecretsArguments),
 }
 
 /// Arguments of `keystead kubernetes kms`.
@@ -57,7 +60,14 @@ pub struct KmsArguments {
     timeout: Duration,
 }
 
-pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
+pub async fn run(command: KubernetesCommand) -> Result<()> {
+    match command {
+        KubernetesCommand::Kms(arguments) => serve_plugin(arguments).await,
+        KubernetesCommand::CreateSecrets(arguments) => kubernetes_secrets::run(&arguments).await,
+    }
+}
+
+async fn serve_plugin(arguments: KmsArguments) -> Result<()> {
     logging::install(true);
     let (mut signals, _ignored) = (ShutdownSignals::watch()?, watch_sighup()?);
     harden_process();

@@ -24,6 +24,7 @@ mod import;
 mod input_file;
 mod key;
 mod kubernetes;
+mod kubernetes_secrets;
 mod logging;
 mod login;
 mod migrate;
@@ -84,7 +85,7 @@ enum Command {
     Server(server::ConfigArguments),
     /// Serve keys to an external key store in AWS, by the XKS proxy API.
     Xks(xks::XksArguments),
-    /// Encrypt the Secrets of a Kubernetes cluster.
+    /// Encrypt the Secrets of a Kubernetes cluster, or create those of a trial.
     #[command(subcommand)]
     Kubernetes(kubernetes::KubernetesCommand),
     /// Check configuration files.
