@@ -54,10 +54,13 @@ pub enum ClusterCommand {
         #[arg(long)]
         passphrase: bool,
     },
-    /// Let new nodes that run with cluster.create_on_request create a cluster, and wait for it.
+    /// Let new nodes that run with cluster.expect create a cluster, and wait for it.
     Create {
         #[command(flatten)]
         config: ConfigArguments,
+        /// Create an empty cluster although the nodes find audit records or backups of an earlier one.
+        #[arg(long)]
+        ignore_earlier_cluster: bool,
     },
     /// Join a cluster: prepare an empty data directory, so that `keystead server` starts as a
     /// member.
@@ -141,7 +144,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Init { config, account, apply, shares, passphrase } => {
             init(&config, account, apply.as_deref(), shares, passphrase).await
         }
-        ClusterCommand::Create { config } => cluster_creation::run(&config).await,
+        ClusterCommand::Create { config, ignore_earlier_cluster } => {
+            cluster_creation::run(&config, ignore_earlier_cluster).await
+        }
         ClusterCommand::Recover(arguments) => recovery::recover(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Salvage(arguments) => salvage::run(arguments).await,

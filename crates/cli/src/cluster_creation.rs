@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use keystead_lifecycle::cluster::{CreationProgress, request_creation};
+use keystead_lifecycle::cluster::{CreationProgress, EARLIER_CLUSTER_ADVICE, request_creation};
 use keystead_node::setup::read_join_credential;
+use keystead_raft::peer::join::Creation;
 
 use crate::output::{escape_controls, print_escaped};
 use crate::secret::eprint_line;
@@ -12,7 +13,7 @@ use crate::server::ConfigArguments;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn run(arguments: &ConfigArguments) -> Result<()> {
+pub async fn run(arguments: &ConfigArguments, ignore_earlier_cluster: bool) -> Result<()> {
     let cluster = arguments.harden_and_load()?.cluster;
     let (Some(expected), Some(secret_file), false) =
         (cluster.bootstrap_expect, &cluster.join_secret_file, cluster.seeds.is_empty())
@@ -22,8 +23,12 @@ pub async fn run(arguments: &ConfigArguments) -> Result<()> {
         );
     };
     let (secret, mut shown) = (read_join_credential(secret_file)?.secret, None);
+    let creation = match ignore_earlier_cluster {
+        true => Creation::DespiteEarlierCluster,
+        false => Creation::UnlessEarlierCluster,
+    };
     loop {
-        match request_creation(&cluster.seeds, &secret).await? {
+        match request_creation(&cluster.seeds, &secret, creation).await? {
             CreationProgress::Member(name) if shown.is_none() => {
                 return print_escaped(&format!(
                     "{name} is in a cluster already; nothing was changed."
@@ -32,13 +37,20 @@ pub async fn run(arguments: &ConfigArguments) -> Result<()> {
             CreationProgress::Member(name) => {
                 return print_escaped(&format!("The cluster exists, and {name} is a member."));
             }
-            CreationProgress::NewNodes(names) if shown.as_ref() != Some(&names) => {
+            // While nodes are missing, one of them may be a member that the others will join.
+            CreationProgress::NewNodes { names, earlier_cluster: Some(found) }
+                if names.len() >= expected && !ignore_earlier_cluster =>
+            {
+                let found = escape_controls(&found);
+                bail!("no cluster was created, because {found}; {EARLIER_CLUSTER_ADVICE}");
+            }
+            CreationProgress::NewNodes { names, .. } if shown.as_ref() != Some(&names) => {
                 let count = names.len();
                 let line = format!("{count} of {expected} new nodes answer. {}", names.join(", "));
                 eprint_line(escape_controls(&line).trim_end());
                 shown = Some(names);
             }
-            CreationProgress::NewNodes(_) => {}
+            CreationProgress::NewNodes { .. } => {}
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

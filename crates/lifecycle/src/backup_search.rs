@@ -7,7 +7,7 @@ use std::path::Path;
 
 use keystead_types::Region;
 
-use crate::backup::{CopyDestination, S3Location};
+use crate::backup::{CopyDestination, S3Location, is_dated_ahead};
 use crate::backup_owner::{file_names, parse_name};
 use crate::s3::Bucket;
 
@@ -42,6 +42,25 @@ pub async fn find_backup(place: &CopyDestination, region: &Region) -> io::Result
     Ok(FoundBackup { location, contents: Box::new(Cursor::new(whole_bucket.read(&key).await?)) })
 }
 
+/// Whether a place has scheduled backups of the Region, whichever cluster wrote them.
+pub async fn has_backups(place: &CopyDestination, region: &Region) -> io::Result<bool> {
+    match place.s3() {
+        Some(s3) => Ok(includes_backup(&Bucket::open(s3).await?.list_names().await?, region)),
+        None => directory_has_backups(Path::new(place.location()), region).await,
+    }
+}
+
+pub async fn directory_has_backups(dir: &Path, region: &Region) -> io::Result<bool> {
+    // The directory may be on a file server that hangs.
+    let dir = dir.to_owned();
+    let names = tokio::task::spawn_blocking(move || file_names(&dir)).await??;
+    Ok(includes_backup(&names, region))
+}
+
+fn includes_backup(names: &[String], region: &Region) -> bool {
+    names.iter().any(|name| parse_name(region, name).is_some())
+}
+
 fn paths_in(dir: &Path) -> io::Result<Vec<String>> {
     let mut paths = file_names(dir)?;
     for entry in fs::read_dir(dir)? {
@@ -61,6 +80,12 @@ fn newest(paths: Vec<String>, region: &Region) -> io::Result<String> {
     for path in &paths {
         let name = path.split_once('/').map_or(&**path, |(_, name)| name);
         let Some((time, ids)) = parse_name(region, name) else { continue };
+        if is_dated_ahead(name) {
+            return Err(io::Error::other(format!(
+                "{path} is dated in the future, so the names do not show which backup is the \
+                 newest. Check this machine's clock, or name one"
+            )));
+        }
         let found = Some((time, &**path));
         newest = newest.max(found);
         if let Some(ids) = ids {

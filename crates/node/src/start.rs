@@ -16,6 +16,7 @@ use keystead_raft::peer::{GrpcTransport, LastAddresses, PeerListener};
 use keystead_server::{ServedRegion, serve_sealed_until};
 use tokio::task::JoinHandle;
 
+use crate::earlier_cluster;
 use crate::setup::{build_node_setup, read_join_credential, region_options, request_settings};
 
 /// A node during startup, before it takes part in the cluster.
@@ -100,7 +101,8 @@ impl<'a> StartingNode<'a> {
             expected_nodes: config.cluster.bootstrap_expect,
             creates_on_request: config.cluster.creates_on_request,
         };
-        let (listener, joined) = assembly.wait_for_cluster(listener).await;
+        let earlier = Box::pin(earlier_cluster::find(config, self.audit.clone()));
+        let (listener, joined) = assembly.wait_for_cluster(listener, earlier).await;
         self.peer_listener = Some(listener);
         Ok(!joined?)
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
@@ -12,7 +12,8 @@ use keystead_crypto::random;
 use keystead_crypto::region::ReceiverKeys;
 use keystead_crypto::seal::{self, WrappedRootKey};
 use keystead_raft::peer::join::{
-    self, Admission, Greeting, JoinHandler, JoinRequestError, JoinSecret, JoiningNode, root_key_aad,
+    self, Admission, Creation, EarlierCluster, Greeting, JoinHandler, JoinRequestError, JoinSecret,
+    JoiningNode, root_key_aad,
 };
 use keystead_raft::peer::{PeerListener, resolve_addresses};
 use keystead_raft::{NodeMetadata, RocksStore};
@@ -21,7 +22,7 @@ use keystead_types::{NodeId, Region};
 use zeroize::Zeroizing;
 
 use super::ca::CaError;
-use super::creation::CreationRequest;
+use super::creation::{CreationRequest, EARLIER_CLUSTER_ADVICE, describe_earlier_cluster};
 use super::identity::{IdentityFileError, NodeKey};
 use super::token;
 use crate::boot::DATABASE_DIR;
@@ -75,29 +76,47 @@ enum SearchResult {
     NoCluster {
         is_first: bool,
     },
+    /// All expected nodes are new, but one has found these files of an earlier cluster.
+    LostCluster(String),
     /// The node must keep waiting, for this reason.
     Pending(String),
 }
 
 impl ClusterDiscovery<'_> {
     /// Waits until this node has joined a cluster (`true`) or must create one (`false`). Meanwhile,
-    /// the node answers discovery requests from other new nodes.
+    /// the node answers discovery requests from other new nodes. `earlier_cluster` looks for the
+    /// files of an earlier cluster; creation waits for it, and joining does not.
     ///
     /// # Errors
     /// The cluster that was found cannot be joined.
-    pub fn wait_for_cluster(
-        &self,
+    pub fn wait_for_cluster<'a>(
+        &'a self,
         listener: PeerListener,
-    ) -> BoxFuture<'_, (PeerListener, Result<bool, DiscoveryError>)> {
+        earlier_cluster: BoxFuture<'a, Option<String>>,
+    ) -> BoxFuture<'a, (PeerListener, Result<bool, DiscoveryError>)> {
         Box::pin(async move {
             let life = match random::bytes() {
                 Ok(bytes) => u64::from_be_bytes(bytes),
                 Err(error) => return (listener, Err(RegionError::from(error).into())),
             };
-            let (name, creation) = (self.name.to_owned(), CreationRequest::default());
-            let host = Arc::new(NonMemberJoinHandler { name, instance_id: life, creation });
+            let host = Arc::new(NonMemberJoinHandler {
+                name: self.name.to_owned(),
+                instance_id: life,
+                ..NonMemberJoinHandler::default()
+            });
             let mut outcome = Ok(false);
-            let search = async { outcome = self.search(&host).await };
+            let look_around = async {
+                let found = earlier_cluster.await;
+                host.earlier_cluster
+                    .get_or_init(|| found.map_or(EarlierCluster::NotFound, EarlierCluster::Found));
+                std::future::pending().await
+            };
+            let search = async {
+                outcome = tokio::select! {
+                    outcome = self.search(&host) => outcome,
+                    never = look_around => never,
+                };
+            };
             let listener = listener
                 .serve_greetings_until(self.join_credential.secret.clone(), host.clone(), search)
                 .await;
@@ -108,7 +127,7 @@ impl ClusterDiscovery<'_> {
     async fn search(&self, host: &NonMemberJoinHandler) -> Result<bool, DiscoveryError> {
         let (mut last_logged, mut warn_at) = (String::new(), Some(Instant::now() + NORMAL_WAIT));
         loop {
-            let why = match self.query_seeds(host.instance_id).await {
+            let why = match self.query_seeds(host).await {
                 Ok(SearchResult::Joined) => return Ok(true),
                 Ok(SearchResult::NoCluster { .. })
                     if self.creates_on_request && !host.creation.is_current() =>
@@ -117,6 +136,14 @@ impl ClusterDiscovery<'_> {
                 }
                 Ok(SearchResult::NoCluster { is_first: true }) => return Ok(false),
                 Ok(SearchResult::NoCluster { .. }) => "another node creates the cluster".to_owned(),
+                Ok(SearchResult::LostCluster(why)) => {
+                    if last_logged != why {
+                        let advice = EARLIER_CLUSTER_ADVICE;
+                        tracing::error!(%why, %advice, "refusing to create an empty cluster");
+                    }
+                    warn_at = None;
+                    why
+                }
                 Ok(SearchResult::Pending(why)) => why,
                 Err(error @ DiscoveryError::Request(_)) => error.to_string(),
                 Err(error) => return Err(error),
@@ -142,8 +169,11 @@ impl ClusterDiscovery<'_> {
         }
     }
 
-    async fn query_seeds(&self, life: u64) -> Result<SearchResult, DiscoveryError> {
-        let mut new = BTreeMap::from([(self.name.to_owned(), life)]);
+    async fn query_seeds(
+        &self,
+        host: &NonMemberJoinHandler,
+    ) -> Result<SearchResult, DiscoveryError> {
+        let mut new = BTreeMap::from([(self.name.to_owned(), host.greeting())]);
         let (mut refused, mut duplicate_name) = (None, None);
         for seed in &resolve_addresses(self.seeds).await {
             match join::greet(seed, &self.join_credential.secret).await {
@@ -156,11 +186,13 @@ impl ClusterDiscovery<'_> {
                         Err(error) => return Err(error),
                     }
                 }
-                Ok(Greeting { name, is_member: false, instance_id: life }) => {
-                    if new.get(&name).is_some_and(|other| *other != life) {
+                Ok(greeting) => {
+                    let name = greeting.name.clone();
+                    if new.get(&name).is_some_and(|other| other.instance_id != greeting.instance_id)
+                    {
                         duplicate_name = Some(name.clone());
                     }
-                    new.insert(name, life);
+                    new.insert(name, greeting);
                 }
                 Err(error @ JoinRequestError::SecretMismatch) => refused = Some(error),
                 Err(error) => tracing::debug!(%error, %seed, "a seed gave no answer"),
@@ -174,6 +206,15 @@ impl ClusterDiscovery<'_> {
             return Ok(SearchResult::Pending(why));
         }
         if self.expected_nodes.is_some_and(|expected| new.len() >= expected) {
+            if !host.creation_despite_earlier_cluster.is_current() {
+                if let Some(found) = describe_earlier_cluster(new.values()) {
+                    return Ok(SearchResult::LostCluster(found));
+                }
+                if new.values().any(|node| node.earlier_cluster == EarlierCluster::Searching) {
+                    let why = "the nodes look for the files of an earlier cluster";
+                    return Ok(SearchResult::Pending(why.to_owned()));
+                }
+            }
             let is_first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
             return Ok(SearchResult::NoCluster { is_first });
         }
@@ -336,19 +377,34 @@ pub fn join_with_admission(
 }
 
 /// Answers join protocol requests on a node that is not a member yet.
+#[derive(Default)]
 struct NonMemberJoinHandler {
     name: String,
     instance_id: u64,
     creation: CreationRequest,
+    creation_despite_earlier_cluster: CreationRequest,
+    earlier_cluster: OnceLock<EarlierCluster>,
 }
 
 #[tonic::async_trait]
 impl JoinHandler for NonMemberJoinHandler {
     fn greeting(&self) -> Greeting {
-        Greeting { name: self.name.clone(), is_member: false, instance_id: self.instance_id }
+        Greeting {
+            name: self.name.clone(),
+            is_member: false,
+            instance_id: self.instance_id,
+            earlier_cluster: self
+                .earlier_cluster
+                .get()
+                .cloned()
+                .unwrap_or(EarlierCluster::Searching),
+        }
     }
 
-    fn request_creation(&self) {
+    fn request_creation(&self, creation: Creation) {
+        if creation == Creation::DespiteEarlierCluster {
+            self.creation_despite_earlier_cluster.renew();
+        }
         self.creation.renew();
     }
 

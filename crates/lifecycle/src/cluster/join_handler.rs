@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use keystead_audit::{AuditTrail, Commit, Event, Operator, Parameters};
 use keystead_crypto::seal::WrappedRootKey;
 use keystead_raft::peer::join::{
-    Admission, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
+    Admission, EarlierCluster, Greeting, JoinHandler, JoinSecret, JoiningNode, root_key_aad,
 };
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -58,7 +58,12 @@ impl MemberJoinHandler {
 impl JoinHandler for MemberJoinHandler {
     fn greeting(&self) -> Greeting {
         // Report membership even without a leader: the cluster exists all the same.
-        Greeting { name: self.name.clone(), is_member: true, instance_id: 0 }
+        Greeting {
+            name: self.name.clone(),
+            is_member: true,
+            instance_id: 0,
+            earlier_cluster: EarlierCluster::NotFound,
+        }
     }
 
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret> {

@@ -109,6 +109,23 @@ pub struct Greeting {
     pub is_member: bool,
     /// A random number that distinguishes two new nodes with the same name.
     pub instance_id: u64,
+    pub earlier_cluster: EarlierCluster,
+}
+
+/// Whether a new node has found the audit records or backups of an earlier cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EarlierCluster {
+    Searching,
+    NotFound,
+    /// What it has found, and where.
+    Found(String),
+}
+
+/// An operator's request for a new cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Creation {
+    UnlessEarlierCluster,
+    DespiteEarlierCluster,
 }
 
 /// The data that a new node needs to become a member.
@@ -141,7 +158,7 @@ pub trait JoinHandler: Send + Sync + 'static {
     fn greeting(&self) -> Greeting;
 
     /// Notes that an operator wants a new cluster. That means nothing to a member.
-    fn request_creation(&self) {}
+    fn request_creation(&self, _creation: Creation) {}
 
     /// Returns the secret of the token with this public part, if the token is from this cluster.
     fn token_secret(&self, token: &[u8]) -> Option<JoinSecret>;
@@ -185,31 +202,44 @@ pub fn greet<'a>(
     address: &'a str,
     secret: &'a JoinSecret,
 ) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
-    send_greeting(address, secret, false)
+    send_greeting(address, secret, None)
 }
 
 /// Like [`greet`], and also asks a new node to create a cluster.
 pub fn request_creation<'a>(
     address: &'a str,
     secret: &'a JoinSecret,
+    creation: Creation,
 ) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
-    send_greeting(address, secret, true)
+    send_greeting(address, secret, Some(creation))
 }
 
 fn send_greeting<'a>(
     address: &'a str,
     secret: &'a JoinSecret,
-    create: bool,
+    creation: Option<Creation>,
 ) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
         let (proof, token) = (secret.prove(CALLER_LABEL, &binding), secret.token_header.clone());
-        let request = proto::GreetRequest { proof, token, create };
+        let ignore_earlier = creation == Some(Creation::DespiteEarlierCluster);
+        let request =
+            proto::GreetRequest { proof, token, create: creation.is_some(), ignore_earlier };
         let answer = await_response(client.greet(request)).await?;
         if !secret.verify_proof(RESPONDER_LABEL, &binding, &answer.proof) {
             return Err(JoinRequestError::SecretMismatch);
         }
-        Ok(Greeting { name: answer.name, is_member: answer.member, instance_id: answer.life })
+        let earlier_cluster = match answer.earlier_files {
+            files if !files.is_empty() => EarlierCluster::Found(files),
+            _ if answer.searching => EarlierCluster::Searching,
+            _ => EarlierCluster::NotFound,
+        };
+        Ok(Greeting {
+            name: answer.name,
+            is_member: answer.member,
+            instance_id: answer.life,
+            earlier_cluster,
+        })
     })
 }
 
@@ -374,14 +404,30 @@ impl proto::join_server::Join for JoinService {
         &self,
         request: Request<proto::GreetRequest>,
     ) -> Result<Response<proto::GreetResponse>, Status> {
-        let proto::GreetRequest { proof, token, create } = request.get_ref();
+        let proto::GreetRequest { proof, token, create, ignore_earlier } = request.get_ref();
         let (binding, secret) = self.authenticate(&request, proof, token)?;
         if *create {
-            self.handler.request_creation();
+            self.handler.request_creation(match ignore_earlier {
+                true => Creation::DespiteEarlierCluster,
+                false => Creation::UnlessEarlierCluster,
+            });
         }
-        let Greeting { name, is_member: member, instance_id: life } = self.handler.greeting();
+        let Greeting { name, is_member: member, instance_id: life, earlier_cluster } =
+            self.handler.greeting();
+        let (searching, earlier_files) = match earlier_cluster {
+            EarlierCluster::Searching => (true, String::new()),
+            EarlierCluster::NotFound => (false, String::new()),
+            EarlierCluster::Found(files) => (false, files),
+        };
         let proof = secret.prove(RESPONDER_LABEL, &binding);
-        Ok(Response::new(proto::GreetResponse { proof, name, member, life }))
+        Ok(Response::new(proto::GreetResponse {
+            proof,
+            name,
+            member,
+            life,
+            searching,
+            earlier_files,
+        }))
     }
 
     async fn join(
