@@ -1,6 +1,8 @@
 {{/*
 The Secrets of a trial. One that exists is never replaced: a lost seal loses every key. Where Helm cannot look it up, as
-in Argo CD, Kubernetes refuses the change, because the Secret is immutable.
+in Argo CD, none is rendered, and secrets-job.yaml creates them.
+
+A new one is not immutable, because a kubelet would stop watching it, and the pods would not notice its loss.
 */}}
 {{- if .Values.trial }}
 {{- $new := dict (include "keystead.joinSecret" .) (dict "join.secret" (randAlphaNum 43 | b64enc)) }}
@@ -28,7 +30,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 type: {{ $found.type | default (ternary "kubernetes.io/tls" "Opaque" (eq $name $tls)) }}
-immutable: {{ ne $name $tls }}
+immutable: {{ $found.immutable | default false }}
 data: {{ toJson ($found.data | default (get $new $name)) }}
 {{- end }}
 {{- end }}
