@@ -96,6 +96,8 @@ spec:
               value: "true"
             - name: KEYSTEAD_LISTEN_DUAL_STACK
               value: "true"
+            - name: KEYSTEAD_SEAL_COPIED_FROM
+              value: /run/keystead-seal
           ports:
             - name: clients
               containerPort: 9470
@@ -117,6 +119,9 @@ spec:
               mountPath: /var/lib/keystead
             - name: audit
               mountPath: /var/log/keystead
+            - name: watched-seal
+              mountPath: /run/keystead-seal
+              readOnly: true
           # The process responds. These two probes do not check for a quorum: without one, a restart
           # would only stop the remaining members.
           startupProbe:
@@ -183,6 +188,16 @@ spec:
           emptyDir:
             medium: Memory
             sizeLimit: 1Mi
+        # What the next pod would get, so that the node alerts if that would not open it. The kubelet
+        # removes the file of a deleted Secret only if it is optional.
+        - name: watched-seal
+          secret:
+            secretName: keystead-seal
+            optional: true
+            defaultMode: 0400
+            items:
+              - key: seal.key
+                path: seal.key
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

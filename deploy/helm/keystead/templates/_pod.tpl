@@ -76,7 +76,7 @@ securityContext: {{ include "keystead.overlay" (list $context (.Values.securityC
 {{- end -}}
 
 {{/*
-The variables of a node, after KEYSTEAD_NAME. The settings that 0.3.0 added are here and not in keystead.toml, so that
+The variables of a node, after KEYSTEAD_NAME. The settings since 0.3.0 are here and not in keystead.toml, so that
 earlier images start.
 */}}
 {{- define "keystead.env" -}}
@@ -91,6 +91,9 @@ earlier images start.
 {{- if not (has . $overridden) }}
 - {name: {{ . }}, value: "true"}
 {{- end }}
+{{- end }}
+{{- if and .Values.seal.file.secret (not (has "KEYSTEAD_SEAL_PATH" $overridden)) (not (has "KEYSTEAD_SEAL_COPIED_FROM" $overridden)) }}
+- {name: KEYSTEAD_SEAL_COPIED_FROM, value: /run/keystead-seal}
 {{- end }}
 {{- with $copies }}
 - name: KEYSTEAD_BACKUP_COPY_TO

@@ -70,6 +70,9 @@ spec:
             - {name: run, mountPath: /run/keystead, readOnly: true}
             - {name: data, mountPath: /var/lib/keystead}
             - {name: audit, mountPath: /var/log/keystead}
+            {{- if .Values.seal.file.secret }}
+            - {name: watched-seal, mountPath: /run/keystead-seal, readOnly: true}
+            {{- end }}
             {{- if .Values.backup.claim }}
             - {name: backups, mountPath: /var/backups/keystead, subPathExpr: $(KEYSTEAD_NAME)}
             {{- end }}
@@ -100,6 +103,17 @@ spec:
         {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         {{- include "keystead.volumes" . | nindent 8 }}
+        {{- with include "keystead.sealSecret" . }}
+        - name: watched-seal
+          secret:
+            secretName: {{ quote . }}
+            optional: true
+            defaultMode: 0400
+            items:
+              {{- range $.Values.seal.file.keys }}
+              - {key: {{ quote . }}, path: {{ quote . }}}
+              {{- end }}
+        {{- end }}
         {{- include "keystead.moreVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     {{- range list "data" "audit" }}
